@@ -17,7 +17,7 @@ import pytest
 from lockflight.adapters.helm import HelmCli
 from lockflight.devcluster.external import ClusterLike
 from lockflight.policy.plans.images import images_of
-from lockflight.policy.terms.helm_history import running_revisions
+from lockflight.policy.terms.helm_history import is_complete, running_revisions
 from lockflight.policy.terms.plan import HelmStatus, Revision, deployer_user, helm_labels
 from lockflight.ports.charts import PulledChart
 from lockflight.ports.errors import GoneError
@@ -65,6 +65,9 @@ class World(Protocol):
 
     def block_deletion(self) -> None:
         """Let an object stay after it was deleted."""
+
+    async def stopped_removal(self, *, as_released: bool = False) -> None:
+        """Uninstall a revision that has the value ``failRemoval``, as this version does or as released ones did."""
 
     def failing_test(self) -> HelmJob:
         """Let the chart's tests fail."""
@@ -114,6 +117,12 @@ class Fake:
 
     def block_deletion(self) -> None:
         self._helm.fail(RELEASE, "still exists", at="wait")
+
+    async def stopped_removal(self, *, as_released: bool = False) -> None:
+        self._helm.fail(RELEASE, "pre-delete hooks failed", at="hook")
+        assert (await self.port.uninstall(self.job.namespace, RELEASE, TIMEOUT)).outcome is HelmOutcome.FAILED
+        if as_released:
+            self._helm.stop_removal_as_released(self.job.namespace, RELEASE)
 
     def failing_test(self) -> HelmJob:
         self._helm.fail_test(RELEASE, "shop-app-test failed")
@@ -168,6 +177,15 @@ class Real:
 
     def block_deletion(self) -> None:
         self._patch_config_map({"metadata": {"finalizers": ["example.com/stay"]}})
+
+    async def stopped_removal(self, *, as_released: bool = False) -> None:
+        namespace = self.job.namespace
+        if not as_released:
+            assert (await self.port.uninstall(namespace, RELEASE, TIMEOUT)).outcome is HelmOutcome.FAILED
+            return
+        with pytest.raises(subprocess.CalledProcessError):
+            await self._run([helm_binary(self._cluster), "uninstall", RELEASE, "--namespace", namespace])
+        await self.port.unlock(namespace, RELEASE, (await until_pending(self.port, namespace)).revision)
 
     def _patch_config_map(self, patch: dict[str, Any]) -> None:
         self._cluster.kubectl("-n", self.job.namespace, "patch", "configmap", RELEASE, "-p", json.dumps(patch))
@@ -393,6 +411,35 @@ async def test_a_refused_uninstall_does_not_bring_back_the_revision_before(world
     world.refuse_deletion()
     assert (await world.port.uninstall(world.job.namespace, RELEASE, TIMEOUT)).outcome is HelmOutcome.FAILED
     assert (await history(world), await what_runs(world)) == ([(1, "superseded"), (2, "failed")], [])
+
+
+@pytest.mark.parametrize(
+    ("as_released", "events", "status"), [(False, "pre-delete,pre-install", "deployed"), (True, "pre-delete", "failed")]
+)
+async def test_a_revision_whose_removal_ended_at_a_hook_runs_on_and_can_be_returned_to(
+    world: World, *, as_released: bool, events: str, status: str
+) -> None:
+    namespace = world.job.namespace
+    await upgrade(world.port, world.job)
+    await upgrade(world.port, replace(world.job, values={"failRemoval": events}, labels=SECOND))
+    recorded = await world.port.recorded(namespace, RELEASE, 2)
+    assert recorded is not None
+    await world.stopped_removal(as_released=as_released)
+    await world.stopped_removal()
+    assert (await history(world), await what_runs(world)) == ([(1, "superseded"), (2, status)], [2])
+
+    await upgrade(world.port, world.failing_hook())
+    assert await what_runs(world) == [2]
+    back = await world.port.rollback(namespace, RELEASE, 2, TIMEOUT, contents=recorded.contents)
+    assert back.outcome is HelmOutcome.SUCCEEDED
+    assert {each.revision for each in await world.port.revisions(namespace, "shop") if is_complete(each)} == {1, 2, 4}
+
+
+async def test_a_failed_installation_stays_failed_if_its_removal_ends_at_a_hook(world: World) -> None:
+    job = world.failing_hook()
+    await upgrade(world.port, replace(job, values={**job.values, "failRemoval": "pre-delete"}))
+    await world.stopped_removal()
+    assert (await history(world), await what_runs(world)) == ([(1, "failed")], [])
 
 
 async def test_an_uninstall_whose_objects_stay_deletes_the_history(world: World) -> None:

@@ -180,6 +180,12 @@ class FakeHelm:
         history = self._kept[namespace, helm_release]
         history[-1] = _with(history[-1], status)
 
+    def stop_removal_as_released(self, namespace: str, helm_release: str) -> None:
+        """Leave the newest revision as released versions did after a failed ``pre-delete`` hook."""
+        history = self._kept[namespace, helm_release]
+        last = _with(history[-1], HelmStatus.FAILED, HelmStatus.DEPLOYED)
+        history[-1] = replace(last, is_stranded=history[-1].is_live)
+
     def hanging(self, helm_release: str) -> bool:
         """Whether an action on that release is running."""
         return any(name == helm_release for _, name in self._running)
@@ -393,8 +399,10 @@ def _supersede(history: list[StoredRevision], *, is_upgrade: bool) -> None:
     deployed = [index for index, kept in enumerate(history) if kept.revision.status is HelmStatus.DEPLOYED]
     for index in deployed or ([-1] if is_upgrade and history else []):
         history[index] = _superseded(history[index])
-    # The adapter reads no earlier status of what is older than the deployed revision.
-    history[:] = [replace(_with(kept, kept.revision.status), is_stranded=False) for kept in history]
+    for index, kept in enumerate(history):
+        # Of what is older than the deployed revision, the adapter only reads the failed ones.
+        earlier = kept.revision.earlier_status if kept.revision.status is HelmStatus.FAILED else None
+        history[index] = replace(_with(kept, kept.revision.status, earlier), is_stranded=False)
 
 
 def _superseded(kept: StoredRevision) -> StoredRevision:

@@ -401,15 +401,17 @@ class HelmCli:
         listed_version = self._storage.last_listed_version(namespace, helm_release) if argv[0] == "upgrade" else ""
         try:
             before = await self._storage.latest(namespace, helm_release, since=listed_version)
+            removed = before if argv[0] == "uninstall" else None
+            status = await self._storage.status_before_uninstall(namespace, removed) if removed else None
         except PortError as error:
             return HelmResult(HelmOutcome.FAILED, f"Helm's storage in {namespace}: {error}")
-        continues_uninstall = argv[0] == "uninstall" and before is not None and before.status is HelmStatus.UNINSTALLING
+        continues_uninstall = removed is not None and removed.status is HelmStatus.UNINSTALLING
         if before is not None and before.status.pending and not continues_uninstall:
             # `helm rollback` and `helm uninstall` do not check for other running processes.
             return HelmResult(HelmOutcome.FAILED, helm_lock_message(before, namespace))
         if argv[0] == "upgrade":
             listed_version = self._storage.last_listed_version(namespace, helm_release)
-        own = _OwnRevision(argv[0], before.revision if before else 0, (labels or {}).get(PROMOTION_LABEL, ""))
+        own = _OwnRevision(argv[0], before.revision if before else 0, (labels or {}).get(PROMOTION_LABEL, ""), status)
 
         async def attempt(unfinished: int, *, separate_process: bool = False) -> Finished:
             """``unfinished``: the revision that an earlier attempt has left; 0 if none."""
@@ -465,7 +467,10 @@ class HelmCli:
             if latest.status.pending:
                 # Without the Lease, the revision may belong to the next leader.
                 self._check_lease()
-                await self._storage.unlock(namespace, helm_release, latest.revision)
+                if own.action == "uninstall":
+                    await self._storage.end_uninstall(namespace, latest, own.status_before)
+                else:
+                    await self._storage.unlock(namespace, helm_release, latest.revision)
         except PortError:
             # The next read of the storage will find it pending and unlock it.
             return 0
@@ -591,6 +596,8 @@ class _OwnRevision:
     """The latest revision when the action started."""
     promotion: str
     """The promotion in its labels. Empty: the same as in the revision it rolls back to."""
+    status_before: HelmStatus | None
+    """For an uninstall, which overwrites it."""
 
     def matches(self, revision: Revision) -> bool:
         if self.action == "uninstall":

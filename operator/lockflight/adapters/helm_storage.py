@@ -29,12 +29,14 @@ _SECRET = re.compile(r"^sh\.helm\.release\.v1\.(?P<name>.+)\.v(?P<revision>[1-9]
 _TIME = re.compile(r"[0-9]{1,11}")
 _LARGEST_RECORD = 64 * 1_048_576
 _ABANDONED = "Lockflight: the action that created this revision ended before it was complete"
+_PARTLY_REMOVED = "Lockflight: its removal failed, and may have deleted objects"
+_NOT_REMOVED = "Lockflight: its removal ended at a hook, and deleted nothing"
 _INCOMPLETE = re.compile(r'(Release|Upgrade|Rollback) "[^"]+" failed|Initial install underway|Preparing upgrade')
 """How Helm describes a revision that it has not completed. The description stays when it is superseded."""
 _ALL = "owner=helm"
 _JUST_NOW = 10.0
 _MAX_KNOWN_BYTES = 4 * MIB
-_MAX_EARLIER_STATUSES = 1024
+_MAX_EARLIER_STATUSES = 4096
 _CACHE_LAG = 1.0
 """How far the API server's cache may lag behind etcd."""
 _HOOK = ("name", "kind", "path", "manifest", "events", "weight", "delete_policies")
@@ -94,20 +96,24 @@ class HelmStorage:
     async def with_earlier_statuses(self, namespace: str, revisions: Sequence[Revision]) -> tuple[Revision, ...]:
         """The revisions with ``earlier_status``. Raises PortError.
 
-        Requests are only needed where a superseded revision is newer than the deployed one, or none is deployed.
+        A revision is read once if it has failed, or if it is superseded and may be the one that runs.
         """
         deployed = {each.helm_release: each.revision for each in revisions if each.status is HelmStatus.DEPLOYED}
-        later = [each for each in revisions if each.revision > deployed.get(each.helm_release, 0)]
+        later = {each for each in revisions if each.revision > deployed.get(each.helm_release, 0)}
         unclear = {each.helm_release for each in later if each.status is HelmStatus.SUPERSEDED}
         found: dict[Revision, HelmStatus] = {}
-        for each in sorted(later, key=lambda each: each.revision, reverse=True):
-            if each.helm_release not in unclear:
+        for each in sorted(revisions, key=lambda each: each.revision, reverse=True):
+            follows_deployed = each in later and each.helm_release in deployed
+            may_have_run = each.status is HelmStatus.FAILED and not follows_deployed
+            if not may_have_run and not (each in later and each.helm_release in unclear):
                 continue
             earlier = await self._earlier_status(namespace, each)
+            if earlier is HelmStatus.DEPLOYED and follows_deployed:
+                earlier = HelmStatus.FAILED
             if earlier is not None and earlier is not each.status:
                 found[each] = earlier
-            if earlier is HelmStatus.UNINSTALLING or (earlier is None and each.status is HelmStatus.SUPERSEDED):
-                unclear.remove(each.helm_release)
+            if (earlier or each.status) in (HelmStatus.UNINSTALLING, HelmStatus.DEPLOYED, HelmStatus.SUPERSEDED):
+                unclear.discard(each.helm_release)
         return tuple(
             replace(each, earlier_status=found[each]) if found and each in found else each for each in revisions
         )
@@ -158,6 +164,22 @@ class HelmStorage:
         """
         await self._set_status(namespace, helm_release, revision, HelmStatus.FAILED, _ABANDONED)
 
+    async def status_before_uninstall(self, namespace: str, revision: Revision) -> HelmStatus | None:
+        """For ``end_uninstall``. None if an earlier attempt has overwritten it. Raises PortError."""
+        earlier = None if revision.status is HelmStatus.DEPLOYED else await self._earlier_status(namespace, revision)
+        return None if earlier is HelmStatus.DEPLOYED else earlier or revision.status
+
+    async def end_uninstall(self, namespace: str, revision: Revision, before: HelmStatus | None) -> None:
+        """Unlock what a failed uninstall has left, as it was ``before`` if nothing was deleted. Raises PortError."""
+        name, number = revision.helm_release, revision.revision
+        ended_at_hook = await self._earlier_status(namespace, revision) is HelmStatus.DEPLOYED
+        if not ended_at_hook or before is HelmStatus.UNINSTALLING:
+            await self._set_status(namespace, name, number, HelmStatus.FAILED, _PARTLY_REMOVED)
+        elif before is HelmStatus.DEPLOYED:
+            await self._set_status(namespace, name, number, before, _NOT_REMOVED, is_intact=True)
+        else:
+            await self._set_status(namespace, name, number, HelmStatus.FAILED, _ABANDONED, is_intact=before is not None)
+
     async def set_status(self, namespace: str, helm_release: str, revision: int, status: HelmStatus) -> None:
         """End a pending revision, supersede a deployed one, or reopen a failed one. Raises like ``unlock`` if not."""
         if not await self._set_status(namespace, helm_release, revision, status, ""):
@@ -165,9 +187,16 @@ class HelmStorage:
             raise ConflictError(msg)
 
     async def _set_status(
-        self, namespace: str, helm_release: str, revision: int, status: HelmStatus, description: str
+        self,
+        namespace: str,
+        helm_release: str,
+        revision: int,
+        status: HelmStatus,
+        description: str,
+        *,
+        is_intact: bool = False,
     ) -> bool:
-        """Returns whether the revision could get that status."""
+        """Returns whether the revision could get that status. ``is_intact`` takes back the mark of an uninstall."""
         user = plan.deployer_user(namespace)
         path = secrets_path(namespace, f"sh.helm.release.v1.{helm_release}.v{revision}")
         secret = await self._client.get(path, impersonate=user)
@@ -178,7 +207,9 @@ class HelmStorage:
             return False
         text = (secret.get("data") or {}).get("release", "")
         try:
-            secret["data"]["release"] = await asyncio.to_thread(_with_status, text, status, description)
+            secret["data"]["release"] = await asyncio.to_thread(
+                _with_status, text, status, description, is_intact=is_intact
+            )
         except (KeyError, TypeError, ValueError, zlib.error) as problem:
             msg = f"revision {revision} of {helm_release} in {namespace} cannot be read as a Helm release: {problem}"
             raise UnreachableError(msg) from problem
@@ -276,13 +307,24 @@ def _unpacked(text: str) -> dict[str, Any]:
 
 
 def _earlier_status(text: str) -> HelmStatus | None:
-    """Whether Helm began to uninstall a stored revision, or never completed it. Raises like ``_unpacked``."""
-    info = _unpacked(text)["info"]
+    """Whether Helm began to uninstall a stored revision, or never completed it. Raises like ``_unpacked``.
+
+    ``deployed`` if the uninstall got no further than its hooks. Helm has overwritten whether it was complete before.
+    """
+    release = _unpacked(text)
+    info = release["info"]
+    description = info.get("description") or ""
     # Helm writes a time that is not set as an empty string, or as the year 1.
     if not (info.get("deleted") or "0001").startswith("0001"):
-        return HelmStatus.UNINSTALLING
-    description = info.get("description") or ""
+        # Helm stores the success of the last of these hooks right before it deletes anything.
+        hooks = filter(_runs_before_deletion, release.get("hooks") or ())
+        is_at_hook = any(_ran_since(each, info["deleted"]) and each["last_run"]["phase"] == "Running" for each in hooks)
+        return HelmStatus.DEPLOYED if is_at_hook and description != _PARTLY_REMOVED else HelmStatus.UNINSTALLING
     return HelmStatus.FAILED if description == _ABANDONED or _INCOMPLETE.match(description) else None
+
+
+def _runs_before_deletion(hook: Mapping[str, Any]) -> bool:
+    return "pre-delete" in (hook.get("events") or ())
 
 
 def _recorded(text: str, uid: str) -> Recorded:
@@ -296,7 +338,8 @@ def _recorded(text: str, uid: str) -> Recorded:
     idle = split(*(hook.get("manifest") or "" for hook in hooks if not _ran_since(hook, began)))
     idle_objects = (*idle.objects, *idle.hooks)
     uncertain = split(*(hook.get("manifest") or "" for hook in hooks if _ran_since(hook, began) and _uncertain(hook)))
-    as_deployed = [_before_tests(hook) for hook in hooks]
+    as_deployed = [hook if _may_run_in_deployment(hook) else _before_first_run(hook) for hook in hooks]
+    before_removal = [_before_first_run(hook) if _runs_before_deletion(hook) else hook for hook in as_deployed]
     return Recorded(
         chart=str(metadata["name"]),
         chart_version=str(metadata["version"]),
@@ -304,6 +347,7 @@ def _recorded(text: str, uid: str) -> Recorded:
         objects=objects,
         contents=_contents(release, uid, as_deployed),
         contents_after_tests=_contents(release, uid, hooks) if as_deployed != list(hooks) else "",
+        contents_before_removal=_contents(release, uid, before_removal) if before_removal != as_deployed else "",
         idle_hooks=tuple(obj for obj in objects if obj in idle_objects),
         uncertain_hooks=(*uncertain.objects, *uncertain.hooks),
     )
@@ -328,12 +372,16 @@ def _contents(release: Mapping[str, Any], uid: str, hooks: Sequence[Mapping[str,
     return canonical_digest([uid, identity, release.get("manifest") or "", fields])
 
 
-def _before_tests(hook: Mapping[str, Any]) -> Mapping[str, Any]:
-    """A hook as it was deployed. When Helm runs a test without a delete policy, it stores its default as the policy."""
+def _may_run_in_deployment(hook: Mapping[str, Any]) -> bool:
+    events = hook.get("events") or ()
+    return events != ["test"] and not {"pre-delete", "post-delete"}.issuperset(events)
+
+
+def _before_first_run(hook: Mapping[str, Any]) -> Mapping[str, Any]:
+    """When Helm runs a hook without a delete policy, it stores its default as the policy."""
     has_default = hook.get("delete_policies") == ["before-hook-creation"]
     is_stated = "helm.sh/hook-delete-policy" in (hook.get("manifest") or "")
-    is_test = hook.get("events") == ["test"]
-    return {**hook, "delete_policies": None} if is_test and has_default and not is_stated else hook
+    return {**hook, "delete_policies": None} if has_default and not is_stated else hook
 
 
 def _may_follow(before: HelmStatus, status: HelmStatus) -> bool:
@@ -342,9 +390,11 @@ def _may_follow(before: HelmStatus, status: HelmStatus) -> bool:
     return before is HelmStatus.FAILED if status.pending else before.pending
 
 
-def _with_status(text: str, status: HelmStatus, description: str) -> str:
+def _with_status(text: str, status: HelmStatus, description: str, *, is_intact: bool) -> str:
     """The stored release with another status and, if there is one, another description."""
     release = _unpacked(text)
     release["info"] |= {"status": status.value, **({"description": description} if description else {})}
+    if is_intact:
+        release["info"].pop("deleted", None)
     packed = gzip.compress(json.dumps(release, ensure_ascii=False).encode(), compresslevel=9)
     return base64.b64encode(base64.b64encode(packed)).decode()

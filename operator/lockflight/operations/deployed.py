@@ -26,7 +26,7 @@ from lockflight.operations.objects import (
 )
 from lockflight.operations.session import Session
 from lockflight.policy.analysis.watch import is_watched
-from lockflight.policy.terms.progress import failed_watch, promoted_application
+from lockflight.policy.terms.progress import failed_watch, has_left_changes, promoted_application
 
 _STATUS_FOLLOWS: Final = timedelta(minutes=1)
 """Time after which the environment's status reflects a promotion."""
@@ -59,8 +59,11 @@ def _came_after(peer: Promotion, promotion: Promotion, application: str) -> bool
     if own is None or other is None or peer.metadata.uid == promotion.metadata.uid or peer.spec.left_in:
         return False
     same_target = peer.spec.environment_ref.name == promotion.spec.environment_ref.name
-    undone = peer.status.phase is Phase.ROLLED_BACK or (
-        peer.status.phase is Phase.ABORTED and other.remediation in ("Rollback", "None")
+    removed_nothing = peer.spec.action is Action.REMOVE and not has_left_changes(peer)
+    undone = (
+        removed_nothing
+        or peer.status.phase is Phase.ROLLED_BACK
+        or (peer.status.phase is Phase.ABORTED and other.remediation in ("Rollback", "None"))
     )
     is_later = other.started_at > own.started_at
     return same_target and promoted_application(peer) == application and is_later and not undone

@@ -115,10 +115,12 @@ class Recorded:
     """What versions before 0.2.0 stored as ``contents`` if a test without a delete policy had already run."""
     stored: str = field(default="", compare=False)
     """Like ``Revision.stored``, at the time when this was read."""
+    contents_before_removal: str = ""
+    """What ``contents`` was if a failed removal was the first to run a hook that has other events, too."""
 
     def has_contents(self, digest: str) -> bool:
         """Whether the revision is the one for which this digest was stored."""
-        return digest in (self.contents, self.contents_after_tests or self.contents)
+        return digest in (self.contents, *filter(None, (self.contents_after_tests, self.contents_before_removal)))
 
     @property
     def applied(self) -> tuple[Mapping[str, Any], ...]:

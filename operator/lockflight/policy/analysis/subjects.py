@@ -47,9 +47,14 @@ def _last_change(promotion: Promotion, peers: Iterable[Promotion]) -> Promotion 
         if own is not None
         and (status := peer.status).execution is not None
         and status.execution.started_at <= own.started_at
-        and (status.verified_at is not None or peer.spec.action is Action.REMOVE)
+        and (status.verified_at is not None or _has_removed(peer))
     ]
     return max(earlier, key=lambda entry: entry[:2])[2] if earlier else None
+
+
+def _has_removed(promotion: Promotion) -> bool:
+    has_removed_part = any(each.state == "Removed" for each in promotion.status.components)
+    return promotion.spec.action is Action.REMOVE and (promotion.status.phase is Phase.SUCCEEDED or has_removed_part)
 
 
 def subjects(

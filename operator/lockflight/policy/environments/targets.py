@@ -15,11 +15,11 @@ from lockflight.policy.environments.running import is_mixed
 from lockflight.policy.snapshot import ApplicationReleases
 from lockflight.policy.terms.helm_history import is_complete, settled_revision
 from lockflight.policy.terms.helm_history import revisions_from_status as revisions_from_status
-from lockflight.policy.terms.plan import DIGEST_VERSION, Revision, short_digest
+from lockflight.policy.terms.plan import DIGEST_VERSION, HelmStatus, Revision, short_digest
 from lockflight.policy.terms.progress import PARTLY_REMOVED as PARTLY_REMOVED
 from lockflight.policy.terms.progress import RunningPeriod as RunningPeriod
 from lockflight.policy.terms.progress import execution_order as execution_order
-from lockflight.policy.terms.progress import execution_start
+from lockflight.policy.terms.progress import execution_start, has_left_changes
 from lockflight.policy.terms.progress import promoted_application as promoted_application
 
 # A revision is Lockflight's own if its number was recorded in a status before Helm started. Labels prove nothing:
@@ -43,6 +43,8 @@ class RevisionLedger:
     """UIDs of the promotions whose releases run, according to the Environment."""
     handed_over: Mapping[str, int] = field(default_factory=dict)
     """The revision at which a Helm release was handed over. Once others have deployed it, its past is theirs, too."""
+    failed: frozenset[tuple[str, int]] = frozenset()
+    """Helm release and number of the revisions at which a promotion has failed."""
 
 
 def revision_ledger(promotions: Iterable[Promotion], targets: Iterable[TargetStatus]) -> RevisionLedger:
@@ -51,7 +53,8 @@ def revision_ledger(promotions: Iterable[Promotion], targets: Iterable[TargetSta
     contents: dict[tuple[str, int], str] = {}
     uids, unrecorded = set(), set()
     # The latest last: numbers are used again after a cluster was restored from a backup.
-    for promotion in sorted(tracked_promotions(promotions), key=execution_order):
+    in_order = sorted(tracked_promotions(promotions), key=execution_order)
+    for promotion in in_order:
         uids.add(promotion.metadata.uid)
         execution = promotion.status.execution
         forward = promotion.spec.action is Action.DEPLOY and not (execution and execution.remediation)
@@ -75,7 +78,15 @@ def revision_ledger(promotions: Iterable[Promotion], targets: Iterable[TargetSta
         shown.add(target.promotion_uid)
         for row in target.revisions:
             plans.setdefault(row.helm_release, {}).setdefault(row.revision, "")
-    return RevisionLedger(plans, contents, frozenset(uids), frozenset(unrecorded), frozenset(shown))
+    return RevisionLedger(
+        plans, contents, frozenset(uids), frozenset(unrecorded), frozenset(shown), failed=_failed_revisions(in_order)
+    )
+
+
+def _failed_revisions(in_order: Iterable[Promotion]) -> frozenset[tuple[str, int]]:
+    components = (each for promotion in in_order for each in promotion.status.components if each.numbers)
+    states = {(each.helm_release, each.numbers[-1]): each.state for each in components}
+    return frozenset(key for key, state in states.items() if state in ("Failed", "Aborted"))
 
 
 def _unrecorded_components(promotion: Promotion) -> tuple[ComponentStatus, ...]:
@@ -88,7 +99,7 @@ def _unrecorded_components(promotion: Promotion) -> tuple[ComponentStatus, ...]:
 
 def without_foreign_labels(revisions: Iterable[Revision], ledger: RevisionLedger) -> tuple[Revision, ...]:
     """The revisions, with Lockflight's labels removed from those that it did not make."""
-    result = tuple(revisions)
+    result = tuple(_with_known_failure(each, ledger) for each in revisions)
     first: dict[tuple[str, str], int] = {}
     for r in result:
         key = r.helm_release, r.promotion_uid
@@ -127,6 +138,13 @@ def _made_by_lockflight(revision: Revision, ledger: RevisionLedger, first: Mappi
     # Its promotion was deleted. Copied labels appear after the original, and revisions newer than the recorded ones are
     # not Lockflight's, except for a pending one left by an operator that crashed before recording it.
     return original and (not own_revisions or revision.revision < max(own_revisions) or revision.status.pending)
+
+
+def _with_known_failure(revision: Revision, ledger: RevisionLedger) -> Revision:
+    """A removal overwrites Helm's record of whether a revision was complete. Its promotion still knows."""
+    has_failed = (revision.helm_release, revision.revision) in ledger.failed
+    is_mistaken = has_failed and revision.earlier_status is HelmStatus.DEPLOYED
+    return replace(revision, earlier_status=HelmStatus.FAILED) if is_mistaken else revision
 
 
 def _without_labels(revision: Revision) -> Revision:
@@ -292,10 +310,11 @@ def _apply_removal(rows: dict[str, TargetStatus], promotion: Promotion) -> None:
 
 
 def _removes(row: TargetStatus, promotion: Promotion) -> bool:
-    """Whether ``promotion`` has started to remove the application in ``row``."""
+    """Whether ``promotion`` has started to remove the application in ``row``, and did not end without effect."""
     execution, plan = promotion.status.execution, promotion.status.plan
     return (
         execution is not None
+        and execution.remediation != "None"
         and plan is not None
         and plan.namespace == row.namespace
         and row.application == promoted_application(promotion)
@@ -542,7 +561,8 @@ def _belongs_to_release(promotion: Promotion, release: Release, digest: str) -> 
 def _restored_at(promotion: Promotion) -> datetime | None:
     """When the previous release was running again; None if it is not."""
     status = promotion.status
-    if status.phase is Phase.ROLLED_BACK:
+    removed_nothing = promotion.spec.action is Action.REMOVE and not has_left_changes(promotion)
+    if status.phase is Phase.ROLLED_BACK or removed_nothing:
         return status.finished_at
     returned = status.execution is not None and status.execution.remediation in ("Rollback", "None")
     return status.finished_at if status.phase is Phase.ABORTED and returned else None

@@ -123,7 +123,7 @@ class Revision:
     artifact: str = ""
     """First 40 hexadecimal digits of the digest that was pinned in the tool's object."""
     earlier_status: HelmStatus | None = field(default=None, compare=False, kw_only=True)
-    """``failed`` or ``uninstalling``, if ``status`` hides that. Only read back to the revision that runs."""
+    """What ``status`` hides: ``failed``, ``uninstalling``, or ``deployed`` after a removal that deleted nothing."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from lockflight.api.analysis import AnalysisState, WatchStatus
-from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus, StepStatus, WaveStatus
+from lockflight.api.promotion import Phase, Promotion, PromotionStatus, StepStatus, WaveStatus
 
 DONE_WAVE_STATES: Final = ("Deployed", "Unchanged")
 PARTLY_REMOVED: Final = "PartlyRemoved"
@@ -35,7 +35,7 @@ def has_left_changes(promotion: Promotion) -> bool:
     status = promotion.status
     if status.execution is None or status.phase is Phase.ROLLED_BACK or promotion.spec.left_in:
         return False
-    if any(wave.state == "Deployed" for wave in status.waves) or promotion.spec.action is Action.REMOVE:
+    if any(wave.state == "Deployed" for wave in status.waves):
         return True
     if status.execution.remediation in ("Rollback", "Uninstall"):
         # A back-out can fail.

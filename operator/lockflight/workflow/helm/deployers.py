@@ -23,7 +23,7 @@ from lockflight.ports.deployer import Deployer, RecordIntent, Rollback
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import ApplyOptions, HelmJob, HelmOutcome, HelmResult
 from lockflight.workflow.gather.clusters import observe_tool
-from lockflight.workflow.helm.pin import Action, ActionError, Component, action_on, request_for
+from lockflight.workflow.helm.pin import ActionError, Component, action_on, request_for
 from lockflight.workflow.helm.tool_deployer import ToolDeployer
 from lockflight.workflow.runtime.deps import Deps
 
@@ -80,6 +80,27 @@ async def stop_tools(deps: Deps, component: Component, timeout: timedelta) -> He
     return None
 
 
+async def pinned_tools(deps: Deps, component: Component) -> list[tuple[Tool, ToolObjects]]:
+    """The tools that apply the deployed revision. Raises PortError."""
+    observed = [(tool, await observe_tool(deps, component.site(tool))) for tool in component.tools]
+    artifact = running.artifact if (running := component.running) else None
+    return [
+        (tool, found)
+        for tool, found in observed
+        if not isinstance(found, PlanProblem) and found.pinned and short_digest(found.pinned) == artifact
+    ]
+
+
+async def pin_again(
+    deps: Deps, component: Component, timeout: timedelta, pinned: Sequence[tuple[Tool, ToolObjects]]
+) -> None:
+    """Restore the result of ``pinned_tools`` after an action that has changed nothing. Raises PortError."""
+    for tool, objects in pinned:
+        # The failure of the action itself is what people need to see.
+        with suppress(ActionError, RefusedError), action_on(deps, component, timeout) as steps:
+            await steps.pin(tool, objects.name, request_for(deps, objects.repository, objects.pinned))
+
+
 async def halt_tools(deps: Deps, component: Component, returns_to: int = 0) -> str:
     """After a failure, unpin the tools if one could still apply what has failed. Raises PortError.
 
@@ -133,7 +154,7 @@ class HelmDeployer:
         if not self._component.tools and not self._component.transfer:
             return await self._run_helm(action)
         with action_on(self._deps, self._component, action.timeout) as steps:
-            pinned = await self._pinned()
+            pinned = await pinned_tools(self._deps, self._component)
             try:
                 await steps.unpin_tools()
                 await steps.transfer_objects(DeployerType.HELM, checks_owner=isinstance(action, HelmJob))
@@ -147,8 +168,7 @@ class HelmDeployer:
                 result = ActionError(f"the API server refused a request: {error}").result()
         if pinned and result.outcome is not HelmOutcome.SUCCEEDED and not await self._has_new_revision():
             # There is nothing to roll back, so nothing else would let the tool continue.
-            with action_on(self._deps, self._component, action.timeout) as steps:
-                await self._pin_again(steps, pinned)
+            await pin_again(self._deps, self._component, action.timeout, pinned)
         return result
 
     async def _run_helm(self, action: HelmJob | Rollback) -> HelmResult:
@@ -178,26 +198,8 @@ class HelmDeployer:
             refs += [ref_of(obj, namespace) for obj in (recorded.objects if recorded else ()) if not is_hook(obj)]
         return [ref for ref in dict.fromkeys(refs) if ref.name]
 
-    async def _pinned(self) -> list[tuple[Tool, ToolObjects]]:
-        """The tools that apply the deployed revision."""
-        observed = [
-            (tool, await observe_tool(self._deps, self._component.site(tool))) for tool in self._component.tools
-        ]
-        artifact = running.artifact if (running := self._component.running) else None
-        return [
-            (tool, found)
-            for tool, found in observed
-            if not isinstance(found, PlanProblem) and found.pinned and short_digest(found.pinned) == artifact
-        ]
-
     async def _has_new_revision(self) -> bool:
         component = self._component
         now = await self._deps.helm.revisions(component.namespace, None)
         before, after = (newest_revision(each, component.helm_release) for each in (component.revisions, now))
         return before is None or after is None or after.revision > before.revision
-
-    async def _pin_again(self, steps: Action, pinned: Sequence[tuple[Tool, ToolObjects]]) -> None:
-        for tool, objects in pinned:
-            # The failure of the action itself is what people need to see.
-            with suppress(ActionError, RefusedError):
-                await steps.pin(tool, objects.name, request_for(self._deps, objects.repository, objects.pinned))

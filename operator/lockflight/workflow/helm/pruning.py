@@ -351,7 +351,7 @@ async def _settle(run: Run, account: _Account, may_delete: Collection[str], *, d
         if owner not in own or (is_definition(live) and at(live, "metadata", "labels", DIGEST_LABEL)):
             continue
         if key in account.holders:
-            if is_spared(live) or owner not in account.holders[key]:
+            if is_spared(live) or owner not in account.holders[key] or _was_left_behind(live, namespace):
                 held[ref] = account.holders[key]
         elif deletes and key not in account.hooks and (is_spared(live) or owner == account.leaving):
             if name not in may_delete and await _holds_data(run, unsettled[key], live, account.generated):
@@ -362,8 +362,9 @@ async def _settle(run: Run, account: _Account, may_delete: Collection[str], *, d
     def edit(ref: Ref, live: Manifest) -> Manifest | None:
         if ref in kept:
             return {**(metadata_to_spare(live) or {}), **metadata_to_leave_behind()}
-        metadata = {} if owner_of(live, namespace) in held[ref] else metadata_to_hand_over(held[ref][0])
-        return {**metadata, "annotations": {**metadata.get("annotations", {}), **annotations_to_unspare(live)}}
+        owner = owner_of(live, namespace)
+        metadata = metadata_to_hand_over(owner if owner in held[ref] else held[ref][0])
+        return {**metadata, "annotations": {**metadata["annotations"], **annotations_to_unspare(live)}}
 
     edited = [*held, *(kept if account.leaving else ())]
     if edited or gone:
@@ -371,6 +372,10 @@ async def _settle(run: Run, account: _Account, may_delete: Collection[str], *, d
     await edit_metadata(run.deps, run.namespace, edited, edit)
     await _delete_unused(run, account, gone)
     return kept
+
+
+def _was_left_behind(live: Manifest, namespace: str) -> bool:
+    return is_kept(live) and not is_owned_by(live, namespace, owner_of(live, namespace))
 
 
 async def _delete_unused(run: Run, account: _Account, objects: Mapping[Identity, Manifest]) -> None:

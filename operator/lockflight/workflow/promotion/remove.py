@@ -1,17 +1,20 @@
 """Remove an application from its target, as a promotion with action Remove asks for."""
 
+from contextlib import suppress
 from datetime import datetime
 
 from lockflight.api.promotion import ComponentStatus, Phase, RemovedStatus
 from lockflight.policy.environments.pruning import describe_kept
 from lockflight.policy.environments.revisions import newest_revision
+from lockflight.policy.terms.helm_history import is_complete
 from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmOutcome, HelmResult
 from lockflight.workflow.audit import trail
 from lockflight.workflow.gather.gatherer import Gathered
-from lockflight.workflow.helm.deployers import stop_tools
+from lockflight.workflow.helm.deployers import pin_again, pinned_tools, stop_tools
 from lockflight.workflow.helm.interrupted import record_repeated_hooks
-from lockflight.workflow.helm.pruning import uninstall_component
+from lockflight.workflow.helm.pruning import settle, uninstall_component
 from lockflight.workflow.helm.run import Failure, Run, seal_intent, succeeded, with_causes
 from lockflight.workflow.helm.start_problems import Awaited
 from lockflight.workflow.promotion.phases import finished_status, permission_revoked
@@ -43,11 +46,20 @@ async def remove(run: Run, gathered: Gathered, *, is_bound: bool, resumed: bool)
             break
     until = await finish_cluster(run, gathered.snapshot.environment) if failure is None else None
     if until is None:
-        await _finish_removal(run, failure)
+        is_intact = (
+            failure is not None and bool(uninstalled) and all(_is_intact(run, row.helm_release) for row in uninstalled)
+        )
+        await _finish_removal(run, failure, is_intact=is_intact)
     return until
 
 
-async def _finish_removal(run: Run, failure: Failure | None) -> None:
+def _is_intact(run: Run, helm_release: str) -> bool:
+    """Whether nothing of it was deleted, according to the revisions that were read last."""
+    top = newest_revision(run.revisions, helm_release)
+    return top is not None and is_complete(top) and not top.status.pending
+
+
+async def _finish_removal(run: Run, failure: Failure | None, *, is_intact: bool = False) -> None:
     rows = run.status.components
     removed = [row.helm_release for row in rows if row.state in _DONE]
     remaining = [row.helm_release for row in rows if row.state not in _DONE]
@@ -64,7 +76,10 @@ async def _finish_removal(run: Run, failure: Failure | None) -> None:
         if hands_over:
             parts = [failure.message, "nothing was deleted, and it is still managed here"]
         message = f"{'; '.join(parts)}; remove it again, or promote what should run there"
-    await run.save(finished_status(run.status, phase, phase.value, message, now, generation=generation))
+    status = finished_status(run.status, phase, phase.value, message, now, generation=generation)
+    if is_intact and not removed and status.execution is not None:
+        status = status.with_fields(execution=status.execution.with_fields(remediation="None"))
+    await run.save(status)
     run.announce(phase, message)
     await trail.seal_promotion(run.deps, run.promotion)
 
@@ -93,13 +108,21 @@ async def _remove_component(
     if run.promotion.spec.hands_over:
         return await _hand_over(run, row)
     kept: list[str] = []
+    pinned = await pinned_tools(run.deps, run.component(name))
     result = await _uninstall(run, name, kept)
     is_done, aborted = succeeded(result), run.running.aborted.is_set()
     message = (describe_kept(kept) if is_done else "") or result.message
     run.note(row.name, _REMOVED if is_done else "Aborted" if aborted else "Failed", revision=0, message=message)
-    await run.save(run.status)
     if is_done:
+        await run.save(run.status)
         return None
+    # Lost rights may be why it has failed.
+    run.revisions = ()
+    with suppress(RefusedError):
+        run.revisions = await run.history()
+        if _is_intact(run, name):
+            await settle(run, deletes=False)
+            await pin_again(run.deps, run.component(name), run.timeout, pinned)
     problem = f"{run.running.abort_message} while removing" if aborted else "could not remove"
     return Failure(f"{problem} {name}: {result.message}", aborted=aborted)
 

@@ -28,3 +28,18 @@ spec:
     - name: migration
       image: {{ .Values.image }}
 {{- end }}
+{{- with .Values.failRemoval }}
+---
+apiVersion: v1
+kind: Pod
+metadata:
+  name: {{ $.Release.Name }}-deregister
+  annotations:
+    helm.sh/hook: {{ . }}
+    lockflight.dev/kwok-fail: "true"
+spec:
+  restartPolicy: Never
+  containers:
+    - name: deregister
+      image: {{ $.Values.image }}
+{{- end }}
