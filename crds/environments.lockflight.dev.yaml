@@ -2804,6 +2804,14 @@ spec:
                             description: Name of the Helm release.
                             maxLength: 253
                             type: string
+                          liveVersions:
+                            description: The versions of its live objects, if a later action stopped halfway and left
+                              another one.
+                            items:
+                              maxLength: 253
+                              type: string
+                            maxItems: 32
+                            type: array
                           plan:
                             description: First 40 characters of the digest of the plan that deployed it.
                             maxLength: 253
@@ -3108,6 +3116,43 @@ spec:
                   type: object
                 maxItems: 256
                 type: array
+              returningValues:
+                description: The values that a rollback would bring back, for the last three earlier releases of each
+                  application. A release that had today's values is not listed.
+                items:
+                  description: How the values that a release had here differ from today's. It names them, and contains
+                    none.
+                  properties:
+                    count:
+                      description: How many values differ.
+                      format: int64
+                      type: integer
+                    fromSecrets:
+                      description: How many of them come from Secrets today.
+                      format: int64
+                      type: integer
+                    pending:
+                      description: 'true: some of today''s were not deployed with what runs, so its change does not cover
+                        them.'
+                      type: boolean
+                    pointers:
+                      description: JSON pointers of the first values that differ, beginning with those from Secrets.
+                      items:
+                        maxLength: 128
+                        type: string
+                      maxItems: 8
+                      type: array
+                    release:
+                      description: The Release that a rollback returns to.
+                      maxLength: 253
+                      type: string
+                  required:
+                  - release
+                  - pointers
+                  - count
+                  type: object
+                maxItems: 256
+                type: array
               running:
                 description: Running releases, as shown by kubectl get.
                 maxLength: 65536
@@ -3177,6 +3222,14 @@ spec:
                             description: Name of the Helm release.
                             maxLength: 253
                             type: string
+                          liveVersions:
+                            description: The versions of its live objects, if a later action stopped halfway and left
+                              another one.
+                            items:
+                              maxLength: 253
+                              type: string
+                            maxItems: 32
+                            type: array
                           plan:
                             description: First 40 characters of the digest of the plan that deployed it.
                             maxLength: 253

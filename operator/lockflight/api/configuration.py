@@ -40,3 +40,30 @@ class ConfigurationStatus(Schema):
 ConfigurationRows = Annotated[
     tuple[ConfigurationStatus, ...], Field(max_length=256, json_schema_extra=keyed("application"))
 ]
+
+
+MAX_NAMED_VALUES: Final = 8
+MAX_POINTER: Final = 128
+MAX_RETURNING: Final = 256
+
+
+class ReturningValues(Schema):
+    """How the values that a release had here differ from today's. It names them, and contains none."""
+
+    release: ObjectName = Field(description="The Release that a rollback returns to.")
+    pointers: Annotated[
+        tuple[Annotated[str, Field(max_length=MAX_POINTER)], ...], Field(max_length=MAX_NAMED_VALUES)
+    ] = Field(description="JSON pointers of the first values that differ, beginning with those from Secrets.")
+    count: int = Field(description="How many values differ.")
+    from_secrets: int = Field(0, description="How many of them come from Secrets today.")
+    pending: bool = Field(
+        False, description="true: some of today's were not deployed with what runs, so its change does not cover them."
+    )
+
+    def __str__(self) -> str:
+        names = [f"{each} (from a Secret)" for each in self.pointers[: self.from_secrets]]
+        more = self.count - len(self.pointers)
+        return ", ".join((*names, *self.pointers[self.from_secrets :])) + (f" and {more} more" if more else "")
+
+
+ReturningValuesRows = Annotated[tuple[ReturningValues, ...], Field(max_length=MAX_RETURNING)]

@@ -38,7 +38,7 @@ from lockflight.api.common import (
     rules,
     validations,
 )
-from lockflight.api.configuration import ConfigurationRows
+from lockflight.api.configuration import ConfigurationRows, ReturningValuesRows
 from lockflight.api.deployer import Deployer
 from lockflight.api.environment_rules import (
     Access,
@@ -689,6 +689,11 @@ class EnvironmentStatus(RuleStatus):
     drift: DriftRows = Field((), description="Targets that differ from their last promotion.")
     scaled: Annotated[tuple[ScaledWorkload, ...], Field(max_length=MAX_SCALED)] | None = Field(
         None, description="In UAT and Production: workloads that were scaled by hand, as the rules permit."
+    )
+    returning_values: ReturningValuesRows | None = Field(
+        None,
+        description="The values that a rollback would bring back, for the last three earlier releases of each "
+        "application. A release that had today's values is not listed.",
     )
     configuration: ConfigurationRows = Field(
         (),

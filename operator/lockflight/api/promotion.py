@@ -37,6 +37,7 @@ from lockflight.api.common import (
     keyed,
     rules,
 )
+from lockflight.api.configuration import ReturningValues
 from lockflight.api.coverage import Coverage
 from lockflight.api.deployer import ToolStatus
 from lockflight.api.failure_log import FailureLog
@@ -110,12 +111,25 @@ class PromotionSpec(WithRemovalOptions):
     model_config = rules(
         *(
             fixed(f, f"{f} of a promotion cannot be changed: create another promotion")
-            for f in ("releaseRef", "environmentRef", "changeRequestRef", "action", "reason", "removal")
+            for f in (
+                "releaseRef",
+                "environmentRef",
+                "changeRequestRef",
+                "action",
+                "reason",
+                "removal",
+                "currentValues",
+            )
         ),
         Cel(
             "!has(self.removal) || (has(self.action) && self.action == 'Remove')",
             "removal is only allowed with action Remove",
             "removal",
+        ),
+        Cel(
+            "!has(self.currentValues) || !self.currentValues || (has(self.action) && self.action == 'Rollback')",
+            "currentValues is only allowed with action Rollback",
+            "currentValues",
         ),
         Cel(
             "!(has(oldSelf.abort) && oldSelf.abort) || (has(self.abort) && self.abort)",
@@ -141,6 +155,11 @@ class PromotionSpec(WithRemovalOptions):
         None, description="Why its creator asks for it, such as for a rollback. Sealed in the audit trail."
     )
     removal: RemovalOptions | None = None
+    current_values: bool | None = Field(
+        None,
+        description="true: a rollback applies the release with the environment's values of today. Default: with those "
+        "that it had then.",
+    )
 
 
 class Outcome(StrEnum):
@@ -296,6 +315,9 @@ class ComponentStatus(Schema):
 
     repeated_hooks: Annotated[tuple[ObjectName, ...], Field(max_length=MAX_REPEATED_HOOKS)] | None = Field(
         None, description="Hooks, as KIND/NAME, that may have run twice, because an interruption lost their result."
+    )
+    left_out: Annotated[tuple[Annotated[str, Field(max_length=320)], ...], Field(max_length=MAX_REPLACED)] | None = (
+        Field(None, description="Objects, as KIND/NAME, that its rollback leaves out, because their kind is gone.")
     )
 
     @property
@@ -503,6 +525,9 @@ class PromotionStatus(Schema):
     )
     adoption: bool | None = Field(
         None, description="true: it adopts what already runs, and deploys and tests nothing. See adopts of the Release."
+    )
+    returning_values: ReturningValues | None = Field(
+        None, description="For a rollback without currentValues: the earlier values that it brings back."
     )
 
 

@@ -23,6 +23,10 @@ class RunningComponent(Schema):
     verified: bool = Field(description="Whether that deployment was verified.")
     verified_at: Time | None = Field(None, description="If so, when the Release was last verified here.")
     adopted: bool | None = Field(None, description="true: the Release was adopted as it ran, and not tested.")
+    live_versions: Annotated[tuple[ObjectName, ...], Field(max_length=MAX_RUNNING)] | None = Field(
+        None,
+        description="The versions of its live objects, if a later action stopped halfway and left another one.",
+    )
 
 
 RunningComponents = Annotated[tuple[RunningComponent, ...], Field(max_length=MAX_RUNNING)]

@@ -11,6 +11,7 @@ from lockflight.api import reasons
 from lockflight.api.artifacts import Artifact
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.changesystem import ChangeSystem
+from lockflight.api.configuration import ReturningValues
 from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment, EnvironmentSpec
 from lockflight.api.former_arguments import with_former_order
@@ -332,6 +333,10 @@ class Snapshot:
     """The latest promotions to the target according to the audit trail. Only the operator knows them."""
     companions: Companions | None = None
     """Before the deployment: the releases that belong together with this one."""
+    returning_values: ReturningValues | None = None
+    """Before a rollback: how the values of its revisions differ from today's. Only the operator knows."""
+    gone_objects: Mapping[str, bool] = field(default_factory=dict)
+    """Before the start: the objects of the way back whose kind is gone, and whether each is a workload."""
 
     @property
     def assumptions(self) -> frozenset[str]:

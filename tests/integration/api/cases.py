@@ -491,6 +491,21 @@ CASES = [
         )
     ),
     # Removals
+    _fixed(
+        "Promotion",
+        "currentValues",
+        _PROMOTION,
+        instead={"spec.currentValues": DROP},
+        also={},
+        before={"spec.action": "Rollback", "spec.currentValues": True},
+    ),
+    Case(
+        "Promotion",
+        "spec",
+        "currentValues is only allowed with action Rollback",
+        {"spec.action": "Rollback", "spec.currentValues": True},
+        {"spec.action": "Deploy", "spec.currentValues": True},
+    ),
     *(
         case
         for kind, is_fixed in (

@@ -131,6 +131,10 @@ spec:
                 required:
                 - name
                 type: object
+              currentValues:
+                description: 'true: a rollback applies the release with the environment''s
+                  values of today. Default: with those that it had then.'
+                type: boolean
               environmentRef:
                 description: Environment to deploy to.
                 properties:
@@ -229,9 +233,18 @@ spec:
               message: 'removal of a promotion cannot be changed: create another promotion'
               rule: has(self.removal) == has(oldSelf.removal) && (!has(self.removal)
                 || self.removal == oldSelf.removal)
+            - fieldPath: .currentValues
+              message: 'currentValues of a promotion cannot be changed: create another
+                promotion'
+              rule: has(self.currentValues) == has(oldSelf.currentValues) && (!has(self.currentValues)
+                || self.currentValues == oldSelf.currentValues)
             - fieldPath: .removal
               message: removal is only allowed with action Remove
               rule: '!has(self.removal) || (has(self.action) && self.action == ''Remove'')'
+            - fieldPath: .currentValues
+              message: currentValues is only allowed with action Rollback
+              rule: '!has(self.currentValues) || !self.currentValues || (has(self.action)
+                && self.action == ''Rollback'')'
             - fieldPath: .abort
               message: 'an aborted promotion cannot be resumed: create another one'
               rule: '!(has(oldSelf.abort) && oldSelf.abort) || (has(self.abort) &&
@@ -829,6 +842,14 @@ spec:
                         type: object
                       maxItems: 32
                       type: array
+                    leftOut:
+                      description: Objects, as KIND/NAME, that its rollback leaves
+                        out, because their kind is gone.
+                      items:
+                        maxLength: 320
+                        type: string
+                      maxItems: 32
+                      type: array
                     made:
                       description: All Helm revisions that this promotion created
                         or is about to create, recorded before Helm starts. Any other
@@ -1361,6 +1382,14 @@ spec:
                       description: Name of the Helm release.
                       maxLength: 253
                       type: string
+                    liveVersions:
+                      description: The versions of its live objects, if a later action
+                        stopped halfway and left another one.
+                      items:
+                        maxLength: 253
+                        type: string
+                      maxItems: 32
+                      type: array
                     plan:
                       description: First 40 characters of the digest of the plan that
                         deployed it.
@@ -1641,6 +1670,40 @@ spec:
                 maxLength: 71
                 pattern: ^sha256:[0-9a-f]{64}$
                 type: string
+              returningValues:
+                description: 'For a rollback without currentValues: the earlier values
+                  that it brings back.'
+                properties:
+                  count:
+                    description: How many values differ.
+                    format: int64
+                    type: integer
+                  fromSecrets:
+                    description: How many of them come from Secrets today.
+                    format: int64
+                    type: integer
+                  pending:
+                    description: 'true: some of today''s were not deployed with what
+                      runs, so its change does not cover them.'
+                    type: boolean
+                  pointers:
+                    description: JSON pointers of the first values that differ, beginning
+                      with those from Secrets.
+                    items:
+                      maxLength: 128
+                      type: string
+                    maxItems: 8
+                    type: array
+                  release:
+                    description: The Release that a rollback returns to.
+                    maxLength: 253
+                    type: string
+                required:
+                - release
+                - pointers
+                - count
+                type: object
+                x-kubernetes-map-type: atomic
               route:
                 description: The route of a release, and on whose authority it takes
                   it.
@@ -2863,6 +2926,14 @@ spec:
                               - object
                               - field
                               type: object
+                            maxItems: 32
+                            type: array
+                          leftOut:
+                            description: Objects, as KIND/NAME, that its rollback
+                              leaves out, because their kind is gone.
+                            items:
+                              maxLength: 320
+                              type: string
                             maxItems: 32
                             type: array
                           made:

@@ -143,7 +143,7 @@ def _made_by_lockflight(revision: Revision, ledger: RevisionLedger, first: Mappi
 def _with_known_failure(revision: Revision, ledger: RevisionLedger) -> Revision:
     """A removal overwrites Helm's record of whether a revision was complete. Its promotion still knows."""
     has_failed = (revision.helm_release, revision.revision) in ledger.failed
-    is_mistaken = has_failed and revision.earlier_status is HelmStatus.DEPLOYED
+    is_mistaken = has_failed and revision.earlier_status is not None and is_complete(revision)
     return replace(revision, earlier_status=HelmStatus.FAILED) if is_mistaken else revision
 
 
