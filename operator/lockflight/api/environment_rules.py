@@ -394,11 +394,19 @@ class Debt(Schema):
     images: Annotated[tuple[Image, ...], Field(max_length=MAX_OWED_IMAGES)] | None = Field(
         None, description="For Evidence: the images that had no fresh scan, in any cluster."
     )
+    release: ObjectName | None = Field(
+        None, description="The untested Release to which the change was rolled back. Default: that of the change."
+    )
+    lapsed: bool | None = Field(None, description="true: it was not made up for, but its release no longer ran.")
+    how_to_settle: Annotated[str, Field(max_length=1024)] | None = Field(
+        None, description="While it is open: the next step."
+    )
 
     @property
-    def key(self) -> tuple[str, str | None, str | None]:
+    def key(self) -> tuple[str | None, ...]:
         """Identifies a debt within its change."""
-        return self.gate, self.environment, self.upstream
+        key = self.gate, self.environment, self.upstream
+        return (*key, self.release) if self.release else key
 
 
 RATIFICATION = "Ratification"

@@ -40,7 +40,7 @@ from lockflight.operations.reading import zone_of_stack
 from lockflight.policy.changes.automatic import promotion_name
 from lockflight.policy.changes.emergency import SETTLED_BY_REVIEW, acceptance
 from lockflight.policy.changes.story import story_of
-from lockflight.policy.terms.debts import open_debts
+from lockflight.policy.terms.debts import debt_title, open_debts
 
 
 @click.command(cls=Command)
@@ -162,7 +162,7 @@ def _show(change: ChangeRequest, zone: ZoneInfo | None) -> None:
         )
     for row in status.debts:
         state_text = f"settled: {row.settled_by}" if row.settled_by else f"owed until {output.when(row.due_by, zone)}"
-        output.line(f"{row.gate}{f' of {row.upstream}' if row.upstream else ''}: {state_text}", 2)
+        output.line(f"{debt_title(row)}: {state_text}", 2)
     for finding in status.findings:
         output.line(f"{finding.object}: {finding.what}{f' by {finding.changed_by}' if finding.changed_by else ''}", 2)
 

@@ -9,6 +9,7 @@ import click
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import find
 from lockflight.api.environment import Environment
+from lockflight.api.environment_rules import Debt
 from lockflight.api.kinds import Living
 from lockflight.api.promotion import Outcome, Phase, Promotion
 from lockflight.api.reasons import APPROVED
@@ -27,7 +28,7 @@ from lockflight.operations.reading import read_displaced, read_fates, readable_o
 from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.environments.fates import Fates
 from lockflight.policy.environments.health_text import health_lines
-from lockflight.policy.terms.debts import describe_debt, open_debts
+from lockflight.policy.terms.debts import SETTLED_BY_REVIEW, acceptance, describe_debt, in_working_order, open_debts
 from lockflight.policy.terms.internal_errors import internal_error_of
 
 if TYPE_CHECKING:
@@ -94,8 +95,20 @@ def _explain_change(app: App, change: ChangeRequest) -> None:
         return
     output.heading(f"change {name}: {phase.value}")
     output.line(message, 2)
-    _show_section("Still to settle", (describe_debt(each, app.now()) for each in debts))
+    if debts:
+        _show_debts(app, in_working_order(debts))
     output.note(f"to see what it changes, and all decisions: {app.command(f'diff {name}')}")
+
+
+def _show_debts(app: App, debts: Sequence[Debt]) -> None:
+    click.echo()
+    output.heading("Still to settle")
+    for debt in debts:
+        output.line(describe_debt(debt, app.now()), 2)
+        if debt.how_to_settle:
+            output.line(f"next: {debt.how_to_settle}", 6)
+    if options := acceptance(each for each in debts if each.gate not in SETTLED_BY_REVIEW):
+        output.note(f"a role that ratifies can accept what cannot be made up for, in a review with{options}")
 
 
 def _internal_errors(app: App, release: str, promotions: Sequence[Promotion]) -> list[str]:

@@ -229,7 +229,7 @@ def test_a_review_does_not_replace_ratification(gates: list[str], accepts: list[
     if by in ("jo@example", "system:serviceaccount:a:b"):
         assert not done
     elif by == "erin@example" or role != "cab":
-        assert done <= {"Cadence", "ChangeWindow", REVIEW}
+        assert done <= {"Cadence", "ChangeWindow", "PauseBetweenClusters", REVIEW}
 
 
 def test_a_settled_debt_stays_settled() -> None:
@@ -268,7 +268,8 @@ LATE = owing(debt(REVIEW, due=-1), name="chg-76")
 def test_an_overdue_debt_closes_the_gate_for_other_changes() -> None:
     found = verdict(reasons.REVIEW_DEBT, world(changes_with_debts=(LATE,)))
     assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.DEBT_OVERDUE)
-    assert found.message.startswith("change chg-76 still owes Review (overdue since 2026-12-01 11:00Z): status.debts")
+    assert found.message.startswith("change chg-76 still owes Review (overdue since 2026-12-01 11:00Z): ")
+    assert "run lockflight -n payments why chg-76;" in found.message
 
 
 def test_the_gate_closes_when_a_debt_becomes_due() -> None:

@@ -1338,6 +1338,10 @@ spec:
                         or Review.
                       maxLength: 32
                       type: string
+                    howToSettle:
+                      description: 'While it is open: the next step.'
+                      maxLength: 1024
+                      type: string
                     images:
                       description: 'For Evidence: the images that had no fresh scan,
                         in any cluster.'
@@ -1347,6 +1351,15 @@ spec:
                         type: string
                       maxItems: 1024
                       type: array
+                    lapsed:
+                      description: 'true: it was not made up for, but its release
+                        no longer ran.'
+                      type: boolean
+                    release:
+                      description: 'The untested Release to which the change was rolled
+                        back. Default: that of the change.'
+                      maxLength: 253
+                      type: string
                     replacedCommits:
                       description: 'For Evidence under entry.reviews: what ran before.
                         All commits since then need a review.'

@@ -244,7 +244,16 @@ def _uses(change: ChangeRequest) -> Block | None:
 
 def _emergency(change: ChangeRequest) -> Section | None:
     rows = [
-        (d.gate, d.environment, d.upstream, d.skipped, d.since, d.due_by, d.settled_by, d.settled_at)
+        (
+            f"{d.gate} for {d.release}" if d.release else d.gate,
+            d.environment,
+            d.upstream,
+            d.skipped,
+            d.since,
+            d.due_by,
+            d.settled_by,
+            d.settled_at,
+        )
         for d in change.status.debts
     ]
     headers = (

@@ -31,9 +31,10 @@ from lockflight.policy.environments.settings import (
 from lockflight.policy.environments.urgency import is_emergency as is_emergency
 from lockflight.policy.environments.urgency import may_skip_metrics as may_skip_metrics
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.debts import SETTLED_BY_REVIEW as SETTLED_BY_REVIEW
+from lockflight.policy.terms.debts import acceptance as acceptance
 from lockflight.policy.terms.debts import describe_debt as describe_debt
 from lockflight.policy.terms.debts import open_debts as open_debts
-from lockflight.policy.terms.gate_traits import Settlement, debts_settled_by
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.policy.terms.rights import AssumedRights, Rights
 from lockflight.policy.terms.verdicts import NamedVerdict, Verdict, denied, format_utc, passed, waiting
@@ -172,10 +173,8 @@ def _subjects(change: ChangeRequest, entry: TemporaryAccess, persons: Persons) -
 APPROVER: Final = "an approver of the emergency itself"
 """Why somebody cannot ratify it."""
 
-Key = tuple[str, str | None, str | None]
+Key = tuple[str | None, ...]
 
-SETTLED_BY_REVIEW: Final = debts_settled_by(Settlement.REVIEW)
-"""Gates about time. Nothing can make up for them later, so the review settles them."""
 _REVERTED: Final = frozenset({ReviewOutcome.BACKED_OUT, ReviewOutcome.FAILED})
 
 
@@ -481,9 +480,3 @@ def environments_with_debts(change: ChangeRequest) -> frozenset[str]:
     return frozenset(
         (*(row.environment for row in rows if row.environment is not None), *environments_of_uses, *environments)
     )
-
-
-def acceptance(rows: Iterable[Debt]) -> str:
-    """Return the options of ``change review`` that accept what may never be made up for; empty if there is nothing."""
-    gates = dict.fromkeys(row.gate for row in rows if row.gate not in (RATIFICATION, REVIEW))
-    return "".join(f" --accept {gate}" for gate in gates)

@@ -9,9 +9,10 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment_rules import Debt
 from lockflight.api.promotion import WaitingFor
 from lockflight.policy.changes.emergency import acceptance, is_emergency, next_due_date, open_debts, overdue_debts
+from lockflight.policy.changes.lapses import is_step_to_settle
 from lockflight.policy.changes.review import review_command_for
 from lockflight.policy.environments.settings import emergency_terms
-from lockflight.policy.snapshot import GateInput, needs_release_and_environment
+from lockflight.policy.snapshot import GateInput, Snapshot, needs_release_and_environment
 from lockflight.policy.terms.debts import describe_debt
 from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
 
@@ -30,12 +31,24 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     due = {
         c.metadata.name: debts
         for c in other_changes
-        if (debts := open_debts(c) if hands_over else overdue_debts(c, now))
+        if (debts := open_debts(c) if hands_over else _blocking_debts(inputs.snapshot, c, now))
     }
     if due:
         return _overdue(other_changes, due, now)
     times = [due_at for c in other_changes if (due_at := next_due_date(c, now)) is not None]
-    return passed("no reviews or other debts are overdue", retry_at=min(times, default=None))
+    late = ", ".join(c.metadata.name for c in other_changes if overdue_debts(c, now))
+    message = (
+        f"what is overdue from {late} does not stop what helps to settle it"
+        if late
+        else "no reviews or other debts are overdue"
+    )
+    return passed(message, retry_at=min(times, default=None))
+
+
+def _blocking_debts(s: Snapshot, change: ChangeRequest, now: datetime) -> tuple[Debt, ...]:
+    """A debt ReviewDebt only stands for those of another change. If it blocked, two could wait for each other."""
+    overdue = (debt for debt in overdue_debts(change, now) if debt.gate != Bypass.REVIEW_DEBT)
+    return tuple(debt for debt in overdue if not is_step_to_settle(s, change, debt))
 
 
 def _overdue(changes: Sequence[ChangeRequest], overdue: Mapping[str, Sequence[Debt]], now: datetime) -> Verdict:
@@ -48,7 +61,6 @@ def _overdue(changes: Sequence[ChangeRequest], overdue: Mapping[str, Sequence[De
     first = next(change for change in changes if change.metadata.name in overdue)
     accepted = acceptance(overdue[first.metadata.name])
     purpose = "to accept what cannot be made up for" if accepted else "to review it"
-    message = (
-        f"{owed}: status.debts of the change says what is missing; {purpose}, run {review_command_for(first)}{accepted}"
-    )
+    why = f"lockflight -n {first.metadata.namespace} why {first.metadata.name}"
+    message = f"{owed}: for the next steps, run {why}; {purpose}, run {review_command_for(first)}{accepted}"
     return waiting(reasons.DEBT_OVERDUE, message, waiting_for=reviewers)

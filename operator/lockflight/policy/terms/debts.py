@@ -1,10 +1,17 @@
 """The debts of an emergency, according to the status of its change."""
 
+from collections.abc import Iterable, Sequence
 from datetime import datetime
+from typing import Final
 
+from lockflight.api.change_records import Bypass
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.environment_rules import Debt
+from lockflight.api.environment_rules import RATIFICATION, REVIEW, Debt
+from lockflight.policy.terms.gate_traits import Settlement, debts_settled_by
 from lockflight.policy.terms.verdicts import format_utc
+
+SETTLED_BY_REVIEW: Final = debts_settled_by(Settlement.REVIEW)
+"""Gates about time. Nothing can make up for them later, so the review settles them."""
 
 
 def open_debts(change: ChangeRequest) -> tuple[Debt, ...]:
@@ -12,7 +19,27 @@ def open_debts(change: ChangeRequest) -> tuple[Debt, ...]:
     return tuple(row for row in change.status.debts if row.settled_by is None)
 
 
+def in_working_order(debts: Sequence[Debt]) -> list[Debt]:
+    """Return the debts so that none needs a later one. The review is last, because it ends the cover for a rollback."""
+    stages = ((Bypass.ORDER, Bypass.SIGN_OFFS), (Bypass.SOAK,), (RATIFICATION,), (REVIEW, *SETTLED_BY_REVIEW))
+    ranks = {gate: rank for rank, gates in enumerate(stages, 1) for gate in gates}
+    # Skipped environments are recorded from the last to the first.
+    earliest_first = reversed(debts)
+    return sorted(earliest_first, key=lambda debt: ranks.get(debt.gate, 0))
+
+
+def acceptance(rows: Iterable[Debt]) -> str:
+    """Return the options of ``change review`` that accept what may never be made up for; empty if there is nothing."""
+    gates = dict.fromkeys(row.gate for row in rows if row.gate not in (RATIFICATION, REVIEW))
+    return "".join(f" --accept {gate}" for gate in gates)
+
+
+def debt_title(debt: Debt) -> str:
+    """Return what is owed, such as "Order of uat"."""
+    upstream = f" of {debt.upstream}" if debt.upstream else ""
+    return f"{debt.gate}{upstream} for {debt.release}" if debt.release else f"{debt.gate}{upstream}"
+
+
 def describe_debt(row: Debt, now: datetime) -> str:
     """Return a debt as text."""
-    upstream = f" of {row.upstream}" if row.upstream else ""
-    return f"{row.gate}{upstream} {'(overdue since' if row.due_by <= now else '(due by'} {format_utc(row.due_by)})"
+    return f"{debt_title(row)} {'(overdue since' if row.due_by <= now else '(due by'} {format_utc(row.due_by)})"

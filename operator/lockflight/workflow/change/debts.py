@@ -1,7 +1,8 @@
 """Obligations ("debts") of a change, such as skipped gates or a later approval."""
 
-from collections.abc import Mapping
-from dataclasses import replace
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 from lockflight.api import reasons
@@ -12,30 +13,33 @@ from lockflight.api.changerequest import (
 )
 from lockflight.api.common import Ref
 from lockflight.api.environment_rules import Debt
-from lockflight.api.promotion import Promotion
+from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.approvals.ballot import Ballot
 from lockflight.policy.artifacts.listing import artifacts_of_promotions, started_here
-from lockflight.policy.changes import emergency
+from lockflight.policy.changes import emergency, lapses
 from lockflight.policy.changes.emergency import (
     Key,
     Ratification,
     emergency_terms_of,
-    passed_since,
     replacing_promotion,
 )
+from lockflight.policy.changes.review import reviewing_role
 from lockflight.policy.gates import evaluate_one, provenance
+from lockflight.policy.gates.reviews import with_reviews
+from lockflight.policy.promotion.debt_advice import how_successor_settles, how_to_decide, how_to_make_up
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
 from lockflight.policy.source.judgment import joined_entries
 from lockflight.policy.source.origin import commit_of
 from lockflight.policy.terms.gate_traits import Settlement, debts_settled_by
 from lockflight.policy.terms.rights import Rights
-from lockflight.policy.terms.verdicts import Verdict
+from lockflight.policy.terms.verdicts import Verdict, passed
 from lockflight.policy.upstream import check_environment
 from lockflight.workflow.change.authorized import hypothetical_promotion
 from lockflight.workflow.gather import gatherer
 from lockflight.workflow.gather.artifacts import with_artifact_facts
 from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.runtime.keys import Index
 from lockflight.workflow.runtime.status import write_status
 
 
@@ -57,12 +61,32 @@ async def settle_debts(
     ratification = emergency.ratification_state(
         change_with_debts, rules if change.spec.unauthorized is None else (), approvals, rights
     )
-    passed_debts, next_check = await _debts_with_open_gates(deps, change_with_debts, now)
-    return (
-        emergency.settle_debts(change_with_debts, rules, release, ratification, passed_debts, now, rights.persons),
-        ratification,
-        next_check,
+    progress = await _read_progress(deps, change_with_debts, now)
+    debts = emergency.settle_debts(
+        change_with_debts, rules, release, ratification, progress.lapsed | progress.passed, now, rights.persons
     )
+    ratifying = ratification.count.needs[0].role if ratification is not None else None
+    role = ratifying or reviewing_role(effective_environments.values()) or "ROLE"
+
+    def explained(debt: Debt) -> Debt:
+        if debt.settled_by is not None:
+            return debt.with_fields(how_to_settle=None, lapsed=debt.key in progress.lapsed or debt.lapsed)
+        step = progress.steps.get(debt.key) or how_to_decide(debt, change, ratification, role)
+        return debt.with_fields(how_to_settle=step[:1024])
+
+    return tuple(map(explained, debts)), ratification, min(progress.next_checks, default=None)
+
+
+def debts_of_rollback(deps: Deps, change: ChangeRequest, promotion: Promotion) -> tuple[Debt, ...]:
+    """The lapsed tests that an emergency owes again, if the promotion rolls back to their release."""
+    if promotion.spec.action is not Action.ROLLBACK or not emergency.is_emergency(change):
+        return ()
+    earlier = _changes_of(deps, change.metadata.namespace, promotion.spec.release_ref.name)
+    return lapses.revived_debts(change, promotion, earlier, deps.clock.now())
+
+
+def _changes_of(deps: Deps, stack: str, release: str) -> Sequence[ChangeRequest]:
+    return deps.store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, release)
 
 
 async def owe_metrics(deps: Deps, promotion: Promotion, message: str) -> None:
@@ -74,36 +98,58 @@ async def owe_metrics(deps: Deps, promotion: Promotion, message: str) -> None:
         await write_status(deps, change, status, guarded=True)
 
 
-async def _debts_with_open_gates(
-    deps: Deps, change: ChangeRequest, now: datetime
-) -> tuple[dict[Key, str], datetime | None]:
-    """The debts whose gate is open by now, and when another gate may open."""
-    ref = change.spec.release_ref
-    rows = [row for row in emergency.open_debts(change) if row.environment is not None]
-    if ref is None or not rows:
-        return {}, None
-    names = dict.fromkeys(row.environment for row in rows if row.environment is not None)
-    snapshots = {name: await _snapshot(deps, change, ref, name) for name in names}
-    for name in (row.environment for row in rows if row.gate == Bypass.PROVENANCE and row.environment):
-        deployed = artifacts_of_promotions(started_here(snapshots[name]))
-        snapshots[name] = await with_artifact_facts(deps, snapshots[name], deployed)
-    newer = {name: await _read_successor(deps, ref.name, snapshots[name]) for name in names}
-    messages: dict[Key, str] = {}
-    times: list[datetime] = []
-    for row in rows:
-        environment = row.environment or ""
-        verdict, passed_at = _evaluate_debt(row, snapshots[environment], now), passed_since(row, newer[environment])
-        if passed_at is not None and (verdict is not None or row.gate == Bypass.METRICS):
-            messages[row.key] = passed_at
+@dataclass(slots=True)
+class _Progress:
+    """How far the skipped gates are: why debts have ended, and what comes next for the others."""
+
+    passed: dict[Key, str] = field(default_factory=dict)
+    lapsed: dict[Key, str] = field(default_factory=dict)
+    steps: dict[Key, str | None] = field(default_factory=dict)
+    next_checks: list[datetime] = field(default_factory=list)
+
+
+async def _read_progress(deps: Deps, change: ChangeRequest, now: datetime) -> _Progress:
+    places, progress = defaultdict[tuple[str, str], list[Debt]](list), _Progress()
+    for debt in emergency.open_debts(change):
+        if debt.environment is not None and (release := debt.release or change.spec.release):
+            places[release, debt.environment].append(debt)
+    for (release, environment), debts in places.items():
+        s = await gatherer.snapshot_without_helm(deps, hypothetical_promotion(change, Ref(name=release), environment))
+        if any(debt.gate == Bypass.PROVENANCE for debt in debts):
+            s = await with_artifact_facts(deps, s, artifacts_of_promotions(started_here(s)))
+        await _add_progress(deps, progress, change, debts, s, now)
+    return progress
+
+
+async def _add_progress(
+    deps: Deps, progress: _Progress, change: ChangeRequest, debts: Sequence[Debt], s: Snapshot, now: datetime
+) -> None:
+    """Judge the debts of one release in one environment."""
+    departure = lapses.departure_of(s, change)
+    successor = departure.successor if departure is not None else None
+    promotion = await _read_successor(deps, s.promotion.spec.release_ref.name, s) if successor else None
+    later = _changes_of(deps, s.stack, successor) if successor else ()
+    for debt in debts:
+        verdict, lapse = _evaluate_debt(debt, s, now), None
+        if departure is not None and debt.gate in lapses.TESTS and not (verdict is not None and verdict.open):
+            # The reviews of its commits stay owed, unless the next release will be asked for them.
+            owes_reviews = debt.replaced_commits is not None and not departure.is_undone
+            verdict = _evaluate_debt(debt, s, now, only_reviews=True) if owes_reviews else None
+            if verdict is None or verdict.open:
+                lapse = lapses.why_lapsed(debt, departure, promotion, later)
+                if lapse is None:
+                    progress.steps[debt.key] = how_successor_settles(debt, departure, later)
+                    continue
+        if verdict is not None and verdict.open and debt.replaced_commits is not None:
+            for entry in joined_entries(_as_owed(debt, s)):
+                await deps.audit.seal(s.stack, entry)
+        if lapse is not None:
+            progress.lapsed[debt.key] = lapse
         elif verdict is not None and verdict.open:
-            for entry in (
-                joined_entries(_as_owed(row, snapshots[environment])) if row.replaced_commits is not None else ()
-            ):
-                await deps.audit.seal(change.metadata.namespace, entry)
-            messages[row.key] = f"{row.gate}: {verdict.message}" if verdict.message else f"{row.gate} is open"
-        elif verdict is not None and verdict.retry_at is not None:
-            times.append(verdict.retry_at)
-    return messages, min(times, default=None)
+            progress.passed[debt.key] = f"{debt.gate}: {verdict.message}" if verdict.message else f"{debt.gate} is open"
+        elif verdict is not None:
+            progress.steps[debt.key] = how_to_make_up(debt, verdict, s)
+            progress.next_checks += filter(None, [verdict.retry_at])
 
 
 async def _read_successor(deps: Deps, release: str, s: Snapshot) -> Promotion | None:
@@ -115,22 +161,21 @@ async def _read_successor(deps: Deps, release: str, s: Snapshot) -> Promotion | 
     return read if isinstance(read, Promotion) and read.metadata.uid == successor.metadata.uid else None
 
 
-async def _snapshot(deps: Deps, change: ChangeRequest, release: Ref, environment: str) -> Snapshot:
-    return await gatherer.snapshot_without_helm(deps, hypothetical_promotion(change, release, environment))
-
-
-def _evaluate_debt(row: Debt, s: Snapshot, now: datetime) -> Verdict | None:
+def _evaluate_debt(row: Debt, s: Snapshot, now: datetime, *, only_reviews: bool = False) -> Verdict | None:
     """The verdict of the skipped gate now; None if nothing that happens later can settle the debt."""
     if s.release is None or s.environment is None or s.effective is None:
         return None
+    inputs = GateInput(s, s.release, s.environment, s.effective)
     if row.gate in (Bypass.ORDER, Bypass.SIGN_OFFS) and row.upstream is not None:
-        verdict = check_environment(GateInput(s, s.release, s.environment, s.effective), row.upstream)
+        verdict = check_environment(inputs, row.upstream)
         return Verdict(verdict.outcome, verdict.reason, verdict.message or f"passed {row.upstream}")
     if row.gate == Bypass.PROVENANCE:
-        return provenance.evaluate_debt(GateInput(s, s.release, s.environment, s.effective), now)
+        return provenance.evaluate_debt(inputs, now)
     s = _as_owed(row, s)
     if row.replaced_commits is not None and not (source := evaluate_one(reasons.SOURCE, s, now)).open:
         return source
+    if only_reviews:
+        return with_reviews(passed(), replace(inputs, snapshot=s), now)
     return evaluate_one(row.gate, s, now) if row.gate in debts_settled_by(Settlement.GATE) else None
 
 

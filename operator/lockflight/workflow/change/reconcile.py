@@ -28,6 +28,7 @@ from lockflight.policy.changes.emergency import (
 from lockflight.policy.promotion.change_decision import ChangeDecision, decide_change
 from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
+from lockflight.workflow.change.debts import debts_of_rollback
 from lockflight.workflow.change.gather import (
     gather_change,
     plans_of,
@@ -171,7 +172,7 @@ async def record_use(  # noqa: PLR0913
             )
     status = {
         "used_by": (*other_uses, use),
-        "debts": add_debts(change.status.debts, owes),
+        "debts": add_debts(change.status.debts, (*owes, *debts_of_rollback(deps, change, promotion))),
         # The change itself may not have been reconciled since the last approval.
         "observed": observed_approvals(change, use.at),
         "covers": with_coverage(change, covers).status.covers,
