@@ -21,6 +21,7 @@ from tests.fakes.helm import StoredRevision
 from tests.workflow.hubs import Hub
 from tests.workflow.test_canaries import render as render_rollout
 from tests.workflow.test_deployers import ToolWorld
+from tests.workflow.test_generated_values import _chart as render_secret
 from tests.workflow.test_metrics import MeasuredWorld
 from tests.workflow.world import FakeWorld
 
@@ -89,6 +90,8 @@ class Stored:
         world = FakeWorld()
         if self.name.startswith("canary"):
             world.helm._render = render_rollout
+        if self.name == "password generated":
+            world.helm._render = render_secret
         return world
 
 

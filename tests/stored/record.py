@@ -13,6 +13,7 @@ import json
 import lzma
 import pkgutil
 import sys
+import tempfile
 from datetime import timedelta
 from pathlib import Path
 
@@ -42,6 +43,7 @@ ANONYMIZED, ACCEPT, REVERT = (
 )
 HAS_FORMAT_3 = "ChangeSystem" in first("api.kinds:BY_NAME")
 HAS_FORMAT_4 = "delete_data" in first("api.release:ReleaseSpec").model_fields
+HAS_FORMAT_5 = "together" in SPEC
 INTERRUPTED = object()
 """What a situation returns if the operator must not work any more."""
 
@@ -51,6 +53,8 @@ if HAS_FORMAT_3:
 if HAS_FORMAT_4:
     # The file beside this one: the package tests is that of the released commit.
     import since_format_4
+if HAS_FORMAT_5:
+    import since_format_5
 
 
 async def data_classes(fake):
@@ -254,7 +258,10 @@ def since_format_3():
 
 async def record(make, world=FakeWorld):
     fake = world()
-    made = await make(fake)
+    return await _stored(fake, await make(fake))
+
+
+async def _stored(fake, made=None):
     if made is not INTERRUPTED:
         await fake.settle()
     cluster = fake.cluster
@@ -354,6 +361,9 @@ async def main():
         recorded[make.__name__.replace("_", " ")] = await record(make, world)
     for make, world in since_format_4.WORLDS.items() if HAS_FORMAT_4 else ():
         recorded[make.__name__.replace("_", " ")] = await record_with_surroundings(make, world)
+    for make in since_format_5.SITUATIONS if HAS_FORMAT_5 else ():
+        with tempfile.TemporaryDirectory() as folder:
+            recorded[make.__name__.replace("_", " ")] = await _stored(await make(Path(folder)))
     return recorded
 
 

@@ -3,7 +3,7 @@
 import asyncio
 import base64
 from collections.abc import Iterator
-from datetime import timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -34,6 +34,7 @@ RUNNING = [each for each in EVERYTHING if not each.name.startswith(("Cluster", "
 RICH = [each for each in EVERYTHING if each.name[0].islower() or each.name.endswith(("cancelled", "canceled", "back"))]
 SINCE_FORMAT_3 = FORMATS[FORMATS.index("format-3") :]
 SINCE_FORMAT_4 = FORMATS[FORMATS.index("format-4") :]
+SINCE_FORMAT_5 = FORMATS[FORMATS.index("format-5") :]
 
 
 def _leaves(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:
@@ -74,8 +75,8 @@ def _api(world: FakeWorld, stored: Stored) -> FakeApi:
             plan.PLAN_LABEL: revision["plan"],
             plan.PROMOTION_LABEL: revision["promotion_uid"],
         }
-        # The fixtures have no times of Secrets. This one is late enough for the revision to be compared.
-        at = created if stored["archive"] else stored["now"]
+        # Few revisions in the fixtures have a time. This one is late enough for the revision to be compared.
+        at = revision.get("created_at") or (created if stored["archive"] else stored["now"])
         secret = {"name": f"sh.helm.release.v1.{name}.v{number}", "labels": labels, "creationTimestamp": at}
         api.secrets[row["namespace"]].append(secret)
     return api
@@ -128,7 +129,10 @@ async def test_an_upgrade_deploys_nothing_and_records_nothing_again(stored: Stor
     assert [(action, key) for action, key in new if action not in ("Started", "AdverseEvent", "GuardOpened")] == []
     # Nor did they record openings. One that lasts needs its record, so that its writes are listed when it closes.
     still_open = [each["name"] for each in stored["namespaces"] if each["breakGlass"]]
-    assert [key.partition("/")[0] for action, key in new if action == "GuardOpened"] == still_open
+    if stored.format in SINCE_FORMAT_5:
+        assert new == []
+    else:
+        assert [key.partition("/")[0] for action, key in new if action == "GuardOpened"] == still_open
     if new:
         await world.restart()
         await world.settle()
@@ -396,7 +400,9 @@ def test_the_custody_of_a_commit_is_traced(format_: str) -> None:
     stored = Stored(format_, "reviewed and signed")
     world = stored.world()
     (deployment,) = _run(world, _api(world, stored), "audit", "custody", "2026-Q4")["deployments"]
-    assert [commit["review"] for commit in deployment["commits"]] == ["Reviewed"]
+    # Format 4 stored only the merge, without the commit that it adds.
+    count = 2 if format_ in SINCE_FORMAT_5 else 1
+    assert [commit["review"] for commit in deployment["commits"]] == ["Reviewed"] * count
     assert (deployment["approvers"], len(deployment["artifacts"])) == (["alice (cab)"], 2)
 
 
@@ -429,3 +435,49 @@ async def test_a_backup_is_restored_with_its_unused_approval(format_: str) -> No
     promotion = await hub.promote("payments-1.1.0", "production")
     await hub.settle()
     assert (await hub.phase(promotion), await hub.findings()) == ("Succeeded", [])
+
+
+@pytest.mark.parametrize("format_", SINCE_FORMAT_5)
+@pytest.mark.parametrize(
+    ("name", "promotion", "due"),
+    [
+        ("adoption approved", "payments-1.4.0-adopted-production-production", "2027-01-14T10:05Z"),
+        ("handover approved after an edit", "payments-1.0.0-production-remove", "2027-02-04T09:05Z"),
+        ("replacement approved while an edit waits", "payments-1.1.1-production", "2027-02-23T08:00Z"),
+        ("patch waits for its window", "payments-1.0.1-production", "2027-02-02T09:05Z"),
+        ("soak interrupted by crashes", "payments-1.0.0-uat", "2026-12-01T11:04Z"),
+    ],
+)
+async def test_what_only_waited_for_its_time_starts_then(format_: str, name: str, promotion: str, due: str) -> None:
+    world = await _upgraded(Stored(format_, name))
+    assert await world.phase(promotion) == "Waiting"
+    world.clock.move_to(datetime.fromisoformat(due))
+    await world.settle()
+    assert await world.phase(promotion) == ("AwaitingSignOff" if promotion.endswith("uat") else "Succeeded")
+
+
+@pytest.mark.parametrize("format_", SINCE_FORMAT_5)
+async def test_releases_that_were_approved_together_start(format_: str) -> None:
+    world = await _upgraded(Stored(format_, "approved together"))
+    await world.delete("FreezeWindow", "stop")
+    await world.settle()
+    assert {await world.phase(f"{name}-1.0.0-production") for name in ("payments", "web")} == {"Succeeded"}
+
+
+@pytest.mark.parametrize("format_", SINCE_FORMAT_5)
+async def test_an_emergency_still_covers_its_rollback(format_: str) -> None:
+    world = await _upgraded(Stored(format_, "emergency displaced a candidate"))
+    await world.promote(
+        "payments-1.0.0", "production", name="back", action="Rollback", changeRequestRef={"name": "inc"}
+    )
+    await world.settle()
+    assert (await world.phase("back"), await world.running("production")) == ("Succeeded", {"app": "1.0.0"})
+
+
+@pytest.mark.parametrize("format_", SINCE_FORMAT_5)
+async def test_a_generated_password_is_not_replaced_without_consent(format_: str) -> None:
+    world = await _upgraded(Stored(format_, "password generated"))
+    release = await world.release("1.1.0", values={"app": {"keys": {"password": "another"}}})
+    promotion = await world.promote(release, "integration")
+    await world.settle()
+    assert await world.gate(promotion, "Binding") == "DeletesData"
