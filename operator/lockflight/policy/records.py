@@ -433,6 +433,7 @@ def _promotion_facts(promotion: Promotion) -> dict[str, Any]:
         "action": spec.action.value,
         "adoption": status.adoption,
         **({"removal": spec.removal.dump()} if spec.removal else {}),
+        **({"currentValues": True} if spec.current_values else {}),
         "creator": promotion.metadata.creator,
         "statedReason": spec.reason,
         "namespace": status.plan.namespace if status.plan else None,

@@ -115,7 +115,8 @@ def full(kind: str) -> list[Json]:
             jira |= {"apiUrl": "https://api.atlassian.com/ex/jira/1", "standardTransition": "Ready"}
             return [*found, change(found[0], mapped), change(found[0], {"spec.type": "Jira", "spec.jira": jira})]
         case "Promotion":
-            return [*found, change(found[0], HANDOVER), change(found[0], OLD_COPY)]
+            rollback = {"spec.action": "Rollback", "spec.currentValues": True}
+            return [*found, *(change(found[0], each) for each in (HANDOVER, OLD_COPY, rollback))]
         case "Cluster":
             more = change(found[0], {"spec.mode": "Pull", "spec.kubeconfigSecretRef": DROP})
         case "Delegation":

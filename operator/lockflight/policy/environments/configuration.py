@@ -8,10 +8,18 @@ from typing import Any
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.common import Condition, condition
-from lockflight.api.configuration import MAX_MESSAGE, ConfigurationState, ConfigurationStatus
+from lockflight.api.configuration import (
+    MAX_MESSAGE,
+    MAX_NAMED_VALUES,
+    MAX_POINTER,
+    ConfigurationState,
+    ConfigurationStatus,
+    ReturningValues,
+)
 from lockflight.api.deployer import describe_deployer, tool_in
 from lockflight.api.environment import TargetStatus
 from lockflight.api.promotion import Action, Promotion
+from lockflight.api.release import Release
 from lockflight.policy.plans.footprint import build_footprint
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.digests import canonical_digest
@@ -84,6 +92,39 @@ def changed_values(components: Iterable[tuple[Footprint, Values, Values]]) -> Ch
             else:
                 secret = True
     return ChangedValues(tuple(sorted(pointers)), secret)
+
+
+@dataclass(frozen=True, slots=True)
+class ValuesOverTime:
+    """The values of one component of the release to which a rollback returns."""
+
+    earlier: Footprint
+    """The revision that it would restore."""
+    latest: Footprint
+    """The revision that Lockflight has applied last."""
+    real: Values
+    """What it would get today. For an adopted release, only what the environment gives to others."""
+    public: Values
+    """The same, with the values from Secrets masked."""
+
+
+def returning_values(release: Release, components: Iterable[ValuesOverTime]) -> ReturningValues | None:
+    """The values that would not be today's after a rollback; None if there are none."""
+    secret, plain, is_pending = set[str](), set[str](), False
+    for each in components:
+        earlier, current, masked = each.earlier.values, _digests(each.real), _digests(each.public)
+        compared = current.keys() & earlier.keys() if release.spec.adopts else current.keys() | earlier.keys()
+        for pointer in compared:
+            if earlier.get(pointer) != current.get(pointer):
+                (plain if current.get(pointer) == masked.get(pointer) else secret).add(pointer)
+                is_pending |= current.get(pointer) != each.latest.values.get(pointer)
+    pointers = [*sorted(secret), *sorted(plain - secret)]
+    if not pointers:
+        return None
+    named = tuple(pointer[:MAX_POINTER] for pointer in pointers[:MAX_NAMED_VALUES])
+    return ReturningValues(
+        release=release.metadata.name, pointers=named, count=len(pointers), from_secrets=len(secret), pending=is_pending
+    )
 
 
 def _digests(values: Values) -> Mapping[str, str]:

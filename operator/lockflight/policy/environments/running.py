@@ -15,6 +15,9 @@ from lockflight.policy.terms.helm_history import is_complete, revisions_since_co
 from lockflight.policy.terms.plan import Revision, short_digest
 from lockflight.policy.terms.progress import has_left_changes as has_left_changes
 from lockflight.policy.terms.status_text import describe_components as describe_components
+from lockflight.policy.terms.versions import version_order
+
+_RECENT_RELEASES = 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,6 +157,12 @@ class TargetHistory:
             for passage in islice(self.verified_passages(release), 1)
         ]
         return [release for _, release in sorted(arrivals, key=lambda arrival: arrival[0], reverse=True)]
+
+    def recent_releases(self, running: TargetStatus) -> list[Release]:
+        """The last few verified releases below the one that runs: those that ``status.returningValues`` covers."""
+        highest = version_order(running.version)
+        lower = (each for each in self.verified_releases() if version_order(each.spec.version) < highest)
+        return list(islice(lower, _RECENT_RELEASES))
 
     def verified_passages(self, release: Release) -> Iterator[Passage]:
         """The proofs that its content was verified here: its own, then that of a deleted release of its version."""

@@ -2,8 +2,8 @@
 
 import hashlib
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import AsyncIterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -11,23 +11,30 @@ from lockflight.api.common import Condition, merge
 from lockflight.api.configuration import (
     CHECK_CONFIGURATION_ANNOTATION,
     MAX_REQUEST,
+    MAX_RETURNING,
     ConfigurationState,
     ConfigurationStatus,
+    ReturningValues,
 )
 from lockflight.api.environment import Environment, TargetStatus
+from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.environments.configuration import (
     Outcome,
+    ValuesOverTime,
     changed_deployer,
     changed_values,
     configuration_status,
     deployed_these,
     pending_condition,
+    returning_values,
 )
-from lockflight.policy.environments.waves import promotion_in
+from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.environments.waves import promotion_in, promotions_at
+from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.plans.difference import compare_with_plan
-from lockflight.policy.plans.values import ValuesSourceError, merge_layers
-from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.plans.values import ValuesSourceError
+from lockflight.policy.snapshot import EffectiveEnvironment, TargetPromotions
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import Footprint, PlanProblem, short_digest
 from lockflight.policy.terms.status_text import join_names
@@ -36,8 +43,10 @@ from lockflight.workflow.gather import live_objects
 from lockflight.workflow.gather.definitions import running_with_definitions
 from lockflight.workflow.plans.planning import plan_for
 from lockflight.workflow.plans.rendering import Source, read_sources
+from lockflight.workflow.plans.returning_values import by_component, current_values, read_values_over_time
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.runtime.keys import Index, target_value
 from lockflight.workflow.runtime.status import write_status
 
 SOURCES_INTERVAL: Final = timedelta(seconds=30)
@@ -54,6 +63,8 @@ class _Check:
     sources: bytes
     """A keyed digest of the values in ConfigMaps and Secrets."""
     statuses: Statuses
+    returning: tuple[ReturningValues, ...]
+    is_complete: bool
 
 
 async def check_configuration(
@@ -64,6 +75,7 @@ async def check_configuration(
     They are only compared again if values, targets, or requests have changed.
     """
     if not targets:
+        deps.checked.record_configuration(environment.metadata.uid, None)
         return ()
     meta, baseline = environment.metadata, effective.baseline
     requests = {target.application: _request(deps, target) for target in targets}
@@ -82,7 +94,7 @@ async def check_configuration(
         return last.statuses
     sources = await _read_sources(deps, meta.namespace, effective)
     digest = hashlib.blake2b(ascii(sources).encode(), key=deps.process_key).digest()
-    if last is not None and last.sources == digest and not _has_unknown(last.statuses):
+    if last is not None and last.sources == digest and last.is_complete:
         return last.statuses
     outcomes: dict[str, list[Outcome]] = defaultdict(list)
     for target in targets:
@@ -92,14 +104,25 @@ async def check_configuration(
         outcomes[target.application].append(outcome)
     found = (configuration_status(name, outcomes[name], requests[name]) for name in sorted(outcomes))
     statuses = tuple(status for status in found if status is not None)
-    deps.checked.record_configuration(meta.uid, _Check(inputs, digest, statuses))
+    returning, is_complete = environment.status.returning_values or (), True
+    if not isinstance(sources, Outcome):
+        returning, is_complete = await _find_returning(deps, environment, effective, targets, sources)
+    check = _Check(inputs, digest, statuses, returning, is_complete and not _has_unknown(statuses))
+    deps.checked.record_configuration(meta.uid, check)
     return statuses
+
+
+def last_returning_values(deps: Deps, environment: Environment) -> tuple[ReturningValues, ...] | None:
+    """``status.returningValues`` according to the last call of ``check_configuration``."""
+    last = deps.checked.configuration(environment.metadata.uid)
+    return (last.returning or None) if isinstance(last, _Check) else None
 
 
 def next_configuration_check(deps: Deps, environment: Environment, effective: EffectiveEnvironment) -> datetime | None:
     """When to check again although no event arrives; None if that is not needed."""
-    status = environment.status
-    is_needed = status.targets and (effective.spec.values_from or _has_unknown(status.configuration))
+    status, last = environment.status, deps.checked.configuration(environment.metadata.uid)
+    has_failed = _has_unknown(status.configuration) or (isinstance(last, _Check) and not last.is_complete)
+    is_needed = status.targets and (effective.spec.values_from or has_failed)
     return deps.checked.sources_due(environment.metadata.uid, SOURCES_INTERVAL) if is_needed else None
 
 
@@ -121,11 +144,12 @@ async def refresh_configuration_pending(
     if not effective.spec.values_from:
         return environment
     statuses = await check_configuration(deps, environment, effective, environment.status.targets)
-    if statuses == environment.status.configuration:
+    returning = last_returning_values(deps, environment)
+    if (statuses, returning) == (environment.status.configuration, environment.status.returning_values):
         return environment
     pending = pending_condition(statuses, environment.metadata.generation, deps.clock.now())
     conditions = merge(environment.status.conditions, [pending])
-    status = environment.status.with_fields(configuration=statuses, conditions=conditions)
+    status = environment.status.with_fields(configuration=statuses, returning_values=returning, conditions=conditions)
     return await write_status(deps, environment, status, guarded=True)
 
 
@@ -163,11 +187,8 @@ async def _compare(
     promotion = deps.store.promotion(target.promotion_uid)
     if promotion is not None and (switch := changed_deployer(promotion_in(environment, promotion), effective, target)):
         return Outcome(ConfigurationState.PENDING, switch)
-    parts, name = release.spec.parts(environment.metadata.name), environment.metadata.name
-    real, public = (
-        {part.name: merge_layers(release, part, name, effective.spec, layers).values for part in parts}
-        for layers in ([(s.name, s.values) for s in sources], [(s.name, s.masked()) for s in sources])
-    )
+    parts = release.spec.parts(environment.metadata.name)
+    real, public = current_values(release, effective, sources)
     as_planned = promotion is not None and deployed_these(promotion_in(environment, promotion), public)
     if as_planned and real == public and not _request(deps, target):
         return Outcome()
@@ -223,3 +244,54 @@ async def _changed_objects(
         return ""
     difference = compare_with_plan(before, planned.plan, before=target.version, after=target.version)
     return join_names(map(str, difference.objects))
+
+
+async def _find_returning(
+    deps: Deps,
+    environment: Environment,
+    effective: EffectiveEnvironment,
+    targets: Sequence[TargetStatus],
+    sources: Sequence[Source],
+) -> tuple[tuple[ReturningValues, ...], bool]:
+    """What rollbacks would bring back, and whether all targets could be read. People cannot read Helm's storage."""
+    found: dict[str, tuple[Release, list[ValuesOverTime]]] = {}
+    is_complete = True
+    for target in targets:
+        try:
+            async for release, values in _earlier_values(
+                deps, environment.in_cluster_of(target), effective, target, sources
+            ):
+                found.setdefault(release.metadata.name, (release, []))[1].extend(values)
+        except PortError:
+            is_complete = False
+    return tuple(filter(None, (returning_values(*each) for each in found.values())))[:MAX_RETURNING], is_complete
+
+
+async def _earlier_values(
+    deps: Deps,
+    environment: Environment,
+    effective: EffectiveEnvironment,
+    target: TargetStatus,
+    sources: Sequence[Source],
+) -> AsyncIterator[tuple[Release, Sequence[ValuesOverTime]]]:
+    """Those of the recent releases, unless their promotions prove that they had today's. Raises PortError."""
+    meta, application = environment.metadata, target.application
+    with deps.store.without_tracking():
+        place = target_value(application, meta.name)
+        promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, meta.namespace, place)
+        releases = deps.store.siblings(meta.namespace, application)
+    history = TargetHistory(
+        meta.name, meta.uid, TargetPromotions(promotions_at(target.namespace, promotions)), releases
+    )
+    for release in history.recent_releases(target):
+        real, public = current = current_values(release, effective, sources)
+        verified = [
+            p for p in history.promotions if p.spec.release_ref.name == release.metadata.name and p.status.verified_at
+        ]
+        if real == public and verified and all(deployed_these(each, public) for each in verified):
+            continue
+        if not history.revisions:
+            revisions = await live_objects.read_application_revisions(deps, environment, application, target.release)
+            history = replace(history, revisions=tuple(revisions))
+        restored = by_component(release, meta.name, way_back(history, release).revisions)
+        yield release, await read_values_over_time(deps, target.namespace, restored, history.revisions, current)

@@ -573,6 +573,8 @@ async def _complete(run: Run, s: Snapshot, release: Release, effective: Effectiv
         where = ", ".join(wave.cluster for wave in run.status.waves) or run.namespace
         how = "as it was adopted" if release.spec.adopts else "and is verified"
         result = f"{release.metadata.name} runs in {where} {how}"
+        if status.returning_values is not None:
+            result += f", with its earlier values of {status.returning_values}"
         message = "; ".join(filter(None, (result, kept, describe_kept_fields(status))))
         generation = run.promotion.metadata.generation
         status = finished_status(status, Phase.SUCCEEDED, reasons.SUCCEEDED, message, now, generation=generation)

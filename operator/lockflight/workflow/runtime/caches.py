@@ -185,7 +185,7 @@ class RevisionCache:
         deployed = {each.helm_release: each for each in running_revisions(revisions)}
         try:
             parts = await asyncio.gather(
-                *(self._part(helm, store, namespace, deployed[name], digest_key) for name in sorted(deployed))
+                *(self.footprint(helm, store, namespace, deployed[name], digest_key) for name in sorted(deployed))
             )
         except PortError as problem:
             return PlanProblem(reasons.HELM_STORAGE_UNREADABLE, f"Helm's storage in {namespace}: {problem}")
@@ -214,9 +214,10 @@ class RevisionCache:
         if recorded.stored:
             self._recorded[_key_of_written(namespace, helm_release, revision, recorded.stored)] = Packed(recorded)
 
-    async def _part(
+    async def footprint(
         self, helm: Helm, store: Store, namespace: str, revision: Revision, digest_key: bytes
     ) -> Footprint | None:
+        """One revision; None if it cannot be read. Raises PortError."""
         key = _key(namespace, revision)
         cached = self._parts.get(key)
         if cached is not None:

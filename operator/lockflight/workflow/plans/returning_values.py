@@ -1,0 +1,64 @@
+"""Find the values that a rollback would bring back, which only Helm's storage has."""
+
+from collections.abc import Mapping, Sequence
+
+from lockflight.api.release import Release
+from lockflight.policy.environments.configuration import Values, ValuesOverTime
+from lockflight.policy.environments.revisions import newest_revision
+from lockflight.policy.plans.values import merge_layers
+from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.plan import Footprint, Revision
+from lockflight.ports.errors import GoneError
+from lockflight.workflow.plans.rendering import Source
+from lockflight.workflow.runtime.deps import Deps
+
+ByComponent = Mapping[str, Values]
+
+
+def current_values(
+    release: Release, effective: EffectiveEnvironment, sources: Sequence[Source]
+) -> tuple[ByComponent, ByComponent]:
+    """Today's values of the release, and the same with those from Secrets masked.
+
+    An adopted release never gets those of the environment. For that, they are returned without its own.
+    """
+    parts = release.spec.parts(effective.name)
+    if release.spec.adopts is not None:
+        release = release.with_fields(spec=release.spec.with_fields(adopts=None, environments=None))
+        parts = tuple(part.with_fields(values=None) for part in parts)
+    real, public = (
+        {part.name: merge_layers(release, part, effective.name, effective.spec, layers).values for part in parts}
+        for layers in ([(s.name, s.values) for s in sources], [(s.name, s.masked()) for s in sources])
+    )
+    return real, public
+
+
+async def read_values_over_time(
+    deps: Deps,
+    namespace: str,
+    targets: Mapping[str, Revision],
+    revisions: Sequence[Revision],
+    current: tuple[ByComponent, ByComponent],
+) -> list[ValuesOverTime]:
+    """``targets``: by component, the revision that a rollback restores. Raises PortError."""
+
+    async def read(revision: Revision) -> Footprint:
+        found = await deps.revision_cache.footprint(deps.helm, deps.store, namespace, revision, deps.digest_key)
+        if found is None:
+            msg = f"revision {revision.revision} of {revision.helm_release} is not readable as a Helm release"
+            raise GoneError(msg)
+        return found
+
+    (real, public), own = current, tuple(each for each in revisions if each.promotion_uid)
+    return [
+        ValuesOverTime(
+            await read(each), await read(newest_revision(own, each.helm_release) or each), real[name], public[name]
+        )
+        for name, each in targets.items()
+    ]
+
+
+def by_component(release: Release, environment: str, targets: Mapping[str, Revision | None]) -> Mapping[str, Revision]:
+    """The revisions of a way back. A component that has none is applied from its chart, so no value returns."""
+    names = {part.name: part.helm_release(release.spec.application) for part in release.spec.parts(environment)}
+    return {component: revision for component, name in names.items() if (revision := targets.get(name))}
