@@ -10,6 +10,7 @@ from typing import Any, Literal
 from lockflight.policy.environments.revisions import changed_revision_message, helm_lock_message
 from lockflight.policy.live.facts import ref_of
 from lockflight.policy.plans.cluster_scoped import ClusterKinds
+from lockflight.policy.plans.gone_kinds import without_kinds
 from lockflight.policy.plans.images import with_images
 from lockflight.policy.terms import plan
 from lockflight.policy.terms.digests import canonical_digest
@@ -91,6 +92,8 @@ class FakeHelm:
         self.options: list[ApplyOptions] = []
         """Those of each upgrade and rollback."""
         """They are cached, as by the real one."""
+        self.gone: set[tuple[str, str]] = set()
+        """Group and kind of the CRDs that were deleted."""
         self.reads = 0
         """The number of listings of Helm's storage."""
         self.looked_up: list[tuple[str, str, int]] = []
@@ -214,7 +217,7 @@ class FakeHelm:
         """The live objects in the namespace: those that are deployed, changed by ``mutate``."""
         kept = [k for (where, _), history in self._kept.items() if where == namespace for k in history]
         jobs = [k.job for k in kept if k.is_live and k.job is not None]
-        objects = [obj for job in jobs for obj in self._applied(job)]
+        objects = [obj for job in jobs for obj in without_kinds(self._applied(job), self.gone)]
         return {ref_of(obj, namespace): self.mutate(obj) for obj in objects}
 
     async def recorded(self, namespace: str, helm_release: str, revision: int) -> Recorded | None:
@@ -227,7 +230,7 @@ class FakeHelm:
         return Recorded("app", "1.0.0", kept.job.values, self._applied(kept.job), contents, stored=contents)
 
     def _applied(self, job: HelmJob) -> tuple[Mapping[str, Any], ...]:
-        return with_images(self._render(job).objects, job.images)
+        return without_kinds(with_images(self._render(job).objects, job.images), job.options.left_out)
 
     async def render(self, job: HelmJob) -> Rendered:
         if self.disk_full is not None:
@@ -244,6 +247,12 @@ class FakeHelm:
         del namespace
         self._known_capabilities = self._known_capabilities or self.capabilities
         return self._known_capabilities
+
+    async def gone_kinds(
+        self, namespace: str, kinds: Collection[tuple[str, str]], *, fresh: bool
+    ) -> frozenset[tuple[str, str]]:
+        self.reach(namespace)
+        return frozenset(self.gone.intersection(kinds))
 
     async def read_capabilities(self, namespace: str) -> None:
         self.reach(namespace)
@@ -294,6 +303,11 @@ class FakeHelm:
         target = next((k for k in history if k.revision.revision == revision), None)
         if target is None:
             return HelmResult(HelmOutcome.FAILED, f"release has no {revision} version")
+        if (job := target.job) is not None and self.gone:
+            job = replace(job, options=replace(job.options, left_out=job.options.left_out | options.left_out))
+            target = replace(target, job=job)
+            if without_kinds(self._applied(job), self.gone) != self._applied(job):
+                self.fail(helm_release, "no matches for kind", at="hook")
         again = replace(
             target.revision, revision=_next(history), status=HelmStatus.PENDING_ROLLBACK, earlier_status=None
         )

@@ -9,6 +9,7 @@ from lockflight.api.deployer import NO_ARTIFACT
 from tests.fakes.tools import merged
 from tests.waiting import MAX_WAIT
 from tests.workflow.test_deployers import ARGO_CD, TARGET, ToolWorld, world
+from tests.workflow.test_gone_kinds import KIND, LEFT_OUT, deploy, with_scrape
 
 __all__ = ["world"]
 
@@ -93,3 +94,22 @@ async def test_a_rollback_that_cannot_begin_stops_the_tool(world: ToolWorld) -> 
     world.faults.meanwhile["end"] = invalidate
     promotion = await world.deploy("1.1.0", replicaCount=-1)
     assert (await world.phase(promotion), world.tools.pinned_in(TARGET)) == ("Failed", False)
+
+
+async def test_a_removal_that_ends_at_a_hook_pins_the_release_again(world: ToolWorld) -> None:
+    artifact = await world.artifact(await world.deploy("1.0.0"))
+    world.helm.fail("payments-app", "pre-delete hooks failed", at="hook")
+    removal = await world.promote("payments-1.0.0", "integration", name="remove", action="Remove")
+    await world.settle()
+    assert (await world.phase(removal), world.tools.pinned(TARGET)) == ("Failed", artifact)
+
+
+async def test_a_rollback_pins_an_artifact_without_the_kind_that_is_gone(world: ToolWorld) -> None:
+    world.helm._render = with_scrape
+    whole = await world.artifact(await deploy(world, "1.0.0", scrape={}))
+    await world.deploy("1.1.0")
+    world.helm.gone.add(KIND)
+    back = await world.promote("payments-1.0.0", "integration", name="back", action="Rollback")
+    await world.settle()
+    assert LEFT_OUT in await world.succeeded_message(back)
+    assert world.tools.pinned(TARGET) == await world.artifact(back) != whole

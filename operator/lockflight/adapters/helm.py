@@ -36,6 +36,7 @@ from lockflight.policy.environments.revisions import changed_revision_message, h
 from lockflight.policy.plans.argo_hooks import with_helm_hooks
 from lockflight.policy.plans.cluster_scoped import ClusterKinds
 from lockflight.policy.plans.definitions import is_definition
+from lockflight.policy.plans.gone_kinds import without_kinds
 from lockflight.policy.plans.hooks import hook_events
 from lockflight.policy.terms.plan import PROMOTION_LABEL, HelmStatus, Revision, deployer_user
 from lockflight.ports.charts import CacheError, ChartError
@@ -144,6 +145,15 @@ class HelmCli:
         """Changes with what charts see of this cluster. Raises PortError."""
         del namespace
         return (await self.capabilities()).digest
+
+    async def gone_kinds(
+        self, namespace: str, kinds: Collection[tuple[str, str]], *, fresh: bool
+    ) -> frozenset[tuple[str, str]]:
+        """The kinds that this cluster lacks. Raises PortError."""
+        del namespace
+        if not fresh and not (await self.capabilities()).lacks(kinds):
+            return frozenset()
+        return (await self._capabilities_within(timedelta())).lacks(kinds)
 
     async def read_capabilities(self, namespace: str) -> None:
         """Read again what charts see of this cluster, unless that was done a moment ago. Raises PortError."""
@@ -582,6 +592,7 @@ class _Approval:
 
     def refuse(self, objects: Sequence[Mapping[str, Any]]) -> str | None:
         """How the objects differ from the approved ones; None if they may be applied."""
+        objects = without_kinds(objects, self.job.options.left_out)
         self.objects = with_helm_hooks(objects) if self.job.by_tool else objects
         self.difference = self.job.approved.find_difference(self.objects, self.job.namespace, self.job.revision)
         return self.difference
@@ -611,7 +622,8 @@ def _engine_args(options: ApplyOptions, apis: str) -> Sequence[str]:
     deletions = (f"--may-delete={name}" for name in options.may_delete)
     kept = (f"--keep={json.dumps(each.for_engine)}" for each in options.kept)
     unawaited = (f"--no-wait-for={pattern}" for pattern in options.no_wait_for)
-    return (f"--apis={apis}", *ignore, *deletions, *kept, *unawaited)
+    left_out = (f"--leave-out={kind}.{group}" for group, kind in sorted(options.left_out))
+    return (f"--apis={apis}", *ignore, *deletions, *kept, *left_out, *unawaited)
 
 
 def _labels(labels: Mapping[str, str]) -> Sequence[str]:

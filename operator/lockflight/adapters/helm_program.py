@@ -2,7 +2,7 @@
 
 import asyncio
 import os
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
@@ -185,6 +185,13 @@ class Capabilities:
     """Not visible to charts."""
     digest: str = ""
     """Of what is visible to charts."""
+    silent_groups: frozenset[str] = frozenset()
+    """Those of aggregated APIs that do not answer."""
+
+    def lacks(self, kinds: Iterable[tuple[str, str]]) -> frozenset[tuple[str, str]]:
+        """The named groups and kinds that certainly exist in no version."""
+        served = {(each.partition("/")[0], each.rpartition("/")[2]) for each in self.api_versions}
+        return frozenset((group, kind) for group, kind in kinds if group not in self.silent_groups) - served
 
 
 async def discover(client: KubeClient) -> Capabilities:
@@ -192,12 +199,15 @@ async def discover(client: KubeClient) -> Capabilities:
     version = await client.get("/version")
     api_versions: set[str] = set()
     cluster_kinds: dict[tuple[str, str], str] = {}
+    silent: set[str] = set()
     for root in ("/api", "/apis"):
         for group in items_of(await client.get(root, accept=_DISCOVERY)):
             api_versions.update(_versions(group))
             cluster_kinds.update(_cluster_kinds(group))
+            if any(each.get("freshness") == "Stale" for each in group.get("versions") or ()):
+                silent.add(group["metadata"].get("name", ""))
     visible = [str(version["gitVersion"]), *sorted(api_versions)]
-    return Capabilities(visible[0], tuple(visible[1:]), cluster_kinds, canonical_digest(visible))
+    return Capabilities(visible[0], tuple(visible[1:]), cluster_kinds, canonical_digest(visible), frozenset(silent))
 
 
 def split(*texts: str) -> Rendered:

@@ -13,7 +13,16 @@ from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.plans.cluster_scoped import ClusterKinds
 from lockflight.policy.terms.plan import Ref, Revision
 from lockflight.ports.errors import PortError, UnreachableError
-from lockflight.ports.helm import DEFAULT_OPTIONS, ApplyOptions, HelmJob, HelmOutcome, HelmResult, Recorded, Rendered
+from lockflight.ports.helm import (
+    DEFAULT_OPTIONS,
+    ApplyOptions,
+    HelmJob,
+    HelmOutcome,
+    HelmResult,
+    KnowsKinds,
+    Recorded,
+    Rendered,
+)
 from lockflight.ports.kubernetes import JobResult, Live, RefusedUpdate
 
 
@@ -201,6 +210,13 @@ class AnyHelm:
         """Changes with what charts see of the cluster with this namespace."""
         helm, name = self._helm_of(namespace)
         return await helm.capabilities_digest(name)
+
+    async def gone_kinds(
+        self, namespace: str, kinds: Collection[tuple[str, str]], *, fresh: bool
+    ) -> frozenset[tuple[str, str]]:
+        """The kinds that the cluster with this namespace lacks."""
+        helm, name = self._helm_of(namespace)
+        return await helm.gone_kinds(name, kinds, fresh=fresh) if isinstance(helm, KnowsKinds) else frozenset()
 
     async def read_capabilities(self, namespace: str) -> None:
         """Read again what charts see of the cluster with this namespace."""

@@ -4,7 +4,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
 from enum import StrEnum
-from typing import Any, Final, Protocol
+from typing import Any, Final, Protocol, runtime_checkable
 
 from lockflight.policy.plans.approved_objects import NOTHING_APPROVED, ApprovedObjects
 from lockflight.policy.plans.cluster_scoped import ClusterKinds
@@ -50,6 +50,8 @@ class ApplyOptions:
     """For a rollback: what is applied and recorded instead of the fields that cannot return."""
     resumes: int = field(default=0, kw_only=True)
     """The failed revision of an interrupted attempt, to be finished instead of adding one. It needs the Helm engine."""
+    left_out: frozenset[tuple[str, str]] = field(default=frozenset(), kw_only=True)
+    """For a rollback: group and kind of the objects that are neither applied nor recorded. It needs the Helm engine."""
 
 
 DEFAULT_OPTIONS: Final = ApplyOptions()
@@ -212,4 +214,18 @@ class Helm(Protocol):
 
     def cancel(self, namespace: str, helm_release: str) -> None:
         """Cancel a running action, so that Helm records it as failed; no effect if none is running."""
+        ...
+
+
+@runtime_checkable
+class KnowsKinds(Protocol):
+    """An implementation of ``Helm`` that can tell which kinds a cluster has."""
+
+    async def gone_kinds(
+        self, namespace: str, kinds: Collection[tuple[str, str]], *, fresh: bool
+    ) -> frozenset[tuple[str, str]]:
+        """The groups and kinds among ``kinds`` that the cluster has in no version. Raises PortError.
+
+        Those of an API that does not answer are not gone. Unless ``fresh``, a recent loss may be missed.
+        """
         ...

@@ -66,9 +66,11 @@ class Place:
     @property
     def versions(self) -> str:
         """The version that runs, or all of them if the clusters differ."""
-        return " / ".join(
-            dict.fromkeys(each.version for target in self.targets for each in target.components or (target,))
-        )
+        versions = []
+        for target in self.targets:
+            mixed = [version for each in target.components or () for version in each.live_versions or (each.version,)]
+            versions += mixed or [target.version]
+        return " / ".join(dict.fromkeys(versions))
 
     @property
     def is_unknown(self) -> bool:

@@ -225,7 +225,8 @@ def _after_failure(
         first.version,
         first.release_digest,
     )
-    if is_mixed(left) or (is_incomplete and not runs_as_shown):
+    is_half_applied = any(each.live_versions for each in left)
+    if is_mixed(left) or is_half_applied or (is_incomplete and not runs_as_shown):
         return _mixed(current, left, failed)
     if current is not None and runs_as_shown and current.components is None:
         has_returned = failed.status.execution is not None and failed.status.execution.remediation == "Rollback"

@@ -119,9 +119,9 @@ def is_replaced_to_return(live: Manifest) -> bool:
 
 
 def describe_kept_fields(status: PromotionStatus) -> str:
-    """What the components that went back have kept, in all clusters; empty if every field has returned."""
+    """What the components that went back have kept or left out, in all clusters; empty if everything has returned."""
     components = (*(each for wave in status.waves for each in wave.components), *status.components)
-    returned = (each for each in components if each.state in ("Deployed", "RolledBack"))
+    returned = [each for each in components if each.state in ("Deployed", "RolledBack")]
     fields = [field for each in returned for field in each.kept or ()]
     retaining = [field for field in fields if field.field == ".".join(_WHEN_SCALED)]
     storing = [field for field in fields if field.object.startswith("CustomResourceDefinition/")]
@@ -134,6 +134,9 @@ def describe_kept_fields(status: PromotionStatus) -> str:
             field.object.replace("/", " ", 1) for field in retaining
         ],
         "kept, because Kubernetes does not let it return": [str(field) for field in others],
+        "left out, because the cluster no longer has its kind": [
+            name.replace("/", " ", 1) for each in returned for name in each.left_out or ()
+        ],
     }
     return "; ".join(f"{topic}: {join_names(dict.fromkeys(names), 5)}" for topic, names in topics.items() if names)
 

@@ -47,7 +47,11 @@ def describe_versions(covers: Coverage) -> str:
 
 def describe_components(components: Sequence[RunningComponent]) -> str:
     """The version of each component."""
-    return ", ".join(f"{each.helm_release} {each.version}" for each in components)
+    return ", ".join(f"{each.helm_release} {_version_of(each)}" for each in components)
+
+
+def _version_of(component: RunningComponent) -> str:
+    return f"{' and '.join(component.live_versions)} (incomplete)" if component.live_versions else component.version
 
 
 def describe_canary(canary: CanaryStatus) -> str:

@@ -1,4 +1,4 @@
-"""Before a rollback: leave the fields as they are that Kubernetes does not let return.
+"""Before a rollback: leave the fields as they are that Kubernetes does not let return, and leave out gone kinds.
 
 Helm's new revision records them with the values that they keep. So they are no drift afterwards, and the next release
 is compared with what really runs.
@@ -8,7 +8,7 @@ would come too late.
 """
 
 from dataclasses import replace
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from lockflight.api.replacing import MAX_REPLACED, NEVER_REPLACED, KeptField
 from lockflight.policy.environments.waves import promotions_at
@@ -16,6 +16,7 @@ from lockflight.policy.live.facts import ref_of
 from lockflight.policy.live.manifest_comparison import as_helm_applies
 from lockflight.policy.plans.approved_objects import Objects
 from lockflight.policy.plans.data_objects import deletes_claims
+from lockflight.policy.plans.gone_kinds import GroupKind, kinds_to_leave_out, without_kinds
 from lockflight.policy.plans.immutable import expected_objects, kind_and_name
 from lockflight.policy.plans.one_way import KeptValue, retaining_fields, retaining_volumes, with_kept
 from lockflight.policy.plans.removals import may_lose_pods
@@ -27,19 +28,24 @@ from lockflight.workflow.gather.live_objects import promotions_revising
 from lockflight.workflow.helm.generated import renewed_values
 from lockflight.workflow.helm.replace import may_replace, recorded_objects, suspects_in_rollback
 from lockflight.workflow.helm.run import PlannedRun, Run
+from lockflight.workflow.plans.gone_kinds import find_gone_objects
 from lockflight.workflow.plans.one_way import find_kept_values
 
 Action = TypeVar("Action", bound=HelmJob | Rollback)
 
 
 async def with_kept_fields(run: Run, helm_release: str, action: Action) -> Action:
-    """The action of a rollback with the values that have to stay, which are written to status. Raises PortError."""
+    """The action of a rollback without what cannot return, which is written to status. Raises PortError."""
     if run.deps.options.helm_program:
         return action
     if isinstance(action, Rollback):
         objects = await recorded_objects(run, helm_release, action.revision.revision)
     else:
         objects = tuple(expected_objects(action.approved.planned, action.approved, (), run.namespace))
+    gone = await find_gone_objects(run.deps, run.namespace, objects, fresh=True)
+    kinds = kinds_to_leave_out(gone)
+    left_out = tuple(map(kind_and_name, gone))[:MAX_REPLACED] if kinds else None
+    objects, action = without_kinds(objects, kinds), _leaving_out(action, kinds)
     kept = await _retain_data(run, objects)
     earlier = _kept_before(run, helm_release, action.revision.revision) if isinstance(action, Rollback) else ()
     allowed = may_replace(run, helm_release)
@@ -57,7 +63,9 @@ async def with_kept_fields(run: Run, helm_release: str, action: Action) -> Actio
             earlier = tuple(field for field in earlier if field.object != kind_and_name(obj))
     fields = (*(each.status for each in kept), *earlier)[:MAX_REPLACED] or None
     components = tuple(
-        each.with_fields(kept=fields) if each.helm_release == helm_release and each.kept != fields else each
+        each.with_fields(kept=fields, left_out=left_out)
+        if each.helm_release == helm_release and (each.kept, each.left_out) != (fields, left_out)
+        else each
         for each in run.status.components
     )
     if components != run.status.components:
@@ -65,6 +73,16 @@ async def with_kept_fields(run: Run, helm_release: str, action: Action) -> Actio
     # These are secret, and no field that returns, so the status does not have them.
     renewed = await renewed_values(run, objects) if isinstance(run, PlannedRun) and isinstance(action, HelmJob) else ()
     return replace(action, options=replace(action.options, kept=(*kept[:MAX_REPLACED], *renewed)))
+
+
+def _leaving_out(action: Action, kinds: frozenset[GroupKind]) -> Action:
+    changed: dict[str, Any] = {"options": replace(action.options, left_out=kinds)}
+    if kinds and isinstance(action, HelmJob):
+        planned, again = (
+            without_kinds(each, kinds) for each in (action.approved.planned, action.approved.planned_again)
+        )
+        changed["approved"] = replace(action.approved, planned=planned, planned_again=again)
+    return replace(action, **changed)
 
 
 async def _retain_data(run: Run, objects: Objects) -> list[KeptValue]:

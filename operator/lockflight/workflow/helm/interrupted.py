@@ -8,6 +8,7 @@ from lockflight.api import reasons
 from lockflight.api.address import namespace_in
 from lockflight.api.promotion import MAX_REPEATED_HOOKS, Action
 from lockflight.policy.environments.revisions import newest_revision, next_revision
+from lockflight.policy.plans.gone_kinds import without_kinds
 from lockflight.policy.plans.hooks import name_of
 from lockflight.policy.plans.one_way import with_kept
 from lockflight.policy.terms.plan import HelmStatus, Revision
@@ -73,7 +74,8 @@ async def _has_objects_of(run: Run, recorded: Recorded, action: HelmJob | Rollba
     earlier = await run.deps.helm.recorded(run.namespace, action.revision.helm_release, action.revision.revision)
     if earlier is None or (action.contents and not earlier.has_contents(action.contents)):
         return False
-    return [with_kept(obj, action.options.kept) for obj in earlier.objects] == list(recorded.objects)
+    objects = without_kinds(earlier.objects, action.options.left_out)
+    return [with_kept(obj, action.options.kept) for obj in objects] == list(recorded.objects)
 
 
 async def expect_revision(

@@ -26,6 +26,7 @@ from lockflight.policy.live.manifest_comparison import as_helm_applies
 from lockflight.policy.live.readiness import is_awaited, not_ready, stuck_pods
 from lockflight.policy.plans.approved_objects import ApprovedObjects
 from lockflight.policy.plans.data_objects import holds_data
+from lockflight.policy.plans.gone_kinds import without_kinds
 from lockflight.policy.plans.one_way import with_kept
 from lockflight.policy.plans.replacing import belongs_to
 from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Ref, Revision, helm_labels, short_digest
@@ -230,7 +231,7 @@ class ToolDeployer:
             description=f"Rollback to {earlier.revision}",
             chart=ChartFacts(recorded.chart, recorded.chart_version),
             values=recorded.values,
-            objects=recorded.objects,
+            objects=without_kinds(recorded.objects, rollback.options.left_out),
         )
 
     async def _begin(self, steps: Action, action: HelmJob | Rollback, prepared: _Prepared) -> None:

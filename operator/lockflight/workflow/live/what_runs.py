@@ -1,11 +1,13 @@
-"""Tell what runs of each component after a rollback has failed."""
+"""Tell what runs of each component after an action has stopped halfway."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
+from lockflight.api.common import Manifest
+from lockflight.api.running import MAX_RUNNING, RunningComponent
 from lockflight.policy.live.facts import is_temporary, ref_of
-from lockflight.policy.plans.versions import describe_versions
+from lockflight.policy.plans.versions import describe_versions, live_versions
 from lockflight.policy.terms.helm_history import settled_revision
-from lockflight.policy.terms.plan import Revision
+from lockflight.policy.terms.plan import Ref, Revision
 from lockflight.ports.errors import RefusedError
 from lockflight.workflow.helm.run import Run
 
@@ -22,11 +24,23 @@ async def describe_what_runs(run: Run) -> str:
         elif settled := settled_revision(revisions, name):
             parts.append(f"{name} {_version(settled)}")
         else:
-            parts.append(f"{name} is incomplete ({await _describe_objects(run, revisions)})")
+            parts.append(f"{name} is incomplete ({describe_versions(*await _read(run, revisions), run.namespace)})")
     return ", ".join(parts)
 
 
-async def _describe_objects(run: Run, revisions: Sequence[Revision]) -> str:
+async def with_live_versions(run: Run, component: RunningComponent) -> RunningComponent:
+    """The component with the versions of its objects, if an unfinished action left another one. Raises PortError."""
+    revisions = [each for each in run.target_history.in_place(component.helm_release) if each.version]
+    if len({each.version for each in revisions}) <= 1:
+        return component
+    found = live_versions(*await _read(run, revisions), run.namespace)
+    return component if set(found) <= {component.version} else component.with_fields(live_versions=found[:MAX_RUNNING])
+
+
+async def _read(
+    run: Run, revisions: Sequence[Revision]
+) -> tuple[Sequence[tuple[str, Sequence[Manifest]]], Mapping[Ref, Manifest]]:
+    """The version and the manifests of each revision, and the live objects."""
     deps, namespace = run.deps, run.namespace
     try:
         records = [(each, await deps.revision_cache.recorded(deps.helm, namespace, each)) for each in revisions]
@@ -35,8 +49,8 @@ async def _describe_objects(run: Run, revisions: Sequence[Revision]) -> str:
         live = await deps.target.live(namespace, tuple(refs), pods=False)
     except RefusedError:
         # That the deployer must not touch a kind may be why it has failed.
-        return " or ".join(dict.fromkeys(map(_version, revisions)))
-    return describe_versions(versions, live.objects, namespace)
+        return [(_version(each), ()) for each in revisions], {}
+    return versions, live.objects
 
 
 def _version(revision: Revision) -> str:

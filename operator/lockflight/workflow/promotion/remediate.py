@@ -47,7 +47,7 @@ from lockflight.workflow.helm.replace import replace_for_rollback
 from lockflight.workflow.helm.run import Failure, PlannedRun, Run, succeeded, with_causes
 from lockflight.workflow.helm.start_problems import Awaited
 from lockflight.workflow.helm.take_over import why_not_uninstall
-from lockflight.workflow.live.what_runs import describe_what_runs
+from lockflight.workflow.live.what_runs import describe_what_runs, with_live_versions
 from lockflight.workflow.promotion import canaries, external
 from lockflight.workflow.promotion.failure_log import keep_failure_log
 from lockflight.workflow.promotion.phases import finished_status, progress_conditions
@@ -145,7 +145,7 @@ async def _is_namespace_deleted(run: Run) -> bool:
 
 async def _note_what_is_left(run: Run, remediation: Remediation, *, has_problems: bool) -> list[str]:
     """Put what runs now into the status. Returns what people have to know about it."""
-    left = await _read_what_is_left(run)
+    left = tuple([await with_live_versions(run, each) for each in await _read_what_is_left(run)])
     run.status = run.status.with_fields(left=left or None)
     has_failed_to_return = has_problems or run.promotion.spec.action is Action.ROLLBACK
     notes = [*await _describe_what_is_left(run, left, in_any_case=has_failed_to_return)]

@@ -1,0 +1,40 @@
+"""Objects of an earlier release whose kind the cluster no longer has, as after an add-on was retired.
+
+They do not exist today, so a rollback loses nothing by leaving them out. A workload is different: the rollback would
+delete its successor, and nothing would run.
+"""
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+
+from lockflight.api.common import Manifest
+from lockflight.policy.live.facts import has_pods
+from lockflight.policy.plans.approved_objects import identity_of
+from lockflight.policy.plans.cluster_scoped import definitions
+from lockflight.policy.terms.status_text import join_names
+
+GroupKind = tuple[str, str]
+
+
+def kinds_of_add_ons(objects: Sequence[Manifest]) -> set[GroupKind]:
+    """The kinds that may come from a CRD, which needs a dot in its group, unless that is among the objects."""
+    defined = {(group, kind) for group, kind, _, _ in definitions(objects)}
+    return {(group, kind) for group, kind, _ in map(identity_of, objects) if "." in group} - defined
+
+
+def kinds_to_leave_out(gone: Sequence[Manifest]) -> frozenset[GroupKind]:
+    """Those of the objects whose kind is gone. There are none if the rollback has to fail for a workload."""
+    return frozenset(() if any(map(has_pods, gone)) else (identity_of(obj)[:2] for obj in gone))
+
+
+def without_kinds(objects: Iterable[Manifest], kinds: Collection[GroupKind]) -> tuple[Manifest, ...]:
+    """The objects of all other kinds."""
+    return tuple(obj for obj in objects if identity_of(obj)[:2] not in kinds)
+
+
+def why_cannot_return(gone: Mapping[str, bool], *, helm_program: bool) -> str | None:
+    """Why no rollback can do without the objects of ``Snapshot.gone_objects``; None if it leaves them out."""
+    if workloads := [name for name, is_workload in gone.items() if is_workload]:
+        return f"the cluster no longer has the kind of {join_names(workloads)}, without which its pods do not run"
+    if gone and helm_program:
+        return f"the cluster no longer has the kind of {join_names(gone)}, which only the Helm engine can leave out"
+    return None
