@@ -112,6 +112,19 @@ async def test_nothing_is_reverted_during_a_deployment(fake: FakeWorld) -> None:
     assert BACK not in fake.helm.calls
 
 
+async def test_nothing_is_reverted_during_an_external_step_whatever_the_helm_release_is_called(fake: FakeWorld) -> None:
+    await fake.environment("integration", CORRECT)
+    app = {"name": "app", "chart": fake.chart(), "releaseName": "pay"}
+    step = {"name": "step", "external": {"role": "ledger-team", "description": "Load the tariffs.", "timeout": "2h"}}
+    for version, components in {"1.0.0": [app], "1.1.0": [step, app]}.items():
+        await fake.promote(await fake.release(version, components=components), "integration")
+        await fake.settle()
+    fake.helm.mutate = scaled()
+    await look(fake)
+    assert [each["state"] for each in await drift(fake)] == ["Drifted"]
+    assert fake.helm.calls == [("upgrade", "pay")]
+
+
 async def test_a_failed_correction_is_reported_and_keeps_the_gate_closed(fake: FakeWorld) -> None:
     await running(fake, spec=CORRECT)
     fake.helm.mutate = scaled()

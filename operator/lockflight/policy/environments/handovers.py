@@ -8,6 +8,7 @@ from lockflight.api.promotion import Action, Phase
 from lockflight.api.release import Release
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.progress import execution_order, has_left_changes
 
 
 def former_names(environment: Environment, release: Release) -> tuple[str, ...]:
@@ -74,7 +75,9 @@ def handed_over_at(s: Snapshot) -> datetime | None:
     last = TargetHistory.of(s).last_change() if any(each.spec.hands_over for each in s.other_promotions) else None
     if last is None or last.status.application != application or not last.spec.hands_over:
         return None
-    return last.status.finished_at if last.status.phase is Phase.SUCCEEDED else None
+    # The history leaves out this promotion, whose gates are asked again when its drift is reverted.
+    has_taken_back = has_left_changes(s.promotion) and execution_order(s.promotion) > execution_order(last)
+    return last.status.finished_at if last.status.phase is Phase.SUCCEEDED and not has_taken_back else None
 
 
 def may_take_back(s: Snapshot, handover: datetime) -> bool:

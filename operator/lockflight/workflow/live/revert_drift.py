@@ -37,6 +37,7 @@ from lockflight.policy.promotion.revert_decision import (
 )
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.plan import Revision
+from lockflight.policy.terms.progress import promoted_application
 from lockflight.ports.deployer import Rollback
 from lockflight.ports.errors import PortError
 from lockflight.ports.helm import HelmJob
@@ -88,9 +89,8 @@ async def _exclusive_target(deps: Deps, environment: Environment, target: Target
     """Reserve the target. Yields False if something else starts or executes there."""
     stack, name = environment.metadata.namespace, environment.metadata.name
     executing = any(
-        component.helm_release.startswith(f"{target.application}-")
+        promoted_application(promotion) == target.application
         for promotion in deps.store.by_index(Promotion, Index.EXECUTING_IN, stack, name)
-        for component in promotion.status.components
     )
     if executing:
         yield False
