@@ -3098,6 +3098,11 @@ spec:
                       format: date-time
                       pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                       type: string
+                    rollback:
+                      description: 'true: it rolled back a first deployment there. After a move, the old copy counts again.'
+                      enum:
+                      - true
+                      type: boolean
                     writers:
                       description: The writers that were named when it was handed over.
                       items:

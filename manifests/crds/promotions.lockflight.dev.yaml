@@ -606,6 +606,12 @@ spec:
                       type: string
                     maxItems: 16
                     type: array
+                  undoesInstallation:
+                    description: 'true: a removal that counts as a rollback, because it takes back a first deployment,
+                      under the change of that or in an emergency.'
+                    enum:
+                    - true
+                    type: boolean
                 type: object
                 x-kubernetes-map-type: atomic
               beside:

@@ -46,6 +46,11 @@ class Authorization(Schema):
     back_out: Literal[True] | None = Field(
         None, description="true: a rollback under the change that it reverts, on the approvals of that deployment."
     )
+    undoes_installation: Literal[True] | None = Field(
+        None,
+        description="true: a removal that counts as a rollback, because it takes back a first deployment, under the "
+        "change of that or in an emergency.",
+    )
     approvals: Annotated[tuple[CountedApproval, ...], Field(max_length=32)] | None = Field(
         None, description="The approvals that counted. Absent for the rollback of what an older operator deployed."
     )

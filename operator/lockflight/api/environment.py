@@ -640,6 +640,9 @@ class RemovedTarget(Schema):
         None, description="If it was handed over: the revisions that ran then, unless another application has them now."
     )
     writers: Writers | None = Field(None, description="The writers that were named when it was handed over.")
+    rollback: Literal[True] | None = Field(
+        None, description="true: it rolled back a first deployment there. After a move, the old copy counts again."
+    )
 
 
 class UnreachableCluster(Schema):

@@ -539,3 +539,9 @@ class Promotion(Restorable):
     metadata: Meta
     spec: PromotionSpec
     status: PromotionStatus = PromotionStatus.model_construct()
+
+    @property
+    def rolls_back(self) -> bool:
+        """Whether it is a rollback, or a removal that has started as the rollback of a first deployment."""
+        permit = self.status.authorization
+        return self.spec.action is Action.ROLLBACK or bool(permit and permit.undoes_installation)

@@ -22,7 +22,7 @@ from lockflight.cli.options import confirm, environment_option, yes_option
 from lockflight.cli.promote import ensure_promotion, note_next_step
 from lockflight.operations.objects import invalid
 from lockflight.operations.rollbacks import RollbackRequest as RollbackRequest
-from lockflight.operations.rollbacks import copy_in, covering_change, ensure_change, refuse_closed_way
+from lockflight.operations.rollbacks import choose_retreat, copy_in, ensure_change
 from lockflight.operations.rollbacks import ran_before as ran_before
 from lockflight.operations.rollbacks import runs_there as runs_there
 from lockflight.policy.changes.routine import scaled_by_hand_in
@@ -69,22 +69,25 @@ def rollback(
 ) -> None:
     """Roll an application back to a verified release that ran in the environment before.
 
-    For a limited time after a deployment, the rollback runs under the change that was approved for it. Later, it
+    For a limited time after a deployment, the rollback runs under the change that was approved for it, and
+    follows its plan: a first deployment is uninstalled, and new values give way to the earlier ones. Later, it
     needs its own change if the environment requires one: create it with --reason and --assessment.
     """
     target = get(app, Environment, environment)
     running = runs_there(app, target, application)
-    release = get(app, Release, to) if to else ran_before(app, target, running)
-    refuse_closed_way(app, target, running, release)
-    request = _request(Action.ROLLBACK, release, target, given)
-    origin = "" if running.release == release.metadata.name else f" from {running.release}"
-    question = f"Roll {running.application} in {environment} back{origin} to {release.metadata.name}?"
-    note_scaling(target, running.application)
+    retreat = choose_retreat(app, target, running, get(app, Release, to) if to else None)
+    request = _request(retreat.action, retreat.release, target, given)
+    origin = "" if running.release == retreat.release.metadata.name else f" from {running.release}"
+    question = f"Roll {running.application} in {environment} back{origin} {retreat.describe(running)}?"
+    if request.removes:
+        output.note(f"the rollback plan of change {retreat.change} is to uninstall {running.release}; its data stays")
+    else:
+        note_scaling(target, running.application)
     # Scripts, which have no terminal, need no --yes: an incident is no time to find out.
     if app.terminal() and not confirm(app, question, yes=yes):
         output.note("nothing was changed")
         return
-    _create_promotion(app, request, change or covering_change(app, target, running, release))
+    _create_promotion(app, request, change or retreat.change)
 
 
 @click.command(cls=Command)

@@ -214,7 +214,7 @@ def _history_reports(change: ChangeRequest, record: TicketRecord) -> Iterator[Re
 
 
 def _deployment_reports(key: str, use: Use, deployment: Deployment | None) -> Iterator[Report]:
-    action = deployment.action if deployment else Action.ROLLBACK if use.rollback else Action.DEPLOY
+    action = Action.ROLLBACK if use.rollback else deployment.action if deployment else Action.DEPLOY
     removal = removal_noun(deployment.removal if deployment else None).capitalize()
     noun = {Action.DEPLOY: "Deployment", Action.ROLLBACK: "Rollback", Action.REMOVE: removal}[action]
     if deployment is not None and deployment.is_adoption:
@@ -248,7 +248,7 @@ def _outcome(change: ChangeRequest, deployments: Mapping[str, Deployment]) -> Re
         if (known := deployments.get(use.promotion_uid)) is None:
             return use
         return use.with_fields(
-            rollback=known.action is Action.ROLLBACK,
+            rollback=use.rollback or known.action is Action.ROLLBACK,
             finished=use.finished or known.phase is Phase.SUCCEEDED,
             unhealthy=use.unhealthy or known.failed_later,
         )

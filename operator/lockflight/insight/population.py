@@ -19,6 +19,7 @@ from lockflight.api.reasons import STANDARD_PATTERN
 from lockflight.api.removals import recorded_options
 from lockflight.insight.recorded_fates import LOCKFLIGHT, RecordedFates, name_in
 from lockflight.policy.analysis.watch import is_inconclusive
+from lockflight.policy.audit.deliveries import is_uninstall_rollback
 from lockflight.policy.changes.counted import approvals_in_status, standing_approvals
 from lockflight.policy.changes.counted import decider as decider
 from lockflight.policy.changes.removal_words import removal_noun
@@ -133,7 +134,7 @@ def _approvals_of_older_start(
             each
             for each in earlier
             if _change_of(each) == _change_of(start)
-            and each.facts.get("action") != Action.ROLLBACK
+            and each.facts.get("action") not in (Action.ROLLBACK, Action.REMOVE)
             and each.sequence < start.sequence
         ]
         return approvals_of_start(reverted[-1]) if reverted else standing
@@ -236,6 +237,8 @@ class RecordedChange:
     def title(self) -> str:
         """What was done, such as "Rollback to payments 2.3.1"."""
         release = f"{self.application} {self.record.spec.facts.get('version')}"
+        if is_uninstall_rollback(self.record.spec):
+            return f"Rollback of {release}, by uninstalling it"
         return {
             RecordedKind.DEPLOYMENT: f"Deployment of {release}",
             RecordedKind.ROLLBACK: f"Rollback to {release}",
@@ -503,6 +506,8 @@ class _Context:
         kind = _ACTIONS.get(str(facts.get("action")), RecordedKind.DEPLOYMENT)
         if facts.get("adoption"):
             kind = RecordedKind.ADOPTION
+        elif is_uninstall_rollback(spec):
+            kind = RecordedKind.ROLLBACK
         return RecordedChange(
             record=record,
             kind=RecordedKind.HANDOVER if recorded_options(facts).keep_running else kind,
@@ -526,6 +531,8 @@ class _Context:
     def _describe_version(self, start: AuditRecord) -> str:
         """The version of a rollback is the one that it returns to, not the one that it withdraws."""
         version = start.spec.facts.get("version")
+        if is_uninstall_rollback(start.spec):
+            return f"uninstall version {version}"
         if start.spec.facts.get("action") != Action.ROLLBACK:
             return f"version {version}"
         before = self._fates.version_before(start)

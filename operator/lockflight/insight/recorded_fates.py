@@ -11,6 +11,7 @@ from lockflight.api.common import ChangeType
 from lockflight.api.promotion import Action, Phase
 from lockflight.api.removals import recorded_options
 from lockflight.policy.audit.deliveries import is_back_out as is_back_out
+from lockflight.policy.audit.deliveries import is_uninstall_rollback
 from lockflight.policy.environments.fates import Fate, State
 
 LOCKFLIGHT: Final = "Lockflight"
@@ -160,7 +161,7 @@ def _ended(start: AuditRecordSpec, following: AuditRecord, at: datetime) -> Fate
     is_emergency = (facts.get("change") or {}).get("type") == ChangeType.EMERGENCY
     removed = State.HANDED_OVER if recorded_options(facts).keep_running else State.REMOVED
     return replace(
-        _fate(start, State.ROLLED_BACK if is_undone else removed, at),
+        _fate(start, State.ROLLED_BACK if is_undone or is_uninstall_rollback(following.spec) else removed, at),
         successor=successor if is_undone else None,
         by=None if is_automatic else facts.get("creator"),
         is_automatic=is_automatic,

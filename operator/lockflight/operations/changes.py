@@ -1,7 +1,6 @@
 """Raises, edits, and cancels changes, and answers their deferrals."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
 from datetime import datetime
 from typing import Any, Final
 
@@ -24,7 +23,7 @@ from lockflight.operations.change_states import why_not_answerable as why_not_an
 from lockflight.operations.change_states import why_not_cancelable as why_not_cancelable
 from lockflight.operations.change_states import why_not_editable as why_not_editable
 from lockflight.operations.dead_ends import Foresight
-from lockflight.operations.errors import CliError, ForbiddenError, InputError
+from lockflight.operations.errors import CliError, InputError
 from lockflight.operations.manifests import Manifest
 from lockflight.operations.objects import (
     edit,
@@ -34,11 +33,12 @@ from lockflight.operations.objects import (
     signed_entry,
 )
 from lockflight.operations.promotions import free_name
-from lockflight.operations.rollbacks import why_no_way_back
+from lockflight.operations.rollbacks import expected_reversals
 from lockflight.operations.session import Session
 from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.automatic import draft_change
 from lockflight.policy.changes.review import review_command_for
+from lockflight.policy.changes.strategies import Reversal, advised_strategy, is_target_empty
 from lockflight.policy.changes.tickets import current_ticket
 from lockflight.policy.promotion.refusals import only_waits
 
@@ -78,36 +78,18 @@ def check_fit(app: Session, spec: ChangeRequestSpec, name: str | None) -> None:
 
 def is_first_deployment(release: Release, target: Environment) -> bool:
     """Whether Lockflight has installed nothing where the release would go, under its name or under another."""
-    application = release.spec.application
-    places = {each.target_namespace(application) for each in target.by_cluster()}
-    rows = [row for row in target.installed if row.namespace in places]
-    kept = (each for place in places for handover in target.handovers_in(place) for each in handover.kept_running or ())
-    existing = {each.helm_release for each in (*kept, *(each for row in rows for each in row.revisions))}
-    return all(row.application != application for row in rows) and not existing & release.spec.helm_releases(
-        target.metadata.name
-    )
+    return all(is_target_empty(release, each) for each in target.by_cluster())
 
 
 def strategy_of_helm(app: Session, release: Release, target: Environment) -> Strategy | None:
     """How Helm would undo a deployment of the release; None if it cannot, so that people have to."""
-    application = release.spec.application
-    if release.spec.irreversible() or release.awaits_adoption:
-        return None
-    if is_first_deployment(release, target):
-        return Strategy.UNINSTALL
-    with suppress(ForbiddenError):
-        if why_no_way_back(app, target, application) is not None:
-            return None
-    return Strategy.HELM_ROLLBACK
+    strategy = advised_strategy(expected_reversals(app, release, target))
+    return None if strategy in BY_PEOPLE else strategy
 
 
 def possible_draft(app: Session, release: Release, target: Environment, standard: str | None = None) -> dict[str, Any]:
     """Like ``draft``, but without a plan that gate RollbackPlan would refuse once people have approved it."""
-    drafted = draft(release, target, standard)
-    strategy = drafted.get("rollbackPlan", {}).get("strategy")
-    if strategy == Strategy.HELM_ROLLBACK and strategy_of_helm(app, release, target) is None:
-        del drafted["rollbackPlan"]
-    return drafted
+    return draft(release, target, standard, expected_reversals(app, release, target))
 
 
 def rollback_plan(strategy: str, steps: Sequence[str]) -> dict[str, Any]:
@@ -118,7 +100,9 @@ def rollback_plan(strategy: str, steps: Sequence[str]) -> dict[str, Any]:
     return {"strategy": str(strategy), "steps": list(steps)}
 
 
-def draft(release: Release, target: Environment, standard: str | None = None) -> dict[str, Any]:
+def draft(
+    release: Release, target: Environment, standard: str | None = None, reversals: Sequence[Reversal] = ()
+) -> dict[str, Any]:
     """The part of a change's spec that follows from the release. ``standard`` names a StandardChange."""
     irreversible = bool(release.spec.irreversible())
     return draft_change(
@@ -128,6 +112,7 @@ def draft(release: Release, target: Environment, standard: str | None = None) ->
         first=is_first_deployment(release, target),
         irreversible=irreversible,
         pattern=standard,
+        reversals=reversals,
     ).dump()
 
 

@@ -29,6 +29,8 @@ from lockflight.operations.objects import (
 from lockflight.operations.session import Session
 from lockflight.policy.changes.automatic import promotion_name
 from lockflight.policy.environments.fates import Fate, Fates
+from lockflight.policy.environments.way_back import changed_only_values
+from lockflight.policy.terms.progress import promoted_application
 
 TRIES = 3
 """Number of attempts if others create promotions with the same name at the same time."""
@@ -62,7 +64,7 @@ def ensure_promotion(  # noqa: PLR0913
         spec["reason"] = reason
     for _ in range(TRIES):
         peers = list_all(app, Promotion, app.namespace)
-        existing = _existing_promotion(app, peers, release, environment, action, removal)
+        existing = _existing_promotion(app, peers, release, environment, action, removal, change)
         if isinstance(existing, Promotion):
             _check_same_change(existing, change)
             return app.api.get(PROMOTION, app.namespace, existing.metadata.name), "unchanged"
@@ -146,13 +148,14 @@ def change_of(promotion: Promotion) -> str | None:
     return f"{ref.namespace}/{ref.name}" if ref.namespace else ref.name
 
 
-def _existing_promotion(
+def _existing_promotion(  # noqa: PLR0913
     app: Session,
     peers: Sequence[Promotion],
     release: Release,
     environment: Environment,
     action: Action,
     removal: RemovalOptions | None,
+    change: str | None = None,
 ) -> Promotion | str | None:
     """The promotion that does, or has done, what is asked for. If one has to be repeated, why."""
     application = release.spec.application
@@ -176,12 +179,12 @@ def _existing_promotion(
     if deployed is not None:
         return why_deploy_again(app, deployed, application, environment, release) or deployed
     if action is Action.ROLLBACK:
-        _refuse_rollback_to_running(app, peers, release, environment)
+        _refuse_rollback_to_running(app, peers, release, environment, change)
     return None
 
 
 def _refuse_rollback_to_running(
-    app: Session, peers: Sequence[Promotion], release: Release, environment: Environment
+    app: Session, peers: Sequence[Promotion], release: Release, environment: Environment, change: str | None
 ) -> None:
     """Raise CliError if the release runs there, because a rollback to it would succeed and change nothing."""
     name, application = release.metadata.name, release.spec.application
@@ -191,6 +194,10 @@ def _refuse_rollback_to_running(
         request = (peer.spec.release_ref.name, peer.spec.environment_ref.name, peer.spec.action, peer.status.phase)
         is_deployment = request == (name, environment.metadata.name, Action.DEPLOY, Phase.SUCCEEDED)
         if is_deployment and still_runs(peer, application, environment, peers, app.now()):
+            there = (p for p in peers if p.spec.environment_ref == peer.spec.environment_ref)
+            same_target = (p for p in there if promoted_application(p) == application)
+            if change is not None and change == peer.status.change and changed_only_values(peer, same_target):
+                return
             again = app.command(f"promote {name} --env {environment.metadata.name}")
             msg = (
                 f"{name} is what runs in {environment.metadata.name}, so there is nothing to roll back: to undo a "

@@ -2,14 +2,14 @@
 
 from collections.abc import Iterable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from pydantic import ValidationError
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest, ChangeRequestSpec, Strategy
 from lockflight.api.common import ChangeType, Ref
 from lockflight.api.environment import Environment, TargetStatus
-from lockflight.api.promotion import Action, Promotion
+from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.removals import RemovalOptions
 from lockflight.operations.dead_ends import Foresight
@@ -21,19 +21,21 @@ from lockflight.operations.errors import (
 from lockflight.operations.manifests import Manifest
 from lockflight.operations.objects import (
     create,
+    get,
     invalid,
     list_all,
 )
 from lockflight.operations.promotions import TRIES, change_of, check_existing_promotion, numbered, requires_change
 from lockflight.operations.session import Session
 from lockflight.policy.changes.automatic import promotion_name
-from lockflight.policy.changes.back_out import back_out_until
-from lockflight.policy.changes.bulk import qualified_name
+from lockflight.policy.changes.back_out import back_out_until, has_replaced_for_good, plans_uninstall
+from lockflight.policy.changes.bulk import change_name_in_stack
 from lockflight.policy.changes.removal_words import removal_verb
+from lockflight.policy.changes.strategies import Reversal
 from lockflight.policy.environments.places import copies_of
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.waves import environment_targets
-from lockflight.policy.environments.way_back import way_back
+from lockflight.policy.environments.way_back import changed_only_values, release_before, way_back
 from lockflight.policy.snapshot import ApplicationReleases, TargetPromotions
 from lockflight.policy.terms.progress import promoted_application
 from lockflight.policy.terms.versions import version_order
@@ -56,6 +58,66 @@ class RollbackRequest:
     def removes(self) -> bool:
         """Whether the application is removed."""
         return self.action is Action.REMOVE
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Retreat:
+    """How what runs is rolled back: by a rollback to ``release``, or by removing it."""
+
+    action: Action
+    release: Release
+    change: str | None
+    """The change that covers it, so that nobody has to approve it."""
+    restores_values: bool = False
+    """Whether ``release`` keeps running, with the values that it had before."""
+
+    def describe(self, running: TargetStatus) -> str:
+        """What follows "roll back", such as "to payments-1.0.0"."""
+        name = self.release.metadata.name
+        if self.action is Action.REMOVE:
+            return f"by uninstalling {name} from {running.namespace}"
+        return f"to the earlier values of {name}" if self.restores_values else f"to {name}"
+
+
+def choose_retreat(
+    app: Session, target: Environment, running: TargetStatus, to: Release | None = None, *, is_emergency: bool = False
+) -> Retreat:
+    """The way back that all commands and pages order: to ``to``, or else as the last deployment's change has planned.
+
+    Raises CliError if there is none.
+    """
+    history = _history(app, target, running)
+    name, change = _last_change(app, history, running)
+    cover = name if change is None or _still_covers(app, change) else None
+    if to is None and name is not None and _is_undone_by_uninstalling(history, target, running, change):
+        # Once its change is over, an earlier release is the milder way out.
+        is_only_way = is_emergency and not earlier_releases(app, target, running)
+        if cover is not None or is_only_way:
+            return Retreat(action=Action.REMOVE, release=get(app, Release, running.release), change=cover)
+    last = history.last_change()
+    has_new_values = last is not None and changed_only_values(last, history.promotions)
+    if cover is not None and has_new_values and (to is None or to.metadata.name == running.release):
+        if not is_emergency:
+            release = get(app, Release, running.release)
+            return Retreat(action=Action.ROLLBACK, release=release, change=cover, restores_values=True)
+        command = app.command(f"rollback {running.application} --env {target.metadata.name}")
+        app.note(f"! change {cover} has only changed values: to restore those, without an approval, run {command}")
+    release = to or ran_before(app, target, running)
+    refuse_closed_way(app, target, running, release)
+    return Retreat(action=Action.ROLLBACK, release=release, change=covering_change(app, target, running, release))
+
+
+def _is_undone_by_uninstalling(
+    history: TargetHistory, target: Environment, running: TargetStatus, change: ChangeRequest | None
+) -> bool:
+    """``change`` is None if it may not be read. Then the gate decides."""
+    if change is None:
+        deployment = history.promotions.by_uid.get(running.promotion_uid)
+        is_deployment = deployment is not None and deployment.spec.action is Action.DEPLOY
+        return is_deployment and release_before(history, deployment) is None and not running.adopted
+    deployed = {use.promotion_uid for use in change.status.used_by if not use.rollback}
+    is_its_work = running.promotion_uid in deployed
+    return plans_uninstall(change) and is_its_work and not has_replaced_for_good(history, target, deployed)
 
 
 def runs_there(app: Session, target: Environment, application: str | None) -> TargetStatus:
@@ -96,11 +158,12 @@ def ran_before(app: Session, target: Environment, running: TargetStatus) -> Rele
         return deployed[0]
     which = "verified release" if _has_had_other_release(app, target, running) else "release"
     msg = f"no {which} of {running.application} ran in {name} before {running.release}"
-    for_change = " --reason WHY --assessment RISK" if requires_change(target) else ""
-    remove = app.command(f"remove {running.application} --env {name}")
-    raise CliError(
-        f"{msg}, so there is nothing to go back to", advice=f"deploy a fix, or remove it with {remove}{for_change}"
-    )
+    removal = f"remove {running.application} --env {name}"
+    advice = f"deploy a fix, or remove it with {app.command(removal)}"
+    if requires_change(target):
+        urgent = app.command(f"emergency {removal} --incident INCIDENT")
+        advice += f" --reason WHY --assessment RISK; in an incident, run {urgent}"
+    raise CliError(f"{msg}, so there is nothing to go back to", advice=advice)
 
 
 def _has_had_other_release(app: Session, target: Environment, running: TargetStatus) -> bool:
@@ -143,9 +206,13 @@ def earlier_releases(app: Session, target: Environment, running: TargetStatus) -
 
 def refuse_closed_way(app: Session, target: Environment, running: TargetStatus, release: Release) -> None:
     """Raise CliError if gate RollbackPlan would deny the rollback, so that nobody is asked to approve it."""
-    way, name = way_back(_history(app, target, running), release), release.metadata.name
+    history, name = _history(app, target, running), release.metadata.name
+    # Only a deployment that has succeeded uninstalls the Helm releases that it no longer has.
+    is_settled = running.verified_at is not None and running.components is None
+    current = history.releases.get(running.release) if is_settled else None
+    way = way_back(history, release, installed=current.spec.helm_releases(history.environment) if current else None)
     problem = f"{target.metadata.name} cannot go back to {name}: {way.obstacle}"
-    if way.irreversible is not None:
+    if way.irreversible is not None or way.lost:
         raise CliError(problem, advice="deploy a new version instead")
     if way.higher_than is not None:
         raise CliError(problem, advice=f"run {app.command(f'promote {name} --env {target.metadata.name}')}")
@@ -153,24 +220,39 @@ def refuse_closed_way(app: Session, target: Environment, running: TargetStatus, 
 
 def why_no_way_back(app: Session, target: Environment, application: str) -> str | None:
     """Why a deployment that fails could not return to what was last verified; None if it could."""
-    for shown in {each.promotion_uid: each for each in target.targets_of(application)}.values():
-        history = _history(app, target, shown)
-        way = way_back(history, next(iter(history.verified_releases()), None))
-        if way.irreversible is not None or way.has_gap:
-            return way.obstacle
-    return None
+    running = (get(app, Release, name) for name in sorted({each.release for each in target.targets_of(application)}))
+    ways = (each.way for release in running for each in expected_reversals(app, release, target))
+    return next((way.obstacle for way in ways if way.obstacle), None)
+
+
+def expected_reversals(app: Session, release: Release, target: Environment) -> list[Reversal]:
+    """What gate RollbackPlan will find for a deployment in each cluster, as far as people can read it."""
+    application, meta = release.spec.application, target.metadata
+    try:
+        history = _history_of(app, target, application)
+    except ForbiddenError:
+        history = TargetHistory(meta.name, meta.uid, TargetPromotions(), ApplicationReleases())
+    rows = {row.namespace: row for row in target.installed if row.application == application}
+    return [
+        Reversal.expected(replace(history, shown=rows.get(each.target_namespace(application))), release, each)
+        for each in target.by_cluster()
+    ]
 
 
 def _history(app: Session, target: Environment, running: TargetStatus) -> TargetHistory:
+    return replace(_history_of(app, target, running.application), shown=running)
+
+
+def _history_of(app: Session, target: Environment, application: str) -> TargetHistory:
     """The history of a target, as far as people can read it."""
-    name, application = target.metadata.name, running.application
+    name = target.metadata.name
     releases = {r.metadata.name: r for r in list_all(app, Release, app.namespace) if r.spec.application == application}
     promotions = TargetPromotions(
         p
         for p in list_all(app, Promotion, app.namespace)
-        if p.spec.environment_ref.name == name and promoted_application(p) == application
+        if p.spec.environment_ref.name == name and promoted_application(p) == application and not p.spec.left_in
     )
-    return TargetHistory(name, target.metadata.uid, promotions, ApplicationReleases(releases), shown=running)
+    return TargetHistory(name, target.metadata.uid, promotions, ApplicationReleases(releases))
 
 
 def covering_change(
@@ -183,28 +265,37 @@ def covering_change(
     before = before or next(iter(earlier_releases(app, target, running)), None)
     if before is None or before.metadata.name != release.metadata.name:
         return None
-    last = _history(app, target, running).last_change()
-    uid = last.metadata.uid if last is not None else running.promotion_uid
+    name, change = _last_change(app, _history(app, target, running), running)
+    return name if change is None or (_still_covers(app, change) and not plans_uninstall(change)) else None
+
+
+def _last_change(
+    app: Session, history: TargetHistory, running: TargetStatus
+) -> tuple[str | None, ChangeRequest | None]:
+    """The name of the change of the last deployment, and that change if it may be read."""
+    last = history.last_change()
+    # An uninstall that has failed can be ordered again.
+    is_being_removed = (
+        last is not None and last.spec.action is Action.REMOVE and last.status.phase is not Phase.SUCCEEDED
+    )
+    uid = running.promotion_uid if last is None or is_being_removed else last.metadata.uid
     named = last.status.change if last is not None else None
     bulk_namespace = (named or "").rpartition("/")[0]
+    namespaces = app.namespace, bulk_namespace or app.root
     try:
-        return _change_that_deployed(app, uid, (app.namespace, bulk_namespace or app.root))
+        for change in (each for namespace in namespaces for each in list_all(app, ChangeRequest, namespace)):
+            if any(use.promotion_uid == uid and not use.rollback for use in change.status.used_by):
+                return change_name_in_stack(change, app.namespace), change
     except ForbiddenError:
         # A team may not be allowed to read bulk changes. The gate knows whether this one still covers the rollback.
-        return named if bulk_namespace else None
+        return named if bulk_namespace else None, None
+    return None, None
 
 
-def _change_that_deployed(app: Session, uid: str, namespaces: Iterable[str]) -> str | None:
-    """The change of a deployment, if it still covers its rollback. A namespace is only read if need be."""
-    for change in (each for namespace in namespaces for each in list_all(app, ChangeRequest, namespace)):
-        until = back_out_until(change)
-        # Right after a deployment, the change has the use, but may not have the phase Implement yet.
-        is_open = change.status.phase is None or not change.status.phase.ended
-        has_deployed = any(use.promotion_uid == uid and not use.rollback for use in change.status.used_by)
-        if is_open and has_deployed and (until is None or app.now() < until):
-            meta = change.metadata
-            return meta.name if meta.namespace == app.namespace else qualified_name(meta.namespace, meta.name)
-    return None
+def _still_covers(app: Session, change: ChangeRequest) -> bool:
+    # Right after a deployment, the change has the use, but may not have the phase Implement yet.
+    is_open, until = change.status.phase is None or not change.status.phase.ended, back_out_until(change)
+    return is_open and (until is None or app.now() < until)
 
 
 def ensure_change(app: Session, request: RollbackRequest) -> tuple[str | None, Manifest | None]:
@@ -267,13 +358,6 @@ def _raised(app: Session, request: RollbackRequest, taken_names: set[str]) -> Ma
         raise CliError(msg, advice="create it with --reason and --assessment, or choose one with --change")
     release, environment = request.release.metadata.name, request.target.metadata.name
     verb, suffix = (removal_verb(request.removal), "remove") if request.removes else ("back to", "back")
-    is_copy = request.removal is not None and request.removal.left_in
-    # The version of an old copy may be lower than the one that runs.
-    running = request.target.targets_of(request.release.spec.application) if is_copy else ()
-    command = f"lockflight -n {app.namespace} promote {running[0].release if running else release} --env {environment}"
-    plan = {"strategy": Strategy.ROLL_FORWARD, "steps": list(request.steps) or [*_before_return(request), command]}
-    if not request.removes and not request.steps:
-        plan = {"strategy": Strategy.HELM_ROLLBACK, "steps": []}
     try:
         spec = ChangeRequestSpec.model_validate(
             {
@@ -286,13 +370,22 @@ def _raised(app: Session, request: RollbackRequest, taken_names: set[str]) -> Ma
                 "environments": (environment,),
                 "risk": {"assessment": request.assessment},
                 "impact": {"security": request.security or _default_security_impact(request)},
-                "rollback_plan": plan,
+                "rollback_plan": plan_to_undo(app, request),
             }
         )
     except ValidationError as error:
         raise invalid(error) from error
     name = numbered(f"{promotion_name(release, environment)}-{suffix}", taken_names)
     return create(app, ChangeRequest, name, spec.dump())
+
+
+def plan_to_undo(app: Session, request: RollbackRequest) -> dict[str, object]:
+    """The rollback plan of a rollback or a removal. Only a deployment brings back what those take away."""
+    # The version of an old copy may be lower than the one that runs.
+    rows = request.target.targets_of(request.release.spec.application)
+    running = max(rows, key=lambda row: row.deployed_at).release if rows else request.release.metadata.name
+    command = f"lockflight -n {app.namespace} promote {running} --env {request.target.metadata.name}"
+    return {"strategy": Strategy.ROLL_FORWARD, "steps": list(request.steps) or [*_before_return(request), command]}
 
 
 def _before_return(request: RollbackRequest) -> list[str]:

@@ -130,7 +130,7 @@ def rollbacks(
     return [
         Rollback(promotion, began, fates.is_emergency(promotion))
         for began, promotion in started
-        if promotion.spec.action is Action.ROLLBACK
+        if promotion.rolls_back
     ]
 
 
@@ -159,7 +159,7 @@ def _rolled_back_later(
     last_rollbacks = {
         (*_target(promotion), promotion.status.change): began
         for began, promotion in started
-        if promotion.spec.action is Action.ROLLBACK and promotion.status.change is not None
+        if promotion.rolls_back and promotion.status.change is not None
     }
     under_same_change = (
         promotion.metadata.uid
@@ -259,7 +259,7 @@ def recoveries(
             outages.note_back_out(promotion, began)
         elif deploys and (has_failed(promotion) or promotion.metadata.uid in taken_back):
             outages.note_failure(promotion, began)
-        elif promotion.status.phase is Phase.SUCCEEDED and promotion.spec.action is not Action.REMOVE:
+        elif promotion.status.phase is Phase.SUCCEEDED and (deploys or promotion.rolls_back):
             outages.note_success(promotion, began, changes.get(promotion.status.change or ""))
     return outages.recoveries
 

@@ -226,15 +226,17 @@ class StackOffers:
     def _on_call(self, target: Environment, application: str) -> list[Offer]:
         environment, running = target.metadata.name, target.targets_of(application)
         releases = self._releases[application].values()
-        if len(releases) < 2 or not running or environment not in self._promotes_to:
+        if not running or environment not in self._promotes_to:
             return []
         place, about = (self._stack, environment, application), f"{application} in {environment}"
         link, runs = self._visit.link, {version_order(t.version) for t in running}
         has_earlier = any(version_order(release.spec.version) < max(runs) for release in releases)
-        offers = [Offer("Roll back", link("rollback", *place), "danger", about)] if has_earlier else []
+        # Under a change, a first deployment and new values have a way back, too.
+        has_way_back = has_earlier or (_has_change_control(target) and not all(each.adopted for each in running))
+        offers = [Offer("Roll back", link("rollback", *place), "danger", about)] if has_way_back else []
         if not _has_change_control(target) or _RAISE not in self._rights:
             return offers
-        if has_earlier:
+        if has_way_back:
             offers.append(Offer("Emergency rollback", link("emergency", *place), "danger", about))
         # A fix is usually the next version, not the one that is being developed.
         newer = (release for release in releases if _is_newer(release, running) and release.hold is None)

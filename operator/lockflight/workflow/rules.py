@@ -14,7 +14,7 @@ from lockflight.api.delegation import Delegation, DelegationPhase
 from lockflight.api.environment import Environment, StandardControl
 from lockflight.api.freezewindow import FreezePhase, FreezeWindow, Occurrence, OnRunning, versions_in_force
 from lockflight.api.in_force import as_written, has_edit
-from lockflight.api.promotion import Action, Promotion
+from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import (
     FrozenTrain,
@@ -269,7 +269,7 @@ async def _abort_running(deps: Deps, freeze: FreezeWindow, now: datetime) -> Non
     """Abort running promotions to which the freeze applies. Rollbacks continue."""
     for promotion in filter(None, map(deps.store.promotion, deps.executions.uids)):
         elsewhere = _bound_namespace(deps, freeze) not in (None, promotion.metadata.namespace)
-        if elsewhere or promotion.spec.action is Action.ROLLBACK:
+        if elsewhere or promotion.rolls_back:
             continue
         reason = aborting_freeze(await gatherer.snapshot_without_helm(deps, promotion), now)
         if reason is not None:

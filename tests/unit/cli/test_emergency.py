@@ -169,7 +169,8 @@ def test_a_first_deployment_can_only_be_removed(command: tuple[str, ...]) -> Non
     assert result.stderr == (
         "error: no release of payments ran in production before payments-2.4.0, so there is nothing to go back to: "
         "deploy a fix, or remove it with lockflight -n payments remove payments --env production "
-        "--reason WHY --assessment RISK\n"
+        "--reason WHY --assessment RISK; "
+        "in an incident, run lockflight -n payments emergency remove payments --env production --incident INCIDENT\n"
     )
 
 

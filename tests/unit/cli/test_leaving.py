@@ -82,7 +82,7 @@ def test_a_later_rollback_creates_a_change() -> None:
     result = run(server, "rollback", "payments", "--env", "production", "--to", "payments-2.2.0", *NEW)
     assert result.exit_code == 0, result.output
     name = "payments-2.2.0-production-back"
-    assert made(server, "ChangeRequest", name)["rollbackPlan"]["strategy"] == "HelmRollback"
+    assert made(server, "ChangeRequest", name)["rollbackPlan"]["strategy"] == "RollForward"
     assert made(server, "Promotion", "payments-2.2.0-production-rollback")["changeRequestRef"] == {"name": name}
     assert f"lockflight -n payments approve {name}" in result.stderr
 

@@ -16,6 +16,7 @@ from lockflight.api.reviews import GapCause, Merge, ReviewedRange, Reviews, Revi
 from lockflight.insight.custody.commits import SealedHistories, SealedHistory
 from lockflight.insight.population import RecordedChange, RecordedKind, recorded_changes
 from lockflight.insight.recorded_fates import RecordedFates
+from lockflight.policy.audit.deliveries import is_uninstall_rollback
 from lockflight.policy.source.commits import JudgedCommit, dropping_pull_requests, judge_commits
 from lockflight.policy.terms.persons import Persons
 
@@ -110,7 +111,8 @@ def deployments_in(
     """The deployments and rollbacks in [begin, end), oldest first. Raises ValueError for facts that are invalid."""
     by_place: dict[Place, list[RecordedChange]] = defaultdict(list)
     for change in recorded_changes(records, _BEGINNING, end, tier):
-        if change.kind in (RecordedKind.DEPLOYMENT, RecordedKind.ROLLBACK):
+        brings_release = not is_uninstall_rollback(change.record.spec)
+        if change.kind in (RecordedKind.DEPLOYMENT, RecordedKind.ROLLBACK) and brings_release:
             by_place[_place(change)].append(change)
     trail = _Trail(SealedHistories(records), RecordedFates(records), persons_at)
     found = (each for starts in by_place.values() for each in _Follower(trail).follow(starts, begin))

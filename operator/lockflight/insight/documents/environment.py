@@ -267,7 +267,7 @@ def _figures(name: str, m: Material, inside: Callable[[datetime | None], bool]) 
     promotions = [p for p in history.promotions if p.spec.environment_ref.name == name and inside(_when(p))]
     started = [p for p in promotions if began(p) is not None]
     types = [change_type(p, m.change(p.status.change)) for p in started]
-    actions = [p.spec.action for p in started if not p.spec.hands_over]
+    actions = [Action.ROLLBACK if p.rolls_back else p.spec.action for p in started if not p.spec.hands_over]
     deployed = [p for p in started if p.spec.action is Action.DEPLOY and not p.status.adoption]
     fates = Fates((*m.environments, *history.releases.values(), *history.promotions))
     failed = failed_deployments(started, history.changes, fates)

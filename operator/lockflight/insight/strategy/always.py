@@ -48,7 +48,8 @@ CHANGES: Final = {
         "emergency may leave that to its review.",
         "Rollback": "A rollback to the release that ran before needs no new approval, and passes freezes, until the "
         "change that it undoes is closed or its rollback plan ends. By default, that plan ends one day after the "
-        "change's schedule, train, or deployment. A later rollback needs a change of its own.",
+        "change's schedule, train, or deployment. A later rollback needs a change of its own. The rollback of a "
+        "first deployment uninstalls it.",
     },
     Topic.NORMAL: {
         "Risk": "The risk is the higher of what the requester declares and what Lockflight computes from the "

@@ -17,6 +17,7 @@ from lockflight.insight.views.audit import describe_outcome, record_row
 from lockflight.insight.views.headline import Tone
 from lockflight.insight.views.wording import Fact, short
 from lockflight.policy.approvals.replaced import describe_replacement
+from lockflight.policy.audit.deliveries import is_uninstall_rollback
 from lockflight.policy.changes.ratifications import describe_decision
 from lockflight.policy.changes.removal_words import removal_noun
 from lockflight.policy.source.messages import describe_range
@@ -93,6 +94,8 @@ def _decision(record: AuditRecord, ratifications: Ratifications) -> tuple[str, T
 
 def _noun(record: AuditRecord) -> str:
     facts = record.spec.facts
+    if is_uninstall_rollback(record.spec):
+        return "rollback"
     nouns = {"Rollback": "rollback", "Remove": removal_noun(recorded_options(facts))}
     return "adoption" if facts.get("adoption") else nouns.get(facts.get("action", ""), "deployment")
 

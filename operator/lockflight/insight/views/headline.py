@@ -527,7 +527,7 @@ def _ended(promotion: Promotion, fate: Fate | None) -> Headline:
     status = promotion.status
     tested = any(row.state == "Failed" for row in status.verification)
     match status.phase:
-        case Phase.SUCCEEDED if promotion.spec.action is Action.ROLLBACK:
+        case Phase.SUCCEEDED if promotion.rolls_back:
             by_operator = promotion.metadata.creator is not None and promotion.metadata.may_be_by_operator
             is_automatic = by_operator or (fate is not None and fate.came_automatically)
             return Headline("Automatic rollback" if is_automatic else "Manual rollback", Tone.ROLLBACK)

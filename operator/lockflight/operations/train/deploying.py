@@ -12,7 +12,7 @@ from lockflight.insight.views.train import Standing
 from lockflight.operations import changes, rollbacks
 from lockflight.operations.errors import CliError, InputError, NotFoundError, UnreachableError
 from lockflight.operations.objects import create, get
-from lockflight.operations.promotions import ensure_promotion, has_ended, requires_change
+from lockflight.operations.promotions import change_of, ensure_promotion, has_ended, requires_change
 from lockflight.operations.train.listing import Answers, Item, Member, Train
 from lockflight.operations.train.topics import topics_of
 from lockflight.policy.terms.companions import group_of
@@ -137,9 +137,8 @@ def _rollback(member: Member, environment: str) -> Item:
     running = rollbacks.runs_there(app, target, application)
     if running.release != member.name:
         return replace(item(f"{environment} runs {running.release}"), is_done=member.passenger.has_failed)
-    release = rollbacks.ran_before(app, target, running)
-    rollbacks.refuse_closed_way(app, target, running, release)
-    change = rollbacks.covering_change(app, target, running, release, release)
+    retreat = rollbacks.choose_retreat(app, target, running)
+    release, change = retreat.release, retreat.change
     needs_change = change is None and requires_change(target)
 
     def act(answers: Answers, _chosen: Sequence[Item]) -> str:
@@ -150,22 +149,24 @@ def _rollback(member: Member, environment: str) -> Item:
             msg = "its rollback needs a change of its own, and that needs a risk assessment"
             raise InputError(msg, field="assessment")
         reason = answers["reason"]
-        request = rollbacks.RollbackRequest(Action.ROLLBACK, release, target, reason, answers.get("assessment"))
+        request = rollbacks.RollbackRequest(retreat.action, release, target, reason, answers.get("assessment"))
         name = change or rollbacks.ensure_change(app, request)[0]
-        promotion, result = ensure_promotion(app, release.metadata.name, environment, name, Action.ROLLBACK, reason)
+        promotion, result = ensure_promotion(app, release.metadata.name, environment, name, retreat.action, reason)
         waits = f"; it waits for the approval of change {name}" if needs_change else ""
         return f"promotion {promotion['metadata']['name']} {result}{waits}"
 
-    text = f"roll {environment} back to {release.metadata.name}" + (f", under change {change}" if change else "")
+    text = f"roll {environment} back {retreat.describe(running)}" + (f", under change {change}" if change else "")
     topics = ("no change covers its rollback anymore, so a new one has to be approved",) if needs_change else ()
     return replace(item(text), act=act, topics=topics, basis=(running.promotion_uid, release.metadata.uid))
 
 
 def _rollback_under_way(member: Member, environment: str) -> Promotion | None:
     store, stack = member.objects.store, member.app.namespace
+    own_changes = {each.status.change for each in member.promotions if each.status.change}
     for promotion in store.list(Promotion, stack):
         spec, release = promotion.spec, store.get(Release, stack, promotion.spec.release_ref.name)
-        is_open = spec.action is Action.ROLLBACK and not has_ended(promotion) and not spec.abort
+        is_uninstall = spec.action is Action.REMOVE and change_of(promotion) in own_changes
+        is_open = (spec.action is Action.ROLLBACK or is_uninstall) and not has_ended(promotion) and not spec.abort
         is_its = release is not None and release.spec.application == member.release.spec.application
         if is_open and is_its and spec.environment_ref.name == environment:
             return promotion

@@ -51,7 +51,9 @@ def course_facts(promotion: Promotion) -> dict[str, Any]:
     if status.execution is not None:
         course["execution"] = status.execution.dump({"holder", "fencing", "started_at", "remediation"})
     if status.authorization is not None:
-        course["authorization"] = status.authorization.dump({"change_type", "incident", "back_out"})
+        course["authorization"] = status.authorization.dump(
+            {"change_type", "incident", "back_out", "undoes_installation"}
+        )
     course["waves"] = [wave.dump(of_wave) for wave in status.waves]
     course["verification"] = [check.dump({"name", "state"}) for check in status.verification]
     return {key: value for key, value in course.items() if value}
@@ -60,6 +62,12 @@ def course_facts(promotion: Promotion) -> dict[str, Any]:
 def is_back_out(start: AuditRecordSpec) -> bool:
     """Whether it is a rollback under the change that it reverts, on the approvals of that deployment."""
     return any(verdict.get("reason") == reasons.BACK_OUT for verdict in start.facts.get("verdicts") or ())
+
+
+def is_uninstall_rollback(record: AuditRecordSpec) -> bool:
+    """Whether it is the start or the end of a removal that rolls back a first deployment."""
+    facts = record.facts.get("course") or record.facts
+    return bool((facts.get("authorization") or {}).get("undoesInstallation"))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -244,7 +252,11 @@ def _permit(start: AuditRecordSpec) -> dict[str, Any]:
         "incident": change.get("incident"),
         "backOut": is_back_out(start) or None,
     }
-    return {"authorization": _only(start.facts.get("authorization") or inferred, "changeType", "incident", "backOut")}
+    return {
+        "authorization": _only(
+            start.facts.get("authorization") or inferred, "changeType", "incident", "backOut", "undoesInstallation"
+        )
+    }
 
 
 def _inferred_course(status: _Facts, end: AuditRecordSpec) -> dict[str, Any]:

@@ -9,6 +9,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Outcome
 from lockflight.policy.calendar.freezes import freeze_key, freezes_for_target
 from lockflight.policy.calendar.times import InvalidTime
+from lockflight.policy.changes.back_out import undoes_installation
 from lockflight.policy.changes.counted import approvals_in_status as approvals_in_status
 from lockflight.policy.changes.counted import counted_approvals as counted_approvals
 from lockflight.policy.changes.counted import decider as decider
@@ -42,6 +43,7 @@ def authorization(s: Snapshot, verdicts: Sequence[NamedVerdict], now: datetime) 
         change_type=s.change.spec.type,
         incident=s.change.spec.incident,
         back_out=True if is_back_out else None,
+        undoes_installation=undoes_installation(s, now) or None,
         approvals=None if indexes is None else counted_approvals(s.change, (*indexes, *overriding)),
         conditions=tuple(condition for each in verdicts for condition in each.verdict.conditions) or None,
         freezes=freezes,

@@ -11,6 +11,7 @@ from lockflight.api.environment import Require
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.risk import Risk
+from lockflight.policy.changes.strategies import Reversal, advised_strategy
 from lockflight.policy.environments.settings import hold_in_force
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.versions import version_order
@@ -207,13 +208,22 @@ def _is_open_deployment_of(release: str, promotion: Promotion) -> bool:
     return spec.release_ref.name == release and spec.action is Action.DEPLOY and (phase is None or not phase.final)
 
 
-def draft_change(
-    release: Release, environment: str, risk: Risk | None, *, first: bool, irreversible: bool, pattern: str | None
+def draft_change(  # noqa: PLR0913
+    release: Release,
+    environment: str,
+    risk: Risk | None,
+    *,
+    first: bool,
+    irreversible: bool,
+    pattern: str | None,
+    reversals: Sequence[Reversal] = (),
 ) -> ChangeRequestSpec:
     """Return a Standard change if ``pattern`` names one that fits, or else a Normal one.
 
-    Without ``risk``, the assessment is left to the person who creates the change.
+    Without ``risk``, the assessment is left to the person who creates the change. With ``reversals``, the rollback
+    plan is one that they accept.
     """
+    usual_plan = draft_rollback_plan(release, first=first, irreversible=irreversible)
     name, version = release.spec.application, release.spec.version
     title, what = f"{name} {version} to {environment}", "is to be deployed to"
     if release.awaits_adoption:
@@ -226,7 +236,7 @@ def draft_change(
         environments=(environment,),
         standard_change_ref=Ref(name=pattern) if pattern else None,
         risk=DeclaredRisk(assessment=_assessment(risk)) if risk else None,
-        rollback_plan=draft_rollback_plan(release, first=first, irreversible=irreversible),
+        rollback_plan=possible_rollback_plan(release, reversals) if reversals else usual_plan,
     )
 
 
@@ -249,3 +259,18 @@ def draft_rollback_plan(release: Release, *, first: bool, irreversible: bool) ->
     return RollbackPlan(
         strategy=Strategy.UNINSTALL if first else Strategy.HELM_ROLLBACK, steps=plan.steps if plan else ()
     )
+
+
+def possible_rollback_plan(release: Release, targets: Sequence[Reversal]) -> RollbackPlan | None:
+    """Return a plan that passes gate RollbackPlan in all ``targets``; None if people have to write it."""
+    is_irreversible = any(each.irreversible for each in targets)
+    plan = draft_rollback_plan(release, first=all(each.is_empty for each in targets), irreversible=is_irreversible)
+    if plan is None or not any(each.objection(plan.strategy) for each in targets):
+        return plan
+    if (strategy := advised_strategy(targets)) is not Strategy.MANUAL:
+        return RollbackPlan(strategy=strategy)
+    former_name = next((each.former_name for each in targets if each.former_name), None)
+    if former_name is None or is_irreversible:
+        return None
+    step = f"Deploy a new version of {release.spec.application} with the charts and values that {former_name} had."
+    return RollbackPlan(strategy=Strategy.ROLL_FORWARD, steps=(step,))

@@ -5,16 +5,20 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final
 
-from lockflight.api.changerequest import ChangePhase, ChangeRequest, Use
+from lockflight.api.changerequest import ChangePhase, ChangeRequest, Strategy, Use
+from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.analysis.watch import is_inconclusive
 from lockflight.policy.calendar.times import local_or_utc
 from lockflight.policy.calendar.windows import zone_name
+from lockflight.policy.changes.strategies import Reversal
+from lockflight.policy.environments.places import copies_of
 from lockflight.policy.environments.running import TargetHistory
-from lockflight.policy.environments.way_back import way_back
+from lockflight.policy.environments.urgency import terms_of_promotion
+from lockflight.policy.environments.way_back import deployments_under_change, release_before, way_back
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
-from lockflight.policy.terms.progress import failed_watch
+from lockflight.policy.terms.progress import execution_order, failed_watch, promoted_application
 from lockflight.policy.terms.versions import version_order
 
 DEFAULT_BACK_OUT: Final = timedelta(hours=24)
@@ -40,7 +44,7 @@ def back_out_until(change: ChangeRequest, rollbacks: Collection[str] = ()) -> da
         return plan.until
     if change.spec.schedule is not None:
         return change.spec.schedule.end + DEFAULT_BACK_OUT
-    deployments = (use for use in change.status.used_by if use.promotion_uid not in rollbacks)
+    deployments = (use for use in change.status.used_by if not use.rollback and use.promotion_uid not in rollbacks)
     end = max((time for use in deployments for time in (use.at, use.train_end) if time is not None), default=None)
     return end + DEFAULT_BACK_OUT if end is not None else None
 
@@ -75,9 +79,13 @@ def first_rollback(
         if (execution := each.status.execution) is not None
         and execution.started_at > use.at
         and (target := releases.get(each.spec.release_ref.name)) is not None
-        and version_order(target.spec.version) < version
+        and (version_order(target.spec.version) < version or _uninstalls(each, release))
     ]
     return min(started, key=lambda entry: entry[0])[1] if started else None
+
+
+def _uninstalls(promotion: Promotion, release: Release) -> bool:
+    return promotion.spec.action is Action.REMOVE and promotion.spec.release_ref.name == release.metadata.name
 
 
 def changes_for_rollback(
@@ -101,23 +109,19 @@ def changes_for_rollback(
     _, last = max(deployments, key=lambda entry: entry[0])
     before = next((each for each in history.verified_releases() if each.metadata.name != last.spec.release), None)
     until = back_out_until(last, history.promotions.rollbacks)
-    is_covered = before is not None and before.metadata.name == name and until is not None and now < until
-    return own if own and not is_covered else [last]
+    covers = before is not None and before.metadata.name == name and until is not None and now < until
+    return own if own and not covers else [last]
 
 
 def back_out(s: Snapshot, now: datetime) -> BackOut | None:
     """Return whether its change covers the rollback; None if it is no rollback, or the change was not used here."""
     change, effective = s.change, s.effective
-    if s.promotion.spec.action is not Action.ROLLBACK or change is None:
+    if change is None or not _asks_for_back_out(s.promotion, change):
         return None
     if effective is None or effective.spec.change_control is None:
         return None
     rollbacks = TargetPromotions.of(s.other_promotions).rollbacks | {s.promotion.metadata.uid}
-    deployed = {
-        use.promotion_uid
-        for use in change.status.used_by
-        if use.environment == effective.name and use.promotion_uid not in rollbacks
-    }
+    deployed = deployments_under_change(s)
     if not deployed:
         return None
     name, until = change.metadata.name, back_out_until(change, rollbacks)
@@ -145,6 +149,59 @@ def back_out(s: Snapshot, now: datetime) -> BackOut | None:
     )
 
 
+def is_covered(s: Snapshot, now: datetime) -> bool:
+    """Whether the promotion is a back-out."""
+    permission = back_out(s, now)
+    return permission is not None and permission.covered
+
+
+def _asks_for_back_out(promotion: Promotion, change: ChangeRequest) -> bool:
+    """A removal does only if it is exactly what the change's rollback plan names."""
+    spec = promotion.spec
+    if spec.action is not Action.REMOVE:
+        return spec.action is Action.ROLLBACK
+    is_whole_release = spec.removal is None and spec.release_ref.name == change.spec.release
+    return is_whole_release and plans_uninstall(change)
+
+
+def plans_uninstall(change: ChangeRequest) -> bool:
+    """Whether the change deploys a release, and its way back is to uninstall that."""
+    plan = change.spec.rollback_plan
+    return plan is not None and plan.strategy is Strategy.UNINSTALL and not change.spec.removes
+
+
+def undoes_installation(s: Snapshot, now: datetime) -> bool:
+    """Whether the promotion is a removal that rolls back a first deployment, under its change or in an emergency."""
+    spec = s.promotion.spec
+    if spec.action is not Action.REMOVE or spec.removal is not None:
+        return False
+    if is_covered(s, now):
+        return True
+    deployed = {top.promotion_uid for top in TargetHistory.of(s).newest()}
+    return terms_of_promotion(s) is not None and len(deployed) == 1 and not _why_uninstall_goes_further(s, deployed)
+
+
+def _why_uninstall_goes_further(s: Snapshot, deployed: Collection[str]) -> str | None:
+    """What gate RollbackPlan has asked before the deployments with these UIDs, about today's cluster."""
+    if s.release is None or s.environment is None:
+        return "but its release or its environment was deleted"
+    history, irreversible = TargetHistory.of(s), tuple(s.release.spec.irreversible())
+    reversal = Reversal.of(history, deployed, irreversible, removes=False, deploys=s.release)
+    if (objection := reversal.objection(Strategy.UNINSTALL)) is not None:
+        return objection.message
+    if has_replaced_for_good(history, s.environment, deployed):
+        return "but what ran before is no longer installed, so nothing would be left"
+    return None
+
+
+def has_replaced_for_good(history: TargetHistory, environment: Environment, deployed: Collection[str]) -> bool:
+    """Whether the deployments with these UIDs followed a release of which no copy is left, as at the end of a move."""
+    first = min(filter(None, map(history.promotions.by_uid.get, deployed)), key=execution_order, default=None)
+    if first is None or release_before(history, first) is None:
+        return False
+    return not copies_of(environment, promoted_application(first))
+
+
 def _is_deploying(s: Snapshot, deployed: Collection[str]) -> bool:
     return any(
         each.metadata.uid in deployed and each.status.phase is not None and each.status.phase.executing
@@ -165,7 +222,12 @@ def _why_it_does_not_undo(s: Snapshot, change: str, environment: str, deployed: 
             f"this rollback was already waiting when promotion {later.metadata.name} began, so it was not meant "
             "for that deployment: abort it, and request a new one if that has to be rolled back"
         )
-    if s.release is None or not way_back(history, s.release, undoing=deployed).is_direct:
+    if s.promotion.spec.action is Action.REMOVE:
+        problem = _why_uninstall_goes_further(s, deployed)
+        return problem and f"change {change} plans Uninstall, {problem}: create a change for the removal"
+    # After a move, Helm's history is as empty as after a deployment that has replaced all Helm releases.
+    is_installation = s.change is not None and plans_uninstall(s.change)
+    if s.release is None or is_installation or not way_back(history, s.release, undoing=deployed).is_direct:
         return (
             f"change {change} only covers a rollback to the verified release that ran in {environment} before it, "
             f"which is not {s.promotion.spec.release_ref.name}: create a change for the rollback"

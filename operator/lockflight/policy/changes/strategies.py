@@ -1,14 +1,17 @@
-"""Which rollback strategies can take back a deployment. Gate RollbackPlan, changes, and advice all ask here."""
+"""Which rollback strategies can take back a deployment. Gate RollbackPlan, drafts, and back-outs all ask here."""
 
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import Strategy
-from lockflight.api.promotion import Action
+from lockflight.api.environment import Environment, TargetStatus
+from lockflight.api.promotion import Action, Phase
+from lockflight.api.release import Release
+from lockflight.policy.environments.handovers import predecessors
 from lockflight.policy.environments.running import TargetHistory
-from lockflight.policy.environments.way_back import WayBack, way_back
+from lockflight.policy.environments.way_back import WayBack, deployments_under_change, way_back
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.plan import Plan
 from lockflight.policy.terms.verdicts import Verdict, waiting
@@ -30,9 +33,19 @@ class Reversal:
     irreversible: Sequence[str]
     removes: bool
     adopts: bool = False
+    foreign: Sequence[str] = ()
+    """The Helm releases that it takes over from somebody else. Taking it back would uninstall them."""
+    former_name: str | None = None
+    """The application whose Helm releases it takes over. No rollback leads to the releases of that."""
+    moves_from: TargetStatus | None = None
+    """What runs in the place from which the target has moved."""
+    runs_in_other_clusters: bool = False
+    """Whether other changes have deployed the application to other clusters of the environment."""
+    has_verified: bool = False
+    """Without Helm's history: whether the status says that something verified is in it."""
 
     @classmethod
-    def of(
+    def of(  # noqa: PLR0913
         cls,
         history: TargetHistory,
         undoing: Collection[str],
@@ -40,32 +53,121 @@ class Reversal:
         *,
         removes: bool,
         adopts: bool = False,
+        deploys: Release | None = None,
+        environment: Environment | None = None,
     ) -> "Reversal":
-        """``undoing`` are the UIDs of the promotions that would be taken back."""
-        return cls(way_back(history, undoing=undoing), not history.revisions, irreversible, removes, adopts)
+        """``undoing`` are the UIDs of the promotions that would be taken back.
+
+        With the release that they deploy, and the environment, it is about the state after that deployment.
+        """
+        installed = deploys.spec.helm_releases(history.environment) if deploys else None
+        way = way_back(history, undoing=undoing, installed=installed)
+        foreign = [
+            name for name in sorted(installed or ()) if not way.revisions.get(name) and _is_foreign(history, name)
+        ]
+        reversal = cls(way, not history.revisions, irreversible, removes, adopts, foreign)
+        return _with_surroundings(reversal, deploys, environment, undoing) if deploys and environment else reversal
+
+    @classmethod
+    def expected(cls, history: TargetHistory, deploys: Release, environment: Environment) -> "Reversal":
+        """The same for people, who know Helm's history only from the status of the environment's selected cluster."""
+        shown, installed = history.shown, deploys.spec.helm_releases(history.environment)
+        is_empty = is_target_empty(deploys, environment)
+        before = history.releases.get(shown.release) if shown is not None and shown.verified_at else None
+        before = before or next(iter(history.verified_releases()), None)
+        # What returns to an old copy, or follows a hotfix under test, says nothing about the order of versions.
+        way = WayBack({}) if is_empty else replace(way_back(history, before, installed=installed), higher_than=None)
+        last = history.last_change()
+        is_unverified = before is None and last is not None and last.status.phase in (Phase.FAILED, Phase.ABORTED)
+        reversal = cls(
+            way,
+            is_empty,
+            tuple(deploys.spec.irreversible()),
+            removes=False,
+            adopts=deploys.awaits_adoption,
+            has_verified=not (is_empty or is_unverified),
+        )
+        return _with_surroundings(reversal, deploys, environment, ())
 
     def objection(self, strategy: Strategy) -> Verdict | None:
         """A verdict against a strategy, whose message follows its name; None if it is possible."""
-        is_first = not any(self.way.revisions.values())
-        match strategy:
-            case Strategy.HELM_ROLLBACK | Strategy.UNINSTALL if self.adopts:
-                return waiting(reasons.NO_ROLLBACK_TARGET, "but an adoption deploys nothing that Helm could take back")
-            case Strategy.HELM_ROLLBACK | Strategy.UNINSTALL if self.irreversible:
-                cause = "Helm cannot undo a removal" if self.removes else "reversible: false"
-                return waiting(reasons.IRREVERSIBLE, f"which cannot roll back {', '.join(self.irreversible)} ({cause})")
-            case Strategy.HELM_ROLLBACK if self.is_empty:
-                return waiting(reasons.FIRST_DEPLOYMENT, "but nothing runs here yet")
-            case Strategy.HELM_ROLLBACK if is_first:
-                return waiting(reasons.NO_ROLLBACK_TARGET, "but Helm's history has no revision that was verified here")
-            case Strategy.HELM_ROLLBACK if self.way.obstacle is not None:
-                return waiting(
-                    reasons.IRREVERSIBLE if self.way.irreversible else reasons.NO_ROLLBACK_TARGET,
-                    f"which would return to what was last verified here, but {self.way.obstacle}",
-                )
-            case Strategy.UNINSTALL if not is_first:
-                return waiting(reasons.NOT_FIRST_DEPLOYMENT, "which would remove the release that runs here")
-            case _:
-                return None
+        if strategy not in (Strategy.HELM_ROLLBACK, Strategy.UNINSTALL):
+            return None
+        if self.adopts:
+            return waiting(reasons.NO_ROLLBACK_TARGET, "but an adoption deploys nothing that Helm could take back")
+        if self.irreversible:
+            cause = "Helm cannot undo a removal" if self.removes else "reversible: false"
+            return waiting(reasons.IRREVERSIBLE, f"which cannot roll back {', '.join(self.irreversible)} ({cause})")
+        objection = self._against_uninstall() if strategy is Strategy.UNINSTALL else self._against_helm_rollback()
+        if objection is None and self.foreign:
+            message = f"which would uninstall Helm release {', '.join(self.foreign)}, which somebody else has installed"
+            return waiting(reasons.NO_ROLLBACK_TARGET, message)
+        return objection
+
+    @property
+    def _is_first(self) -> bool:
+        return not self.has_verified and not any(self.way.revisions.values())
+
+    def _against_uninstall(self) -> Verdict | None:
+        if not self._is_first:
+            return waiting(reasons.NOT_FIRST_DEPLOYMENT, "which would remove the release that runs here")
+        if self.runs_in_other_clusters:
+            return waiting(reasons.NOT_FIRST_DEPLOYMENT, "which would also remove what runs in the other clusters")
+        return None
+
+    def _against_helm_rollback(self) -> Verdict | None:
+        way, before = self.way, self.way.release.metadata.name if self.way.release else "a deleted release"
+        if self.is_empty:
+            return waiting(reasons.FIRST_DEPLOYMENT, "but nothing runs here yet")
+        if self._is_first:
+            problem = "but Helm's history has no revision that was verified here"
+        elif way.lost and way.irreversible is None:
+            problem = (
+                f"but the deployment uninstalls Helm release {', '.join(way.lost)}, without which the adopted release "
+                f"{before} cannot return"
+            )
+        elif way.obstacle is not None:
+            problem = f"which would return to what was last verified here, but {way.obstacle}"
+        elif self.former_name is not None:
+            problem = f"but no rollback leads to the releases of application {self.former_name}, which it takes over"
+        elif self.moves_from is not None and self.moves_from.release != before:
+            problem = f"which would return to the old copy of {before}, not to {self.moves_from.release}, which runs"
+        else:
+            return None
+        return waiting(reasons.IRREVERSIBLE if way.irreversible else reasons.NO_ROLLBACK_TARGET, problem)
+
+
+def _is_foreign(history: TargetHistory, helm_release: str) -> bool:
+    own = (each for each in history.revisions if each.helm_release == helm_release)
+    oldest = min(own, key=lambda each: each.revision, default=None)
+    return oldest is not None and not oldest.promotion_uid
+
+
+def _with_surroundings(
+    reversal: Reversal, release: Release, environment: Environment, undoing: Collection[str]
+) -> Reversal:
+    """With what Helm's history of one namespace does not tell."""
+    application = release.spec.application
+    elsewhere = (row for row in environment.targets_of(application) if not environment.concerns(row))
+    return replace(
+        reversal,
+        former_name=next(iter(predecessors(environment, release)), None),
+        moves_from=environment.moving_from(application),
+        runs_in_other_clusters=any(
+            row.verified_at and row.promotion_uid not in undoing and not environment.has_moved(row) for row in elsewhere
+        ),
+    )
+
+
+def is_target_empty(release: Release, environment: Environment) -> bool:
+    """Whether Lockflight has installed nothing where the release would go in the selected cluster, under any name."""
+    application = release.spec.application
+    place = environment.target_namespace(application)
+    rows = [row for row in environment.installed if row.namespace == place]
+    kept = (each for handover in environment.handovers_in(place) for each in handover.kept_running or ())
+    existing = {each.helm_release for each in (*kept, *(each for row in rows for each in row.revisions))}
+    is_taken = not existing.isdisjoint(release.spec.helm_releases(environment.metadata.name))
+    return not is_taken and all(row.application != application for row in rows)
 
 
 def reversal_of(s: Snapshot) -> Reversal:
@@ -73,10 +175,12 @@ def reversal_of(s: Snapshot) -> Reversal:
     declared = tuple(s.release.spec.irreversible()) if s.release else ()
     return Reversal.of(
         TargetHistory.of(s),
-        {s.promotion.metadata.uid},
+        {s.promotion.metadata.uid, *deployments_under_change(s)},
         s.plan.irreversible if isinstance(s.plan, Plan) else declared,
         removes=s.promotion.spec.action is Action.REMOVE,
         adopts=s.adopts,
+        deploys=s.release if s.promotion.spec.action is Action.DEPLOY else None,
+        environment=s.environment,
     )
 
 
@@ -94,4 +198,6 @@ def refuse_strategy(
     if objection is None:
         return None
     advice = _ADVICE[advised_strategy([target, *others])]
+    if objection.reason == reasons.NO_ROLLBACK_TARGET and target.way.lost:
+        advice = f"build a new version that keeps it (--release-name COMPONENT={target.way.lost[0]}), or {advice}"
     return waiting(objection.reason, f"{field} has strategy {strategy}, {objection.message}: {advice}")

@@ -29,7 +29,7 @@ class State(StrEnum):
     """What became of a deployment. If its clusters differ, the first of these counts."""
 
     ROLLED_BACK = "RolledBack"
-    """By a promotion with the action Rollback, which returned to a release before it."""
+    """By a rollback, which returned to a release before it, or by a removal that counts as one."""
     REMOVED = "Removed"
     HANDED_OVER = "HandedOver"
     """By a removal that kept it running."""
@@ -336,7 +336,7 @@ class Fates:
     def _reverts_own_change(self, promotion: Promotion) -> bool:
         """Whether it is a rollback under the change of the deployment that it undoes."""
         status = promotion.status
-        if promotion.spec.action is not Action.ROLLBACK or status.change is None:
+        if not promotion.rolls_back or status.change is None:
             return False
         if status.authorization is not None:
             return bool(status.authorization.back_out)
@@ -475,7 +475,8 @@ class _Replay:
         self._add_orphan_before(step)
         if promotion.spec.action is Action.REMOVE:
             if step.done_at is not None:
-                state = State.HANDED_OVER if promotion.spec.hands_over else State.REMOVED
+                removed = State.HANDED_OVER if promotion.spec.hands_over else State.REMOVED
+                state = State.ROLLED_BACK if promotion.rolls_back else removed
                 self._end(self._in(step.cluster), _Place(state, step.done_at, promotion))
         elif step.done_at is not None and not _has_left_others(promotion, step):
             if promotion.spec.action is Action.ROLLBACK:
@@ -567,7 +568,7 @@ class _Replay:
     def _add_if_missing(self, target: TargetStatus, cluster: str) -> None:
         """Add what the environment shows where no promotion has left anything, unless it was removed since."""
         places = (place for stay in self.stays for place in stay.places.values())
-        was_removed = any(place.state.is_removed and place.at >= target.deployed_at for place in places)
+        was_removed = any(_has_removed(place, target) and place.at >= target.deployed_at for place in places)
         if self._in(cluster) or was_removed:
             return
         for release in _releases_of(target):
@@ -613,6 +614,12 @@ class _Replay:
     def _new_stay(self, release: str, promotion: Promotion | None) -> _Stay:
         self.stays.append(_Stay(release, promotion))
         return self.stays[-1]
+
+
+def _has_removed(end: _Place, target: TargetStatus) -> bool:
+    """The rollback of a move removes only the new copy."""
+    plan = end.promotion.status.plan if end.promotion is not None else None
+    return end.state.is_removed or bool(plan and plan.removes and plan.namespace == target.namespace)
 
 
 def _overlap(cluster: str, other: str) -> bool:

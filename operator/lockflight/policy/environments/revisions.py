@@ -10,7 +10,7 @@ from lockflight.api.promotion import Action
 from lockflight.api.release import Release
 from lockflight.api.removals import RemovalOptions
 from lockflight.policy.environments.running import TargetHistory
-from lockflight.policy.environments.way_back import way_back
+from lockflight.policy.environments.way_back import deployments_under_change, way_back
 from lockflight.policy.snapshot import ApplicationReleases, Snapshot
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.helm_history import settled_revision
@@ -30,7 +30,7 @@ def rollback_targets(s: Snapshot) -> Mapping[str, Revision | None]:
     """For a rollback: by Helm release, the newest revision of the wanted release that was verified here."""
     if s.promotion.spec.action is not Action.ROLLBACK or s.release is None:
         return {}
-    return way_back(TargetHistory.of(s), s.release).revisions
+    return way_back(TargetHistory.of(s), s.release, undoing=deployments_under_change(s)).revisions
 
 
 def with_restored_images(s: Snapshot) -> Snapshot:

@@ -5,8 +5,8 @@ from collections.abc import Mapping, Sequence
 from lockflight.api import reasons
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
-from lockflight.policy.environments.revisions import rollback_targets
 from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.plans.adoption import withholds_secrets
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.commands import create_release_command
@@ -63,8 +63,7 @@ def lost_starting_point(s: Snapshot) -> PlanProblem | None:
     release = s.release
     if release is None or release.spec.adopts is None or s.promotion.spec.action is not Action.ROLLBACK:
         return None
-    targets = rollback_targets(s)
-    if all(targets.get(name) for name in release.spec.helm_releases(release.spec.adopts)):
+    if not way_back(TargetHistory.of(s), release, installed={each.helm_release for each in s.revisions}).lost:
         return None
     return PlanProblem(reasons.STARTING_POINT_LOST, describe_loss(release), final=True)
 

@@ -31,7 +31,8 @@ def goes_ahead_of_verification(promotion: Promotion, changes: Iterable[ChangeReq
         return False
     # Where no change is required, nobody has approved the emergency that names the release.
     is_approved = any(gate.name == reasons.CHANGE_CONTROL and gate.outcome is Outcome.PASSED for gate in gates)
-    return promotion.spec.action is Action.ROLLBACK or (is_approved and any(map(is_emergency, changes)))
+    is_rollback = promotion.spec.action is Action.ROLLBACK or any(gate.reason == reasons.BACK_OUT for gate in gates)
+    return is_rollback or (is_approved and any(map(is_emergency, changes)))
 
 
 def may_skip_metrics(rule: EmergencyTerms) -> bool:

@@ -20,7 +20,7 @@ from lockflight.api.environment import Environment, HelmRevision, RemovedTarget,
 from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus, WaveStatus
 from lockflight.api.release import Release
 from lockflight.policy.analysis.watch import is_watching
-from lockflight.policy.environments.revisions import revision_is_verified
+from lockflight.policy.environments.revisions import revision_is_verified, rollback_targets
 from lockflight.policy.environments.targets import revisions_from_status, target_statuses
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.plans.difference import compare_with_plan
@@ -133,8 +133,9 @@ def targets_and_copies(
         )
         for application, row in sorted({row.application: row for row in here}.items()):
             removal = removals.get((application, selected.target_namespace(application)))
-            # Removing an application does not put an old copy back into service.
-            if removal is None or removal.removed_at < row.deployed_at or not environment.has_moved(row):
+            # Removing an application does not put an old copy back into service. Rolling back its move does.
+            is_retired = removal is not None and not removal.rollback and removal.removed_at >= row.deployed_at
+            if not is_retired or not environment.has_moved(row):
                 targets.append(row)
     places = {(row.application, row.namespace) for row in targets}
     return tuple(targets), tuple(row for row in rows if (row.application, row.namespace) not in places)
@@ -212,6 +213,7 @@ def _removal(promotion: Promotion) -> RemovedTarget | None:
         promotion_uid=promotion.metadata.uid,
         kept_running=kept if promotion.spec.hands_over else None,
         writers=promotion.spec.removal.writers if promotion.spec.removal else None,
+        rollback=promotion.rolls_back or None,
     )
 
 
@@ -366,12 +368,12 @@ def _is_done(s: Snapshot, digest: str) -> bool:
         settled_revision(s.revisions, name)
         for name in s.release.spec.helm_releases(s.promotion.spec.environment_ref.name)
     ]
-    wanted = short_digest(s.release.status.digest or "")
+    wanted, returns_to = short_digest(s.release.status.digest or ""), rollback_targets(s)
     return all(
         r is not None
         and r.release_digest == wanted
         # A rollback restores the configuration of that time, a deployment brings the current one.
-        and (r.plan == short_digest(digest) or s.promotion.spec.action is Action.ROLLBACK)
+        and (r == returns_to.get(r.helm_release) if returns_to else r.plan == short_digest(digest))
         and revision_is_verified(s, r)
         and not _lacks_watch(s, r)
         for r in settled

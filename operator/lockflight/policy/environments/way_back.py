@@ -9,14 +9,19 @@ rolled back. Treating that as a deployment would need an exception wherever the 
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, datetime
+from typing import Final
 
-from lockflight.api.promotion import Action
+from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release, ReleaseType
-from lockflight.policy.analysis.subjects import previous_release
+from lockflight.policy.analysis.subjects import previous_promotion, previous_release
 from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.snapshot import Snapshot, TargetPromotions
 from lockflight.policy.terms.plan import Revision, short_digest
+from lockflight.policy.terms.progress import execution_start
 from lockflight.policy.terms.versions import version_order
+
+_LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,6 +38,10 @@ class WayBack:
     """Whether the wanted release is the one that ran before what is undone."""
     higher_than: str | None = None
     """The version that runs, if the wanted one is higher: that is no way back."""
+    lost: tuple[str, ...] = ()
+    """The Helm releases without which an adopted release cannot return, because its chart is never applied."""
+    release: Release | None = None
+    """Where it leads; None if nowhere, or to a release that was deleted."""
 
     @property
     def obstacle(self) -> str | None:
@@ -46,13 +55,22 @@ class WayBack:
             )
         if self.higher_than is not None:
             return f"its version is higher than {self.higher_than}, which ran here last, so this is no way back"
+        if self.lost:
+            return f"it was adopted, and Helm's history no longer has that revision of {', '.join(self.lost)}"
         return None
 
 
-def way_back(history: TargetHistory, to: Release | None = None, *, undoing: Collection[str] | None = None) -> WayBack:
+def way_back(
+    history: TargetHistory,
+    to: Release | None = None,
+    *,
+    undoing: Collection[str] | None = None,
+    installed: Collection[str] | None = None,
+) -> WayBack:
     """The way back to a release or, without one, to the revisions that were verified last.
 
     ``undoing`` are the UIDs of the promotions that are taken back. By default, those that deployed what runs.
+    ``installed`` are the Helm releases that exist when the way is taken, if known. The others have lost their history.
     """
     wanted = short_digest(to.status.digest or "") if to is not None else None
     if wanted is None:
@@ -61,7 +79,9 @@ def way_back(history: TargetHistory, to: Release | None = None, *, undoing: Coll
     else:
         candidates = (each for each in history.revisions if each.release_digest == wanted)
     verified = [*filter(history.is_verified, candidates)]
-    revisions = {top.helm_release: _newest(verified, top.helm_release) for top in history.newest()}
+    # New values for the release that runs are undone by its revision before.
+    earlier = [each for each in verified if each.promotion_uid not in (undoing or ())] or verified
+    revisions = {top.helm_release: _newest(earlier, top.helm_release) for top in history.newest()}
     targets = [each for each in revisions.values() if each is not None]
     digests = {each.release_digest for each in targets} if wanted is None else {wanted}
     since = min(filter(None, map(history.last_arrival, digests)), default=None)
@@ -71,13 +91,25 @@ def way_back(history: TargetHistory, to: Release | None = None, *, undoing: Coll
         irreversible += _other_irreversible_releases(history, digests, since)
     irreversible += history.irreversible_on_record(targets, digests, since)
     is_direct = to is not None and _ran_before(history, to, undoing)
+    release = to or history.releases.by_digest.get(
+        max(sorted(digests), key=lambda digest: history.last_arrival(digest) or _LONG_AGO, default="")
+    )
     return WayBack(
         revisions,
         irreversible=min(irreversible, default=None),
         has_gap=any(each is None for each in crossed),
         is_direct=is_direct,
         higher_than=_lower_version(history, to, is_direct=is_direct) if to is not None else None,
+        lost=() if release is None or installed is None else _lost(release, revisions, installed),
+        release=release,
     )
+
+
+def _lost(to: Release, revisions: Mapping[str, Revision | None], installed: Collection[str]) -> tuple[str, ...]:
+    """Any release that was not adopted is applied again from its chart. Only the operator has ``revisions``."""
+    needed = to.spec.helm_releases(to.spec.adopts) if to.spec.adopts else frozenset()
+    kept = {name for name in installed if not revisions or revisions.get(name)}
+    return tuple(sorted(needed - kept))
 
 
 def _other_irreversible_releases(history: TargetHistory, digests: Collection[str], since: datetime) -> list[str]:
@@ -108,18 +140,37 @@ def _crossed(
 def _ran_before(history: TargetHistory, to: Release, undoing: Collection[str] | None) -> bool:
     """Whether ``to`` ran before the promotions that are undone, in each Helm release that those still determine."""
     if not history.revisions:
-        last = history.last_change()
-        if last is None or last.spec.action is not Action.DEPLOY:
-            return False
-        others = [each for each in history.promotions if each is not last]
-        return previous_release(last, others, history.releases) == to.metadata.name
+        return release_before(history, history.last_change()) == to.metadata.name
     wanted = short_digest(to.status.digest or "")
     if undoing is None:
         deployed = {top.promotion_uid for top in history.newest() if top.release_digest != wanted}
         undoing = deployed - history.promotions.rollbacks - {""}
-    undone = (top for top in history.newest() if top.promotion_uid in undoing)
+    undone = [top for top in history.newest() if top.promotion_uid in undoing]
     before = (_verified_before(history, top, undoing, wanted) for top in undone)
-    return {each.release_digest for each in before if each is not None} == {wanted}
+    if digests := {each.release_digest for each in before if each is not None}:
+        return digests == {wanted}
+    # The deployment may have replaced all Helm releases, and their history with them.
+    deployments = filter(None, (history.promotions.by_uid.get(top.promotion_uid) for top in undone))
+    return {_replaced_release(history, each) for each in deployments} == {to.metadata.name}
+
+
+def release_before(history: TargetHistory, deployment: Promotion | None) -> str | None:
+    """The name of the verified release that ran before a deployment, according to promotions and releases."""
+    if deployment is None or deployment.spec.action is not Action.DEPLOY:
+        return None
+    others = [each for each in history.promotions if each is not deployment]
+    return previous_release(deployment, others, history.releases)
+
+
+def _replaced_release(history: TargetHistory, deployment: Promotion) -> str | None:
+    """The name of the other verified release that stopped running when the deployment began."""
+    began, own = execution_start(deployment), deployment.spec.release_ref.name
+    others = (each for each in history.verified_releases() if each.metadata.name != own)
+    last = next(others, None)
+    if last is None:
+        return None
+    has_ended_then = any(passage.replaced_at == began for passage in history.passages(last))
+    return last.metadata.name if has_ended_then else release_before(history, deployment)
 
 
 def _verified_before(history: TargetHistory, top: Revision, undoing: Collection[str], wanted: str) -> Revision | None:
@@ -156,3 +207,26 @@ def _lower_version(history: TargetHistory, to: Release, *, is_direct: bool) -> s
         return None
     hotfixes = (each for each in history.releases.values() if each.spec.type is ReleaseType.HOTFIX)
     return None if is_direct and any(each.spec.version == highest for each in hotfixes) else highest
+
+
+def deployments_under_change(s: Snapshot) -> frozenset[str]:
+    """The UIDs of the other promotions that have deployed to the environment under the promotion's change."""
+    if s.change is None:
+        return frozenset()
+    uses = (use for use in s.change.status.used_by if use.environment == s.promotion.spec.environment_ref.name)
+    # Earlier versions did not mark the uses of rollbacks.
+    rollbacks = TargetPromotions.of(s.other_promotions).rollbacks
+    return frozenset(use.promotion_uid for use in uses if not use.rollback) - rollbacks - {s.promotion.metadata.uid}
+
+
+def changed_only_values(deployment: Promotion, peers: Iterable[Promotion]) -> bool:
+    """Whether it has deployed the release that ran there already, with other values. ``peers`` have its target."""
+    before = previous_promotion(deployment, (each for each in peers if each is not deployment))
+    if before is None or deployment.spec.action is not Action.DEPLOY:
+        return False
+    old, new = before.status.plan, deployment.status.plan
+    if old is None or new is None or before.spec.release_ref != deployment.spec.release_ref:
+        return False
+    values = {(plan.secrets_digest, *(each.values_digest for each in plan.components)) for plan in (old, new)}
+    # The plan of a rollback has the values of its day, not those that it brought back.
+    return len(values) > 1 or before.spec.action is Action.ROLLBACK

@@ -24,10 +24,11 @@ from lockflight.api.common import MAX_ROLE_COUNT
 from lockflight.api.release import Passage, Release
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.windows import FOREVER
-from lockflight.policy.changes.automatic import draft_rollback_plan
+from lockflight.policy.changes.automatic import possible_rollback_plan
 from lockflight.policy.changes.expected_route import NEW_CHANGE as NEW_CHANGE
 from lockflight.policy.changes.expected_route import SOMEBODY, expected_change
 from lockflight.policy.changes.override import freezes_for_promotion, promotion_target
+from lockflight.policy.changes.strategies import reversal_of
 from lockflight.policy.environments.soak_time import current_interruption, resumed
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.digests import canonical_digest, change_digest
@@ -267,9 +268,8 @@ def _completes_change(s: Snapshot, verdict: Verdict, at: datetime, now: datetime
 
 def _completed(change: ChangeRequest, s: Snapshot) -> ChangeRequest:
     """Return the change with a risk assessment and a rollback plan."""
-    plan = s.plan if isinstance(s.plan, Plan) else None
-    irreversible = bool(plan and plan.irreversible)
-    rollback = draft_rollback_plan(s.release, first=not s.revisions, irreversible=irreversible) if s.release else None
+    reversals = [reversal_of(each) for each in (s, *s.other_clusters)]
+    rollback = possible_rollback_plan(s.release, reversals) if s.release else None
     if rollback is None or (change.spec.rollback_plan and change.spec.rollback_plan.strategy is rollback.strategy):
         # The usual plan is there already. If it is not possible, people roll back by hand.
         rollback = RollbackPlan(strategy=Strategy.MANUAL, steps=(SOMEBODY,))

@@ -171,7 +171,7 @@ def exemption(gate: str, s: Snapshot, now: datetime) -> str | None:
         return f"not needed in tier {tier}" if is_too_low else f"not needed for a {_NOUNS[action]}"
     if s.adopts and not TRAITS[gate].guards_adoptions:
         return "not needed for an adoption, which deploys nothing"
-    if action is Action.ROLLBACK and PromotionKind.BACK_OUT not in APPLIES[gate].kinds:
+    if PromotionKind.BACK_OUT not in APPLIES[gate].kinds:
         permission = back_out(s, now)
         return permission.message if permission is not None and permission.covered else None
     return None

@@ -10,6 +10,7 @@ from lockflight.api.common import Tier
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.routes import RouteKind
 from lockflight.policy.analysis.watch import cause_of_rollback, is_watching
+from lockflight.policy.changes.back_out import undoes_installation
 from lockflight.policy.changes.emergency import is_emergency
 from lockflight.policy.changes.route import Route, route_of
 from lockflight.policy.changes.route_advice import how_to_permit
@@ -87,7 +88,8 @@ def _locked(s: Snapshot, now: datetime) -> Verdict | None:
 def _queued(s: Snapshot, now: datetime) -> Verdict | None:
     """Return a verdict if another promotion goes first."""
     route = route_of(s, now)
-    if (earlier := promotion_ahead(s, urgent=_is_urgent(s, route), overtakes=_overtakes(s, route))) is not None:
+    overtakes = _overtakes(s, route) or undoes_installation(s, now)
+    if (earlier := promotion_ahead(s, urgent=_is_urgent(s, route), overtakes=overtakes)) is not None:
         cause = f"it is scheduled earlier or is older: wait, or lockflight -n {s.stack} abort {earlier.metadata.name}"
     elif (earlier := protected_test(s, route, now)) is not None:
         # Aborting it would cost the candidate its test, often for a release that could not enter anyway.

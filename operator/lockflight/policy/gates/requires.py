@@ -6,6 +6,7 @@ from datetime import datetime
 from lockflight.api import reasons
 from lockflight.api.common import Tier
 from lockflight.api.routes import RouteKind
+from lockflight.policy.changes.back_out import undoes_installation
 from lockflight.policy.changes.route import route_of
 from lockflight.policy.changes.two_lines import displaced_release, right_to_displace
 from lockflight.policy.environments.related_applications import required_version
@@ -20,7 +21,7 @@ _MISMATCHES = (reasons.REQUIREMENT_NOT_MET, reasons.BREAKS_DEPENDENT)
 @needs_release_and_environment
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/requires.md."""
-    neighbors, application = inputs.snapshot.related_applications, inputs.release.spec.application
+    neighbors = inputs.snapshot.related_applications
     unread = [row.application for row in inputs.release.spec.requires if row.application not in neighbors]
     if unread and not inputs.rollback and not inputs.removal:
         return waiting(
@@ -32,7 +33,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     if inputs.snapshot.promotion.spec.left_in:
         return not_applicable("only a copy that was left behind is removed")
     if inputs.removal:
-        return _required_by_others(inputs, now) or passed(f"no other application here requires {application}")
+        return _check_removal(inputs, now)
     if not neighbors:
         return not_applicable("this release and the other applications here do not require each other")
     problems = [
@@ -129,6 +130,14 @@ def _unmet_requirement(inputs: GateInput, n: RelatedApplication, now: datetime) 
             now + RECHECK_INTERVAL,
         )
     return None
+
+
+def _check_removal(inputs: GateInput, now: datetime) -> Verdict:
+    """The rollback of a first deployment is as urgent as any other, so its dependents are only reported."""
+    s, required = inputs.snapshot, _required_by_others(inputs, now)
+    if required is None:
+        return passed(f"no other application here requires {inputs.release.spec.application}")
+    return passed(required.message, reasons.REQUIREMENT_IGNORED) if undoes_installation(s, now) else required
 
 
 def _required_by_others(inputs: GateInput, now: datetime) -> Verdict | None:

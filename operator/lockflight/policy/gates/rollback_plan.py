@@ -4,7 +4,7 @@ from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import RollbackPlan, Strategy
-from lockflight.policy.changes.back_out import back_out
+from lockflight.policy.changes.back_out import back_out, is_covered
 from lockflight.policy.changes.strategies import refuse_strategy, reversal_of
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.way_back import way_back
@@ -18,9 +18,12 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/rollbackplan.md."""
     if inputs.rollback:
         blocked = _blocked_rollback(inputs)
-        permission = back_out(inputs.snapshot, now)
-        if blocked is not None or inputs.effective.spec.change_control is None or (permission and permission.covered):
+        if blocked is not None or inputs.effective.spec.change_control is None or is_covered(inputs.snapshot, now):
             return blocked or passed("everything that was applied since then can be rolled back")
+    if inputs.removal and (permission := back_out(inputs.snapshot, now)) is not None:
+        if permission.covered:
+            return passed("it uninstalls only what its change has installed")
+        return waiting(reasons.NO_MATCHING_CHANGE, "its change does not cover this removal: see gate ChangeControl")
     if inputs.effective.spec.change_control is None:
         return not_applicable("applies only under change control")
     change = inputs.snapshot.change

@@ -59,7 +59,8 @@ def _obstacle_on_the_way(s: Snapshot, target: str | None) -> str | None:
     """What would close gate RollbackPlan for the rollback."""
     release = s.releases_by_name.get(target or "")
     history = TargetHistory.of(replace(s, other_promotions=(*s.other_promotions, s.promotion)))
-    return way_back(history, release).obstacle if release is not None else None
+    installed = {each.helm_release for each in s.promotion.status.components}
+    return way_back(history, release, installed=installed).obstacle if release is not None else None
 
 
 def _was_unhealthy(s: Snapshot, release: Release) -> bool:

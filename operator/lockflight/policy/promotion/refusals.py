@@ -57,7 +57,7 @@ def change_refusal(s: Snapshot, now: datetime) -> NamedVerdict | None:
         has_ended = s.change.status.phase is not None and s.change.status.phase.ended
         if until is not None and now < until and not has_ended:
             return None
-        if s.change.spec.release != s.promotion.spec.release_ref.name:
+        if s.change.spec.release != s.promotion.spec.release_ref.name or s.promotion.spec.action is Action.REMOVE:
             return NamedVerdict(reasons.CHANGE_CONTROL, waiting(reasons.BACK_OUT_NOT_COVERED, cover.message))
     if refusal := next(_denials(OF_CHANGE, s, now), None):
         return refusal

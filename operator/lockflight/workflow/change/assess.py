@@ -128,6 +128,11 @@ class Assessment:
     """The releases of the application, and while it is renamed those of its old name."""
 
     @property
+    def reversals(self) -> tuple[Reversal, ...]:
+        """How it can be taken back in each cluster, as far as that is known."""
+        return tuple(each.reversal for each in self.by_cluster.values() or (self,) if each.reversal)
+
+    @property
     def targets(self) -> tuple[PatternTarget, ...]:
         """The form in which a StandardChange is matched with it, for each cluster."""
         each = tuple(self.by_cluster.values()) or (self,)
@@ -299,7 +304,14 @@ async def _assess_target(  # noqa: PLR0913
         own = TargetPromotions.of(promotions_in(environment, promotions))
         meta, deleted = environment.metadata, only_on_record(recorded, own, environment)
         history = TargetHistory(meta.name, meta.uid, own, siblings, revisions, recorded=deleted)
-        reversal = Reversal.of(history, ignored_promotions, planned.plan.irreversible, removes=removes)
+        reversal = Reversal.of(
+            history,
+            ignored_promotions,
+            planned.plan.irreversible,
+            removes=removes,
+            deploys=release if action is Action.DEPLOY else None,
+            environment=environment,
+        )
     summary = (
         _removal_summary(planned.plan, removal or UNINSTALL)
         if removes

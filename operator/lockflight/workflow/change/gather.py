@@ -238,7 +238,7 @@ def irreversible_in(
 def reversals_in(assessed: Mapping[str, EnvironmentAssessment | PlanProblem]) -> tuple[Reversal, ...]:
     """How the deployment can be taken back in each cluster of the environments that require a change."""
     known = (answer for answer in assessed.values() if isinstance(answer, EnvironmentAssessment))
-    return tuple(each.reversal for answer in known for each in answer.by_cluster.values() or (answer,) if each.reversal)
+    return tuple(each for answer in known for each in answer.reversals)
 
 
 def _is_overtaken_everywhere(

@@ -147,13 +147,14 @@ async def record_use(  # noqa: PLR0913
     """
     uid, environment = promotion.metadata.uid, promotion.spec.environment_ref.name
     train = train_of(deps, change) if promotion.spec.action is Action.DEPLOY else None
+    is_uninstall = promotion.spec.action is Action.REMOVE and not change.spec.removes
     use = Use(
         environment=qualified_name(promotion.metadata.namespace, environment) if change.spec.releases else environment,
         promotion_uid=uid,
         plan_digest=plan_digest,
         at=deps.clock.now(),
         freezes=tuple(f"{f.metadata.namespace}/{f.metadata.name}" for f in freezes),
-        rollback=promotion.spec.action is Action.ROLLBACK or None,
+        rollback=promotion.spec.action is Action.ROLLBACK or is_uninstall or None,
         approvals=approvals,
         earlier_reviews=len(change.status.review) or None,
         train_end=train.end

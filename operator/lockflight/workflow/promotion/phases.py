@@ -89,7 +89,7 @@ async def permission_revoked(deps: Deps, promotion: Promotion) -> str | None:
     Time does not stop what has begun: neither the end of a schedule does, nor a freeze unless it says Abort. A
     rollback is never stopped halfway. Raises PortError.
     """
-    if promotion.spec.action is Action.ROLLBACK:
+    if promotion.rolls_back:
         return None
     read = await gatherer.gather_fresh(deps, promotion)
     plan, now = read.snapshot.plan, deps.clock.now()

@@ -21,7 +21,7 @@ from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.in_force import InForce
 from lockflight.api.kinds import AnyObject, Rule
 from lockflight.api.notifier import Notifier
-from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
@@ -114,7 +114,7 @@ def application_entries(promotion: Promotion, application: str) -> Iterable[tupl
     if promotion.spec.left_in:
         return
     yield Index.PROMOTIONS_INTO_TARGET, stack, target_value(application, promotion.spec.environment_ref.name)
-    if promotion.spec.action is Action.ROLLBACK:
+    if promotion.rolls_back:
         yield Index.ROLLBACKS_OF_APPLICATION, stack, application
 
 
