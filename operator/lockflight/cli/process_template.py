@@ -186,6 +186,7 @@ spec:
   cab:
     meetings: [{{name: weekly, rrule: FREQ=WEEKLY;BYDAY=TH, at: "14:00", submitBy: -2bd 12:00}}]
     minLeadTime: {{Normal: 3bd}} ## from raising a normal change to its start
+    exemptRollbacks: true ## an approved return to the release before needs no lead time
   changeWindows: ## standard changes need no train, but one of these
   - {{name: tue-thu, types: [Standard], rrule: "FREQ=WEEKLY;BYDAY=TU,TH;BYHOUR=9", duration: 6h, onHolidays: Closed}}
   criticalDates:
@@ -265,7 +266,7 @@ spec:
     standard: {{catalog: {board}}} ## the CAB approves a pattern once, see below
     emergency: ## only for an incident of severity 1
       approvals: [{{role: ecab, count: 1}}]
-      bypass: [Cadence, ChangeWindow, Soak, SignOffs, Order, Evidence]
+      bypass: [Cadence, ChangeWindow, Soak, SignOffs, Order, Evidence, PauseBetweenClusters]
       orderDownTo: SystemTest ## it may skip UAT, but no more
       ratify: {{approvals: {board}, within: 192h}} ## afterwards, at the next meeting
       reviewWithin: 192h

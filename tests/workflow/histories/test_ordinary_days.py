@@ -5,6 +5,7 @@ import pytest
 from tests.workflow.bank import BOARD
 from tests.workflow.company import beginning, live
 from tests.workflow.fixes import candidate_in_uat
+from tests.workflow.histories.test_rollback_lead_time import require_lead_time
 
 ROLL_BACK = "rollback payments --env production"
 WAITING_ROLLBACK = "payments-1.0.0-production-rollback"
@@ -28,6 +29,7 @@ async def train_leaves(company):
 @beginning
 async def approved_rollback_waits(company):
     await train_leaves(company)
+    await require_lead_time(company)
     await company.until("2027-03-01")
     await company.run("jo", f"{ROLL_BACK} --reason rounding --assessment known")
     company.decide("ChangeRequest", "payments", "payments-1.0.0-production-back", *BOARD)

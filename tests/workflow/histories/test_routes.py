@@ -88,7 +88,7 @@ async def test_a_team_that_only_asks_for_more_approvals_keeps_the_routes_of_the_
     assert (await company.status("Release", release))["route"]["kind"] == "Standard"
 
 
-async def test_a_rollback_three_days_later_waits_for_its_lead_time_but_for_no_train(company):
+async def test_a_rollback_three_days_later_waits_for_neither_a_lead_time_nor_a_train(company):
     release = await company.tested("1.1.0")
     await company.until("2027-02-17")
     await company.accept(release, "business")
@@ -103,8 +103,6 @@ async def test_a_rollback_three_days_later_waits_for_its_lead_time_but_for_no_tr
     change = {"name": "chg-3"}
     await company.promote("payments-1.0.0", "production", name="back", action="Rollback", changeRequestRef=change)
     await company.advance(minutes=5)
-    assert await company.gate("back", "Cadence") == "LeadTimeNotMet"
-    await company.until("2027-03-03", 11)
     assert await runs(company, "production") == "1.0.0"
 
 

@@ -500,6 +500,16 @@ class Case:
         if not is_possible:
             yield Obstacle(11, "a plan without a way back", f"{change.name} has no rollback plan that is possible")
 
+    @property
+    def _returns_to_release_before(self) -> bool:
+        runs, target = self.target.runs, self.target
+        if not self.promotion.is_rollback or runs is None:
+            return False
+        if target.is_broken:
+            # Either release may count as the one that runs.
+            return not self.is_strict
+        return [each for each in target.verified if each.order < runs.order][-1:] == [self.release]
+
     def _times(self, change: Change) -> Iterator[Obstacle]:
         reading, calendar = self.reading, self.facts.calendar
         if change.schedule and not reading.has_come(change.schedule[0]):
@@ -509,6 +519,7 @@ class Case:
             if not any(reading.has_come(start) and not reading.has_passed(end) for start, end in windows):
                 yield Obstacle(3, "window", "no change window is open")
         needs_lead_time = change.type == "Normal" and not self.routes.keys() & {"Hotfix", "Replacement"}
+        needs_lead_time = needs_lead_time and not self._returns_to_release_before
         if needs_lead_time and not reading.has_come(calendar.end_of_lead_time(change.created)[self.is_strict]):
             yield Obstacle(3, "lead time", "its lead time is not over")
         needs_soak = not self.promotion.is_rollback and not self.promotion.is_adoption
