@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final
 
+from lockflight.api.address import namespace_in
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.analysis.subjects import previous_promotion, previous_release
@@ -170,7 +171,7 @@ def _replaced_release(history: TargetHistory, deployment: Promotion) -> str | No
     if last is None:
         return None
     has_ended_then = any(passage.replaced_at == began for passage in history.passages(last))
-    return last.metadata.name if has_ended_then else release_before(history, deployment)
+    return last.metadata.name if has_ended_then or release_before(history, deployment) == last.metadata.name else None
 
 
 def _verified_before(history: TargetHistory, top: Revision, undoing: Collection[str], wanted: str) -> Revision | None:
@@ -226,6 +227,8 @@ def changed_only_values(deployment: Promotion, peers: Iterable[Promotion]) -> bo
         return False
     old, new = before.status.plan, deployment.status.plan
     if old is None or new is None or before.spec.release_ref != deployment.spec.release_ref:
+        return False
+    if namespace_in(old.namespace) != namespace_in(new.namespace):
         return False
     values = {(plan.secrets_digest, *(each.values_digest for each in plan.components)) for plan in (old, new)}
     # The plan of a rollback has the values of its day, not those that it brought back.
