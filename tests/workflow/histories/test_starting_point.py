@@ -96,6 +96,12 @@ async def test_it_needs_the_board_and_the_lead_time_and_applies_nothing(company)
     assert "hunter2" not in json.dumps(company.cluster.all_raw())
 
 
+async def test_the_board_is_not_told_to_wait_for_its_tests(company):
+    await company.run("jo", f"change new --name adopt --release {ADOPTED} --env production {STATEMENTS}")
+    assert "not ready" not in await company.run("carl", "cab approve --role cab --yes")
+    assert [each["by"] for each in (await company.status("ChangeRequest", "adopt"))["approvals"]] == ["carl"]
+
+
 async def test_reports_say_adopted_and_never_tested(adopted):
     deps = adopted.process.deps
     await RecordComparer(deps, deps.audit).round()

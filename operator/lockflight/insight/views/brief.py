@@ -183,8 +183,9 @@ def why_not_ready(change: ChangeRequest) -> str:
         return ""
     if spec.hold is not None:
         return f"On hold: {spec.hold.reason}"
-    # A route has to be approved before the release can be tested on it.
-    if status.not_passed and not has_own_route(change):
+    # A route has to be approved before the release can be tested on it, and an adoption is never tested.
+    only_adopts = bool(status.plans) and all(plan.adoption for plan in status.plans)
+    if status.not_passed and not has_own_route(change) and not only_adopts:
         return f"Has not passed {status.not_passed}"
     return ""
 
