@@ -88,6 +88,12 @@ def test_the_log_of_a_crash_is_masked_and_only_for_those_who_may_read_logs(runni
     assert "customer 4711" not in running.summary() + str([records, running.objects("events")])
 
 
+def test_a_migration_that_hangs_keeps_its_own_log_and_not_that_of_its_sidecar(running: Ledger) -> None:
+    running.deploy(running.version("1.5.0", migration="waits", proxy=True), PRODUCTION, "RolledBack")
+    log = kept_log(running, "admin")
+    assert ("waiting for a lock" in log, "ready for connections" in log) == (True, False)
+
+
 def test_no_request_has_failed(running: Ledger) -> None:
     answers = running.answers()
     print(f"\nRequests by the version that answered: {dict(answers)}")

@@ -114,3 +114,23 @@ def test_a_hook_that_hangs_explains_its_timeout() -> None:
     hanging = pod("migrate-x", ("Job", "migrate"), state={"running": {}}, ready=True)
     assert first_failing_container([], [hanging], [Ref("batch/v1", "Job", "migrate")]).pod_name == "migrate-x"
     assert first_failing_container([], [hanging], [Ref("batch/v1", "Job", "other")]) is None
+
+
+@pytest.mark.parametrize(
+    ("initial", "containers", "default"),
+    [
+        ([{"name": "a-proxy", "restartPolicy": "Always"}], ["migrate"], None),
+        ([{"name": "a-proxy", "restartPolicy": "Always"}, {"name": "migrate"}], [], None),
+        ([], ["migrate", "a-proxy"], None),
+        ([], ["a-proxy", "migrate"], "migrate"),
+    ],
+)
+def test_the_log_of_a_hanging_migration_comes_before_that_of_its_sidecar(initial, containers, default) -> None:
+    hanging = pod("migrate-x", ("Job", "migrate"))
+    hanging["metadata"]["annotations"] = {"kubectl.kubernetes.io/default-container": default} if default else {}
+    hanging["spec"] = {"initContainers": initial, "containers": [{"name": name} for name in containers]}
+    hanging["status"] = {
+        "initContainerStatuses": [{"name": each["name"], "state": {"running": {}}} for each in initial],
+        "containerStatuses": [{"name": name, "state": {"running": {}}} for name in sorted(containers)],
+    }
+    assert first_failing_container([], [hanging], [Ref("batch/v1", "Job", "migrate")]).name == "migrate"

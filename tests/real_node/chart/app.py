@@ -77,9 +77,16 @@ def migrate():
     note(f"start-{VERSION}")
     if os.environ["MIGRATION"] == "fails":
         query("alter table bookings add currency text")
+    print("waiting for a lock", flush=True)
     while os.environ["MIGRATION"] == "waits" and f"proceed-{VERSION}" not in query("select text from events"):
         _NEVER.wait(0.5)
     note(f"finish-{VERSION}")
+
+
+def proxy():
+    signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
+    print("ready for connections", flush=True)
+    _NEVER.wait()
 
 
 def report():

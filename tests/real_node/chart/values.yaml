@@ -6,3 +6,5 @@ replicas: 2
 crashes: ""
 # "waits": the migration runs until the test lets it finish. "fails": its SQL is wrong.
 migration: ""
+# Give the migration a sidecar.
+proxy: false

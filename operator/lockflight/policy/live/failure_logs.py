@@ -43,9 +43,8 @@ def first_failing_container(
     failed: list[tuple[str, FailingContainer]] = []
     waited_for = None
     for pod in pods:
-        status, has_problem = pod.get("status") or {}, pod["metadata"].get("name") in names
-        is_job = _is_awaited_job(pod, awaited)
-        for container in (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())):
+        has_problem, is_job = pod["metadata"].get("name") in names, _is_awaited_job(pod, awaited)
+        for container in _main_container_first(pod):
             state, name, is_ready = container.get("state") or {}, container["name"], container.get("ready")
             ended = state.get("terminated") or (container.get("lastState") or {}).get("terminated") or {}
             if has_problem and not is_ready and ended.get("exitCode"):
@@ -55,6 +54,16 @@ def first_failing_container(
             elif "running" in state and (is_job or (has_problem and not is_ready)):
                 waited_for = waited_for or FailingContainer(pod=pod, name=name, has_failed=False, has_restarted=False)
     return min(failed, key=lambda each: each[0])[1] if failed else waited_for
+
+
+def _main_container_first(pod: Manifest) -> list[Manifest]:
+    """The status of each container, sidecars last. The kubelet sorts them by name."""
+    spec, status = pod.get("spec") or {}, pod.get("status") or {}
+    preparing = (each for each in spec.get("initContainers") or () if each.get("restartPolicy") != "Always")
+    default = (pod["metadata"].get("annotations") or {}).get("kubectl.kubernetes.io/default-container")
+    names = [default, *(each["name"] for each in (*preparing, *(spec.get("containers") or ())))]
+    containers = (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ()))
+    return sorted(containers, key=lambda each: names.index(each["name"]) if each["name"] in names else len(names))
 
 
 def _is_awaited_job(pod: Manifest, awaited: Collection[Ref]) -> bool:

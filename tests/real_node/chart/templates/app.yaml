@@ -49,6 +49,11 @@ spec:
     spec:
       restartPolicy: Never
       terminationGracePeriodSeconds: 15
+      {{- if .Values.proxy }}
+      initContainers:
+      - {{ include "app.container" (dict "root" . "call" (list "proxy")) | indent 8 | trim }}
+        restartPolicy: Always
+      {{- end }}
       containers:
       - {{ include "app.container" (dict "root" . "call" (list "migrate")) | indent 8 | trim }}
 ---
