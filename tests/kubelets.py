@@ -24,6 +24,8 @@ class Pod:
     name: str = "payments-app-5d8f-a"
     exit_code: int = 1
     reason: str = "Error"
+    readiness: tuple[bool, datetime] | None = None
+    """The result of its readiness probe, and since when."""
 
     def container(self, now: datetime) -> dict:
         started, back_off, count, last = self.created, 0, 0, {}
@@ -40,7 +42,8 @@ class Pod:
                 return {"name": "app", "ready": False, "restartCount": count, "state": waiting, "lastState": last}
             back_off, count = min(MAX_BACK_OFF, 2 * back_off or FIRST_BACK_OFF), count + 1
         running = {"running": {"startedAt": stamp(started)}}
-        return {"name": "app", "ready": True, "restartCount": count, "state": running, "lastState": last}
+        is_ready = self.readiness is None or self.readiness[0]
+        return {"name": "app", "ready": is_ready, "restartCount": count, "state": running, "lastState": last}
 
     def at(self, now: datetime, spec: dict | None = None) -> dict:
         replica_set = self.name.rpartition("-")[0]
@@ -50,5 +53,10 @@ class Pod:
             "labels": {"pod-template-hash": replica_set.rpartition("-")[2]},
             "ownerReferences": [{"kind": "ReplicaSet", "name": replica_set, "controller": True}],
         }
-        status = {"phase": "Running", "containerStatuses": [self.container(now)]}
+        container = self.container(now)
+        running, last = container["state"].get("running"), container["lastState"].get("terminated")
+        since = running["startedAt"] if running else last["finishedAt"]
+        since = stamp(self.readiness[1]) if self.readiness else since
+        ready = {"type": "Ready", "status": str(container["ready"]), "lastTransitionTime": since}
+        status = {"phase": "Running", "containerStatuses": [container], "conditions": [ready]}
         return {"metadata": metadata, "spec": spec or {}, "status": status}

@@ -2511,7 +2511,7 @@ spec:
                       pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                       type: string
                     interruptions:
-                      description: Earlier times in which it kept crashing, or was gone.
+                      description: Earlier times in which it did not serve.
                       items:
                         description: Time that does not count as soak.
                         properties:
@@ -2521,6 +2521,8 @@ spec:
                             enum:
                             - Gone
                             - Crashing
+                            - NotReady
+                            - BrieflyNotReady
                             - Unknown
                             - Restarting
                             type: string
@@ -2549,7 +2551,7 @@ spec:
                           pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                           type: string
                         container:
-                          description: Name of the container.
+                          description: Name of the container; all, with exit code 0, if an eviction has left no status.
                           maxLength: 253
                           type: string
                         exitCode:
@@ -2561,7 +2563,7 @@ spec:
                           maxLength: 253
                           type: string
                         reason:
-                          description: The kubelet's reason, such as OOMKilled.
+                          description: The kubelet's reason, such as OOMKilled or Evicted.
                           maxLength: 253
                           type: string
                       required:
@@ -2578,6 +2580,29 @@ spec:
                       description: Target namespace.
                       maxLength: 253
                       type: string
+                    outage:
+                      description: The current outage.
+                      properties:
+                        lasting:
+                          description: Whether it has lasted for five minutes.
+                          type: boolean
+                        since:
+                          description: When it began.
+                          format: date-time
+                          pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                          type: string
+                        workloads:
+                          description: Kind and name of each such workload.
+                          items:
+                            maxLength: 320
+                            type: string
+                          maxItems: 16
+                          type: array
+                      required:
+                      - since
+                      - lasting
+                      - workloads
+                      type: object
                     promotionUID:
                       description: UID of the Promotion that deployed it.
                       maxLength: 64
@@ -2591,7 +2616,7 @@ spec:
                       format: int64
                       type: integer
                     restarts:
-                      description: Restarts of all containers in its current pods.
+                      description: Restarts of all containers in its current pods, and evictions for exceeding their limits.
                       format: int64
                       type: integer
                     since:

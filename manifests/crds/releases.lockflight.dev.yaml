@@ -1187,6 +1187,8 @@ spec:
                             enum:
                             - Gone
                             - Crashing
+                            - NotReady
+                            - BrieflyNotReady
                             - Unknown
                             - Restarting
                             type: string

@@ -109,12 +109,31 @@ async def test_the_soak_continues_after_the_crashes_and_the_forecast_says_until_
     world.crash([60] * 4)
     await world.minutes(16)
     forecast = (await world.status("Promotion", promotion))["forecast"]
-    assert datetime.fromisoformat(forecast["earliestStart"]) == start + timedelta(minutes=33, seconds=30)
+    crashes, last_back_off = timedelta(minutes=3, seconds=30), timedelta(seconds=40)
+    assert datetime.fromisoformat(forecast["earliestStart"]) == start + timedelta(minutes=30) + crashes + last_back_off
     await world.minutes(17)
     assert await world.gate(promotion, "Soak") == "Soaking"
     await world.minutes(1)
     assert "warning: this version kept crashing in integration for a while" in await world.says("why", promotion)
     assert await world.phase(promotion) == "AwaitingSignOff"
+
+
+@pytest.mark.parametrize(("minutes", "reason"), [(3, "Soaking"), (12, "NotRunningUpstream")])
+async def test_time_without_a_ready_replica_is_no_soak_but_a_drain_is_no_alarm(world, minutes, reason):
+    promotion, is_alarm = await world.soaking(), reason != "Soaking"
+    await world.minutes(1)
+    world.pods[HERE] = pod = Pod(world.clock.now(), readiness=(False, world.clock.now()))
+    await world.minutes(minutes)
+    assert await world.gate(promotion, "Soak") == reason
+    said = await world.says("why", promotion)
+    assert ("has no ready replica there" in said, "next: promote it upstream again" in said) == (True, False)
+    assert ("not ready" in await world.says("board"), "Degraded" in world.events.reasons) == (is_alarm, is_alarm)
+    pod.readiness = True, world.clock.now()
+    await world.minutes(8)
+    assert await world.gate(promotion, "Soak") == "Soaking"
+    await world.minutes(1)
+    assert await world.phase(promotion) == "AwaitingSignOff"
+    assert ("warning: this version was not ready in integration" in await world.says("why", promotion)) is is_alarm
 
 
 async def test_a_single_restart_delays_nothing_and_a_healthy_stack_writes_nothing(world):

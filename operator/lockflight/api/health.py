@@ -9,6 +9,9 @@ from lockflight.api.common import Digest, ObjectName, Schema, Time, Uid
 
 MAX_INTERRUPTIONS: Final = 8
 MAX_HEALTH_MESSAGE: Final = 512
+MAX_UNREADY_WORKLOADS: Final = 16
+EVICTED: Final = "Evicted"
+"""The kubelet's reason for an eviction."""
 
 
 class HealthState(StrEnum):
@@ -26,13 +29,15 @@ class InterruptionCause(StrEnum):
 
     GONE = "Gone"
     CRASHING = "Crashing"
+    NOT_READY = "NotReady"
+    BRIEFLY_NOT_READY = "BrieflyNotReady"
     UNKNOWN = "Unknown"
     RESTARTING = "Restarting"
 
     @property
     def is_certain(self) -> bool:
-        """Whether the time is lost for good."""
-        return self in (InterruptionCause.GONE, InterruptionCause.CRASHING)
+        """Whether something is wrong, so that it is not expected to end by itself."""
+        return self in (InterruptionCause.GONE, InterruptionCause.CRASHING, InterruptionCause.NOT_READY)
 
 
 class Interruption(Schema):
@@ -51,9 +56,11 @@ class Crash(Schema):
 
     at: Time = Field(description="When it ended.")
     pod: ObjectName = Field(description="Name of the pod.")
-    container: ObjectName = Field(description="Name of the container.")
+    container: ObjectName = Field(
+        description="Name of the container; all, with exit code 0, if an eviction has left no status."
+    )
     exit_code: int = Field(description="Its exit code.")
-    reason: ObjectName | None = Field(None, description="The kubelet's reason, such as OOMKilled.")
+    reason: ObjectName | None = Field(None, description="The kubelet's reason, such as OOMKilled or Evicted.")
 
 
 class CrashSeries(Schema):
@@ -63,6 +70,16 @@ class CrashSeries(Schema):
     count: int = Field(description="Number of crashes.")
     is_lasting: bool = Field(alias="lasting", description="Whether one container keeps crashing.")
     ends_at: Time = Field(description="When the series is over, unless there is another crash.")
+
+
+class Outage(Schema):
+    """Time in which a workload that should have replicas has no ready one."""
+
+    since: Time = Field(description="When it began.")
+    is_lasting: bool = Field(alias="lasting", description="Whether it has lasted for five minutes.")
+    workloads: Annotated[tuple[Annotated[str, Field(max_length=320)], ...], Field(max_length=MAX_UNREADY_WORKLOADS)] = (
+        Field(description="Kind and name of each such workload.")
+    )
 
 
 class TargetHealth(Schema):
@@ -80,7 +97,10 @@ class TargetHealth(Schema):
     ready_replicas: int = Field(0, description="Ready replicas of all its workloads, without surplus ones.")
     replicas: int = Field(0, description="Desired replicas of all its workloads.")
     incomplete_since: Time | None = Field(None, description="Since when replicas or workloads have been missing.")
-    restarts: int = Field(0, description="Restarts of all containers in its current pods.")
+    restarts: int = Field(
+        0, description="Restarts of all containers in its current pods, and evictions for exceeding their limits."
+    )
     last_crash: Crash | None = Field(None, description="The latest crash since it was deployed.")
     crashes: CrashSeries | None = Field(None, description="The current series of crashes.")
-    interruptions: Interruptions = Field((), description="Earlier times in which it kept crashing, or was gone.")
+    interruptions: Interruptions = Field((), description="Earlier times in which it did not serve.")
+    outage: Outage | None = Field(None, description="The current outage.")

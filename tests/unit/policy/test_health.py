@@ -11,7 +11,7 @@ from lockflight.api.release import Passage
 from lockflight.policy.environments.soak_time import soak_ends_at, soaked_time
 from lockflight.policy.live.expected import ExpectedObject
 from lockflight.policy.live.facts import ref_of
-from lockflight.policy.live.health import observed_health, workloads_among
+from lockflight.policy.live.health import needs_events, observed_health, workloads_among
 from lockflight.policy.live.interruptions import merge_interruptions
 from tests.kubelets import Pod, stamp
 
@@ -32,11 +32,11 @@ def workload(kind="Deployment", api_version="apps/v1", name="payments-app", repl
     return {**head, "spec": {"replicas": replicas}, "status": status or {"readyReplicas": replicas}}
 
 
-def check(now, pods=(), previous=None, objects=None, expected=None):
+def check(now, pods=(), previous=None, objects=None, expected=None, events=()):
     objects = [workload()] if objects is None else objects
     workloads = workloads_among([ExpectedObject((each,)) for each in expected or objects], "payments-uat")
     reported = [each.at(now) if isinstance(each, Pod) else each for each in pods]
-    return observed_health(TARGET, previous, workloads, {ref_of(each): each for each in objects}, reported, now)
+    return observed_health(TARGET, previous, workloads, {ref_of(each): each for each in objects}, reported, now, events)
 
 
 def follow(pods_at, minutes, objects_at=lambda _: None):
@@ -176,6 +176,85 @@ def test_a_release_is_gone_when_all_of_its_workloads_are():
     back = check(minute(9), previous=gone, objects=both)
     assert (gone.state, back.state) == ("Gone", "Healthy")
     assert back.interruptions == (Interruption(cause="Gone", since=minute(1), until=minute(9)),)
+
+
+def evicted(message):
+    return {"phase": "Failed", "reason": "Evicted", "message": message}
+
+
+FULL = evicted('Usage of EmptyDir volume "tmp" exceeds the limit "1Mi". ')
+DISRUPTED = {"conditions": [{"type": "DisruptionTarget", "status": "True", "reason": "TerminationByKubelet"}]}
+
+
+def ended(since, until, status):
+    pod = Pod(minute(since), name=f"payments-app-5d8f-{until}", readiness=(False, minute(until))).at(minute(until))
+    return pod | {"status": pod["status"] | status}
+
+
+@pytest.mark.parametrize(
+    ("status", "is_crash"),
+    [
+        (FULL, True),
+        (evicted('Container app exceeded its local ephemeral storage limit "1Mi". '), True),
+        (evicted("Pod ephemeral local storage usage exceeds the total limit of containers 1Mi. "), True),
+        ({"phase": "Succeeded"}, True),
+        ({"phase": "Succeeded"} | DISRUPTED, False),
+        (evicted("The node was low on resource: ephemeral-storage. ") | DISRUPTED, False),
+        (evicted("Pod was rejected: The node had condition: [DiskPressure]. "), False),
+    ],
+)
+def test_only_evictions_for_exceeding_its_own_limits_are_crashes(status, is_crash):
+    history = follow(lambda now: [ended(each, each + 1, status) for each in range(min(now, 8))], 18)
+    assert {each.state for each in history[3:18]} == {"Crashing" if is_crash else "Healthy"}
+    assert (history[18].state, history[18].interruptions) == ("Healthy", (crashing(1, 8),) if is_crash else ())
+
+
+@pytest.mark.parametrize(
+    "lives", [[(0, 20), (0, 22), (0, 24)], [(0, 70), (70, 140), (140, 210)], [(-9, -6), (-6, -3), (-3, -1)]]
+)
+def test_evictions_side_by_side_far_apart_or_before_the_deployment_are_no_series(lives):
+    history = follow(lambda now: [ended(*life, FULL) for life in lives if life[1] <= now], 211)
+    assert {(each.state, each.crashes) for each in history} == {("Healthy", None)}
+
+
+@pytest.mark.parametrize(("name", "state"), [("payments-app-0", "Crashing"), ("payments-app-admin-0", "Healthy")])
+def test_the_evictions_of_a_stateful_set_are_read_from_events_while_its_pod_is_new(name, state):
+    objects, health, events = [workload("StatefulSet")], None, []
+    for number in (2, 4, 6):
+        events.append(FULL | {"involvedObject": {"name": name}, "lastTimestamp": stamp(minute(number))})
+        health = check(minute(number), (), health, objects, events=events)
+    assert check(minute(12), (), health, objects).state == state
+    pod = Pod(minute(6), name="payments-app-0").at(minute(6))
+    pod["metadata"]["ownerReferences"][0]["kind"] = "StatefulSet"
+    workloads = workloads_among([ExpectedObject(tuple(objects))], "payments-uat")
+    assert [needs_events(TARGET, workloads, [pod], minute(now)) for now in (7, 12)] == [True, False]
+
+
+def test_an_outage_of_one_workload_has_the_times_of_its_pods_however_late_the_check():
+    pods = [Pod(START, readiness=(False, minute(since))) for since in (3, 10)]
+    down = check(minute(60), pods, check(START), [workload(readyReplicas=0), workload("StatefulSet")])
+    back = check(minute(99), [Pod(START, readiness=(True, minute(since))) for since in (70, 80)], down)
+    assert (down.state, back.state, back.outage) == ("Degraded", "Healthy", None)
+    assert back.interruptions == (Interruption(cause="NotReady", since=minute(10), until=minute(70)),)
+
+
+def test_neither_new_pods_nor_scaling_to_zero_end_an_outage():
+    history = follow(
+        lambda now: [Pod(minute(now))], 20, lambda now: [workload(replicas=int(now < 10), readyReplicas=0)]
+    )
+    assert {(each.state, each.outage.since) for each in history[6:]} == {("Degraded", minute(1))}
+
+
+def test_workloads_that_are_meant_to_have_no_pods_have_no_outage():
+    idle = [workload(replicas=0), workload("DaemonSet", desiredNumberScheduled=0), workload("CronJob", "batch/v1")]
+    assert {(each.state, each.outage) for each in follow(lambda _: [], 9, lambda _: idle)} == {("Healthy", None)}
+
+
+def test_a_workload_that_often_starts_from_zero_loses_only_the_time_of_its_starts():
+    history = follow(lambda _: [], 200, lambda now: [workload(replicas=int(now % 10 == 1), readyReplicas=0)])
+    seen = merge_interruptions(each for health in history for each in health.interruptions)
+    assert sum((each.until - each.since for each in seen), timedelta()) == timedelta(minutes=20)
+    assert {each.state for each in history} == {"Healthy"}
 
 
 def crashing(since, until=None):

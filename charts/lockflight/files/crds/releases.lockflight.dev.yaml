@@ -1315,6 +1315,8 @@ spec:
                             enum:
                             - Gone
                             - Crashing
+                            - NotReady
+                            - BrieflyNotReady
                             - Unknown
                             - Restarting
                             type: string

@@ -5,7 +5,7 @@ from typing import Final
 
 from lockflight.api.address import cluster_of, namespace_in
 from lockflight.api.environment import Environment
-from lockflight.api.health import HealthState, InterruptionCause, TargetHealth
+from lockflight.api.health import EVICTED, HealthState, InterruptionCause, TargetHealth
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Passage
 
@@ -17,8 +17,16 @@ _STATES: Final = {
     HealthState.UNKNOWN: "health unknown",
     HealthState.HEALTHY: "",
 }
-_NOW: Final = {InterruptionCause.CRASHING: "keeps crashing in", InterruptionCause.GONE: "is gone from"}
-_EARLIER: Final = {InterruptionCause.CRASHING: "kept crashing in", InterruptionCause.GONE: "was gone from"}
+_NOW: Final = {
+    InterruptionCause.CRASHING: "keeps crashing in",
+    InterruptionCause.GONE: "is gone from",
+    InterruptionCause.NOT_READY: "is not ready in",
+}
+_EARLIER: Final = {
+    InterruptionCause.CRASHING: "kept crashing in",
+    InterruptionCause.GONE: "was gone from",
+    InterruptionCause.NOT_READY: "was not ready in",
+}
 
 
 def brief_health(health: TargetHealth) -> str:
@@ -35,7 +43,9 @@ def describe_health(health: TargetHealth) -> str:
     parts = [brief_health(health) + (f" ({health.message})" if health.state in TROUBLE and health.message else "")]
     if health.restarts:
         parts.append(f"{health.restarts} restart{'s' if health.restarts > 1 else ''}")
-    if (crash := health.last_crash) is not None:
+    if (crash := health.last_crash) is not None and crash.reason == EVICTED:
+        parts.append(f"pod {crash.pod} was evicted for exceeding its storage limit")
+    elif crash is not None:
         reason = f" ({crash.reason})" if crash.reason else ""
         parts.append(f"container {crash.container} last ended with exit code {crash.exit_code}{reason}")
     return ", ".join(parts)
@@ -49,8 +59,14 @@ def health_lines(environment: Environment | None, digest: str | None) -> Iterato
         cluster = cluster_of(target.namespace)
         yield f"health in {environment.metadata.name}{f' ({cluster})' if cluster else ''}: {describe_health(health)}"
         if health.state is HealthState.CRASHING and (crash := health.last_crash) is not None:
-            command = f"kubectl -n {namespace_in(target.namespace)} logs {crash.pod} -c {crash.container} --previous"
-            yield f"its log{f', in cluster {cluster}' if cluster else ''}: {command}"
+            kubectl, where = (
+                f"kubectl -n {namespace_in(target.namespace)}",
+                f", in cluster {cluster}" if cluster else "",
+            )
+            if crash.reason == EVICTED:
+                yield f"which limit{where}: {kubectl} get events --field-selector reason={EVICTED}"
+            else:
+                yield f"its log{where}: {kubectl} logs {crash.pod} -c {crash.container} --previous"
 
 
 def health_of_promotion(promotion: Promotion, environment: Environment | None) -> Iterator[str]:
@@ -63,7 +79,7 @@ def health_of_promotion(promotion: Promotion, environment: Environment | None) -
 
 def health_warnings(passage: Passage) -> Iterator[str]:
     """What those who decide have to know. It has no numbers, because tickets get a comment whenever it changes."""
-    for cause in (InterruptionCause.CRASHING, InterruptionCause.GONE):
+    for cause in _NOW:
         found = [each for each in passage.interruptions or () if each.cause is cause]
         if any(each.until is None for each in found):
             yield f"this version {_NOW[cause]} {passage.name}"

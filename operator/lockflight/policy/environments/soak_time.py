@@ -1,4 +1,4 @@
-"""How long a release has soaked: the time that it ran, without that in which it kept crashing or was gone."""
+"""How long a release has soaked: the time that it ran, without that in which it did not serve."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
@@ -44,6 +44,9 @@ def interruptions_of(health: TargetHealth) -> Iterator[Interruption]:
     if health.crashes is not None:
         cause = InterruptionCause.CRASHING if health.crashes.is_lasting else InterruptionCause.RESTARTING
         yield Interruption(cause=cause, since=health.crashes.since)
+    if health.outage is not None:
+        cause = InterruptionCause.NOT_READY if health.outage.is_lasting else InterruptionCause.BRIEFLY_NOT_READY
+        yield Interruption(cause=cause, since=health.outage.since)
     if health.state in (HealthState.GONE, HealthState.UNKNOWN):
         yield Interruption(cause=InterruptionCause(health.state.value), since=health.since)
 
@@ -77,7 +80,7 @@ def _ended(interruptions: Iterable[Interruption], at: datetime) -> Iterator[Inte
     for each in interruptions:
         if each.until is not None:
             yield each
-        elif each.cause.is_certain and each.since < at:
+        elif each.cause not in (InterruptionCause.UNKNOWN, InterruptionCause.RESTARTING) and each.since < at:
             yield each.with_fields(until=at)
 
 

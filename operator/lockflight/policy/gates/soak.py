@@ -1,6 +1,6 @@
 """Gate Soak: the release has run upstream, verified and without interruption, for at least spec.soak.
 
-Time in which it kept crashing does not count. With spec.soakMetrics, it was healthy for that long, too.
+Time in which it did not serve does not count. With spec.soakMetrics, it was healthy for that long, too.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -26,6 +26,14 @@ from lockflight.policy.upstream import passed_environments, upstream_path
 _INTERRUPTED: Final = {
     InterruptionCause.GONE: (reasons.NOT_RUNNING_UPSTREAM, "is gone from there: promote it there again"),
     InterruptionCause.CRASHING: (reasons.CRASHING_UPSTREAM, "keeps crashing there, and that time does not count"),
+    InterruptionCause.NOT_READY: (
+        reasons.NOT_RUNNING_UPSTREAM,
+        "has no ready replica there, and that time does not count: find the workload with lockflight -n {stack} board",
+    ),
+    InterruptionCause.BRIEFLY_NOT_READY: (
+        reasons.SOAK_NOT_MEASURED,
+        "has no ready replica there at the moment: it continues when one is ready",
+    ),
     InterruptionCause.UNKNOWN: (
         reasons.SOAK_NOT_MEASURED,
         "its health there is unknown: the time counts when its pods can be read again",
@@ -87,7 +95,7 @@ def _waiting_for_all(closed: Sequence[Verdict]) -> Verdict:
 def _soaked_and_healthy(
     inputs: GateInput, name: str, passages: Mapping[str, Passage], required: timedelta, now: datetime
 ) -> Verdict:
-    soaked, passage = _soaked(name, passages, required, now), passages.get(name)
+    soaked, passage = _soaked(inputs.snapshot.stack, name, passages, required, now), passages.get(name)
     checks = soak_checks(inputs.effective.spec)
     if passage is None or not checks:
         return soaked
@@ -149,7 +157,7 @@ def _deployments(inputs: GateInput, passage: Passage) -> list[Promotion]:
     return sorted(found, key=lambda p: (p.metadata.uid == passage.promotion_uid, execution_order(p)), reverse=True)
 
 
-def _soaked(name: str, rows: Mapping[str, Passage], required: timedelta, now: datetime) -> Verdict:
+def _soaked(stack: str, name: str, rows: Mapping[str, Passage], required: timedelta, now: datetime) -> Verdict:
     row = rows.get(name)
     if row is None:
         return waiting(reasons.NOT_RUNNING_UPSTREAM, f"the release has not passed {name} yet: see gate Order")
@@ -163,9 +171,10 @@ def _soaked(name: str, rows: Mapping[str, Passage], required: timedelta, now: da
         return waiting(reasons.NOT_RUNNING_UPSTREAM, f"{message}, but no longer runs there: promote it there again")
     interruption, end = current_interruption(row), soak_ends_at(row, row.running_since, required)
     if interruption is None:
-        note = ", without the time in which it kept crashing or was gone" if end > row.running_since + required else ""
+        note = ", without the time in which it did not serve" if end > row.running_since + required else ""
         return waiting(reasons.SOAKING, message + note, end)
     reason, obstacle = _INTERRUPTED[interruption.cause]
+    message = f"{message}, but {obstacle.format(stack=stack)}"
     if interruption.cause.is_certain or end <= now:
-        return waiting(reason, f"{message}, but {obstacle}")
-    return waiting(reasons.SOAKING, f"{message}, but {obstacle}", end)
+        return waiting(reason, message)
+    return waiting(reasons.SOAKING, message, end)

@@ -11,6 +11,7 @@ from typing import Final
 
 from lockflight.api.common import Manifest
 from lockflight.api.health import Crash, CrashSeries, TargetHealth
+from lockflight.policy.live.evictions import Eviction
 
 _MIN_CRASHES: Final = 3
 _MIN_LENGTH: Final = timedelta(minutes=2)
@@ -19,6 +20,8 @@ _MAX_RUN: Final = timedelta(hours=1)
 """A crash after a longer run does not follow the one before."""
 _RECOVERY: Final = timedelta(minutes=10)
 """After this time without a crash, the kubelet forgets its back-off, too."""
+_REPLACEMENT: Final = timedelta(seconds=5)
+"""By how much a pod can seem to be older than the end of the one that it replaces: two clocks give these times."""
 _BACK_OFF: Final = (0, 10, 20, 40, 80, 160)
 """Seconds before the first restarts, with the kubelet's defaults."""
 _MAX_BACK_OFF: Final = 300
@@ -65,6 +68,25 @@ def crashed_containers(pods: Iterable[Manifest], after: datetime) -> Iterator[Cr
         for container, may_complete in _containers(pod):
             if crashed := _crashed(pod, container, after, may_complete=may_complete):
                 yield crashed
+
+
+def as_one_container(evictions: Iterable[Eviction]) -> CrashedContainer:
+    """The latest evictions of a workload that follow each other. Each new pod is like a restart."""
+    last, *earlier = sorted(evictions, key=lambda each: (each.crash.at, each.crash.pod), reverse=True)
+    first, count = last, 1
+    for each in earlier:
+        # Replicas that ran side by side have each crashed once.
+        was_replaced = each.crash.at <= first.pod_created_at + _REPLACEMENT
+        if was_replaced and first.crash.at - each.crash.at < _MAX_RUN:
+            first, count = each, count + 1
+    return CrashedContainer(
+        crash=last.crash,
+        count=count,
+        last_run=last.crash.at - last.pod_created_at,
+        pod_created_at=first.pod_created_at,
+        restarted_at=last.crash.at,
+        repeats=count > 1,
+    )
 
 
 def continued_series(

@@ -7,12 +7,22 @@ from typing import Final
 
 from lockflight.api.common import Manifest
 from lockflight.api.environment import TargetStatus
-from lockflight.api.health import MAX_HEALTH_MESSAGE, HealthState, Interruption, InterruptionCause, TargetHealth
+from lockflight.api.health import (
+    MAX_HEALTH_MESSAGE,
+    MAX_UNREADY_WORKLOADS,
+    HealthState,
+    Interruption,
+    InterruptionCause,
+    Outage,
+    TargetHealth,
+)
 from lockflight.policy.live.canary_objects import at, is_rollout, possible_copies
-from lockflight.policy.live.crashes import continued_series, crashed_containers, is_over, restarts_of
+from lockflight.policy.live.crashes import as_one_container, continued_series, crashed_containers, is_over, restarts_of
+from lockflight.policy.live.evictions import DELETE_EVICTED_PODS, Eviction, evicted_pods, evictions_in_events
 from lockflight.policy.live.expected import ExpectedObject
 from lockflight.policy.live.facts import is_temporary, ref_of
-from lockflight.policy.live.interruptions import merge_interruptions
+from lockflight.policy.live.interruptions import merge_interruptions, with_brief_outage
+from lockflight.policy.live.pod_status import condition_of, readiness_changes, times
 from lockflight.policy.terms.plan import Ref
 
 _KINDS: Final = {
@@ -21,7 +31,7 @@ _KINDS: Final = {
     ("", "Pod"),
 }
 _GRACE: Final = timedelta(minutes=5)
-"""For how long replicas may be missing after the newest pod was created."""
+"""For how long replicas may be missing after the newest pod was created, and a workload may have none."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -48,15 +58,16 @@ def workloads_among(expected: Sequence[ExpectedObject], namespace: str) -> Workl
     )
 
 
-def observed_health(
+def observed_health(  # noqa: PLR0913
     target: TargetStatus,
     previous: TargetHealth | None,
     workloads: Workloads,
     objects: Mapping[Ref, Manifest],
     pods: Sequence[Manifest],
     now: datetime,
+    events: Sequence[Manifest] = (),
 ) -> TargetHealth:
-    """The health according to live objects, and to all pods of the namespace."""
+    """The health according to live objects, to all pods of the namespace, and to its events if it ``needs_events``."""
     present = {ref: objects[ref] for ref in workloads.refs if ref in objects and not _is_deleted(objects[ref])}
     missing = [f"{ref.kind} {ref.name} does not exist" for ref in workloads.required if ref not in present]
     if missing and not present:
@@ -65,14 +76,19 @@ def observed_health(
     if stopped := _stopped_while_crashing(previous, counts):
         return gone(target, previous, f"{stopped.kind} {stopped.name} was scaled to 0 after it kept crashing", now)
     not_ready = (f"{ref.kind} {ref.name} has {n} of {wanted}" for ref, (n, wanted) in counts.items() if n < wanted)
+    by_workload = _pods_by_workload(present, pods)
+    own, start = [pod for each in by_workload.values() for pod in each if _should_run(pod)], target.deployed_at
+    evictions = [found for ref, each in by_workload.items() if (found := _evictions(ref, each, events, start))]
+    health = _with_crashes(previous or _first(target, now), previous, own, evictions, start, now)
+    health = _with_outage(health, dict.fromkeys(workloads.required, (0, 1)) | counts, by_workload, start, now)
     lacks = "; ".join((*missing, *not_ready))
-    names = {(ref.kind, ref.name) for ref in present}
-    own = [pod for pod in pods if _should_run(pod) and not names.isdisjoint(_possible_owners(pod))]
-    health = _with_crashes(previous or _first(target, now), previous, own, target.deployed_at, now)
+    if health.outage is not None and not lacks:
+        lacks = f"{', '.join(health.outage.workloads)} was scaled to 0 while it had no ready replica"
+    is_down = health.outage is not None and health.outage.is_lasting
     incomplete_since = (health.incomplete_since or now) if lacks else None
     if health.crashes is not None and health.crashes.is_lasting:
         state = HealthState.CRASHING
-    elif incomplete_since is not None and (missing or _is_stuck(incomplete_since, own, now)):
+    elif incomplete_since is not None and (missing or is_down or _is_stuck(incomplete_since, own, now)):
         state = HealthState.DEGRADED
     else:
         state = HealthState.HEALTHY
@@ -83,9 +99,17 @@ def observed_health(
     )
 
 
+def needs_events(target: TargetStatus, workloads: Workloads, pods: Sequence[Manifest], now: datetime) -> bool:
+    """Whether a pod was just replaced, and only events can tell whether it had been evicted."""
+    by_workload = _pods_by_workload((ref for ref in workloads.refs if ref.kind in DELETE_EVICTED_PODS), pods)
+    return any(
+        created > max(target.deployed_at, now - _GRACE) for own in by_workload.values() for created in _births(own)
+    )
+
+
 def gone(target: TargetStatus, previous: TargetHealth | None, why: str, now: datetime) -> TargetHealth:
     """The health of a target in which nothing is left that could run."""
-    health = _without_series(previous or _first(target, now))
+    health = _without_outage(_without_series(previous or _first(target, now)), now)
     since = health.since if health.state is HealthState.UNKNOWN else now
     return _in_state(health, HealthState.GONE, why, since).with_fields(ready_replicas=0, restarts=0)
 
@@ -139,9 +163,15 @@ def _in_state(health: TargetHealth, state: HealthState, message: str, now: datet
 
 
 def _with_crashes(
-    health: TargetHealth, previous: TargetHealth | None, pods: Sequence[Manifest], start: datetime, now: datetime
+    health: TargetHealth,
+    previous: TargetHealth | None,
+    pods: Sequence[Manifest],
+    evictions: Sequence[Sequence[Eviction]],
+    start: datetime,
+    now: datetime,
 ) -> TargetHealth:
-    crashed, restarts = list(crashed_containers(pods, start)), restarts_of(pods)
+    crashed = [*crashed_containers(pods, start), *map(as_one_container, evictions)]
+    restarts = restarts_of(pods) + sum(map(len, evictions))
     series = continued_series(previous, crashed, restarts, start, now)
     crashes = filter(None, (health.last_crash, *(each.crash for each in crashed)))
     last_crash = max(crashes, key=lambda crash: crash.at, default=None)
@@ -157,14 +187,61 @@ def _without_series(health: TargetHealth) -> TargetHealth:
     return health.with_fields(crashes=None)
 
 
+def _evictions(ref: Ref, pods: Sequence[Manifest], events: Sequence[Manifest], start: datetime) -> list[Eviction]:
+    found = evictions_in_events(ref.name, events, start) if ref.kind in DELETE_EVICTED_PODS else evicted_pods(pods)
+    return [each for each in found if each.crash.at > start]
+
+
+def _with_outage(
+    health: TargetHealth,
+    counts: Mapping[Ref, tuple[int, int]],
+    pods: Mapping[Ref, Sequence[Manifest]],
+    start: datetime,
+    now: datetime,
+) -> TargetHealth:
+    """Each workload counts: a release whose database is ready, but not its API, does not serve."""
+    before = health.outage
+    were_down = [ref for ref in counts if before is not None and f"{ref.kind} {ref.name}" in before.workloads]
+    was_lasting = before is not None and before.is_lasting
+    # Scaling to 0 repairs nothing.
+    down = [
+        ref for ref, (ready, wanted) in counts.items() if not ready and (wanted or (was_lasting and ref in were_down))
+    ]
+    if not down:
+        ends = (min(readiness_changes(pods.get(ref, ()), "True"), default=now) for ref in were_down)
+        return _without_outage(health, min(now, max(ends, default=now)))
+    beginnings = (_unready_since(pods.get(ref, ()), counts[ref][1], now) for ref in down)
+    since = before.since if before is not None else max(start, min(now, *beginnings))
+    names = tuple(f"{ref.kind} {ref.name}" for ref in down)[:MAX_UNREADY_WORKLOADS]
+    return health.with_fields(outage=Outage(since=since, is_lasting=now - since >= _GRACE, workloads=names))
+
+
+def _unready_since(pods: Sequence[Manifest], wanted: int, now: datetime) -> datetime:
+    """When the last pod stopped being ready; ``now`` unless all of them are there to say so."""
+    changes = readiness_changes(pods, "False")
+    return max(changes) if len(changes) == len(pods) and sum(map(_should_run, pods)) >= wanted else now
+
+
+def _without_outage(health: TargetHealth, until: datetime) -> TargetHealth:
+    if health.outage is None:
+        return health
+    since, health = health.outage.since, health.with_fields(outage=None)
+    if until - since >= _GRACE:
+        return _with_interruption(health, Interruption(cause=InterruptionCause.NOT_READY, since=since, until=until))
+    return health.with_fields(interruptions=with_brief_outage(health.interruptions, since, until))
+
+
 def _with_interruption(health: TargetHealth, ended: Interruption) -> TargetHealth:
     return health.with_fields(interruptions=merge_interruptions((*health.interruptions, ended)))
 
 
 def _is_stuck(incomplete_since: datetime, pods: Iterable[Manifest], now: datetime) -> bool:
     """A rollout, an autoscaler, and a drain keep creating pods for as long as they make progress."""
-    created = (at(pod, "metadata", "creationTimestamp") for pod in pods)
-    return now - max([incomplete_since, *map(datetime.fromisoformat, filter(None, created))]) >= _GRACE
+    return now - max([incomplete_since, *_births(pods)]) >= _GRACE
+
+
+def _births(pods: Iterable[Manifest]) -> list[datetime]:
+    return times(*(at(pod, "metadata", "creationTimestamp") for pod in pods))
 
 
 def _runs_always(obj: Manifest) -> bool:
@@ -179,8 +256,7 @@ def _replicas(workload: Manifest) -> tuple[int, int]:
     if not status:
         return 0, 0
     if workload.get("kind") == "Pod":
-        conditions = status.get("conditions") or ()
-        return int(any((each.get("type"), each.get("status")) == ("Ready", "True") for each in conditions)), 1
+        return int(condition_of(workload, "Ready").get("status") == "True"), 1
     if workload.get("kind") == "DaemonSet":
         ready, wanted = status.get("numberReady"), status.get("desiredNumberScheduled") or 0
     else:
@@ -196,6 +272,15 @@ def _is_deleted(obj: Manifest) -> bool:
 def _should_run(pod: Manifest) -> bool:
     """Containers are killed when their pod is deleted or evicted."""
     return not _is_deleted(pod) and at(pod, "status", "phase") not in ("Succeeded", "Failed")
+
+
+def _pods_by_workload(refs: Iterable[Ref], pods: Iterable[Manifest]) -> dict[Ref, list[Manifest]]:
+    names = {(ref.kind, ref.name): ref for ref in refs}
+    found: dict[Ref, list[Manifest]] = {ref: [] for ref in names.values()}
+    for pod in pods:
+        if owner := next((names[each] for each in _possible_owners(pod) if each in names), None):
+            found[owner].append(pod)
+    return found
 
 
 def _possible_owners(pod: Manifest) -> Iterator[tuple[str, str]]:

@@ -25,6 +25,19 @@ def merge_interruptions(interruptions: Iterable[Interruption]) -> tuple[Interrup
     return tuple(merged)
 
 
+def with_brief_outage(ended: tuple[Interruption, ...], since: datetime, until: datetime) -> tuple[Interruption, ...]:
+    """Add a short time without a ready replica. If the list is full, its last entry grows by that much.
+
+    Joining entries would take the healthy time between them, and a workload that often starts from 0 would never soak.
+    """
+    if until <= since:
+        return ended
+    if len(ended) >= MAX_INTERRUPTIONS - 1 and since > _end(ended[-1]):
+        since, until = _end(ended[-1]), _end(ended[-1]) + (until - since)
+    brief = Interruption(cause=InterruptionCause.BRIEFLY_NOT_READY, since=since, until=until)
+    return merge_interruptions((*ended, brief))
+
+
 def _end(interruption: Interruption) -> datetime:
     return interruption.until or interruption.since
 

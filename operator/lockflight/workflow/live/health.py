@@ -4,14 +4,14 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 
 from lockflight.api import reasons
-from lockflight.api.common import STACK_LABEL, parse_duration
+from lockflight.api.common import STACK_LABEL, Manifest, parse_duration
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.health import HealthState, TargetHealth
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.environments.health_text import describe_health
 from lockflight.policy.live.expected import ExpectedObject
-from lockflight.policy.live.health import Workloads, gone, observed_health, unknown, workloads_among
+from lockflight.policy.live.health import Workloads, gone, needs_events, observed_health, unknown, workloads_among
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.ports.kubernetes import Live
 from lockflight.ports.operator import Severity
@@ -123,9 +123,17 @@ async def _health(
             return gone(target, previous, f"it is not installed in {target.namespace}", now)
         if live is None:
             live = await deps.target.live(target.namespace, workloads.refs, pods=True) if workloads.refs else Live({})
+        events = await _warnings(deps, target) if needs_events(target, workloads, live.pods, now) else ()
     except PortError as error:
         return unknown(target, previous, str(error), now)
-    return observed_health(target, previous, workloads, live.objects, live.pods, now)
+    return observed_health(target, previous, workloads, live.objects, live.pods, now, events)
+
+
+async def _warnings(deps: Deps, target: TargetStatus) -> Sequence[Manifest]:
+    """Empty if the deployer may not list events. Raises PortError."""
+    with suppress(RefusedError):
+        return await deps.target.warnings(target.namespace)
+    return ()
 
 
 async def _workloads(deps: Deps, environment: Environment, target: TargetStatus, stamp: str) -> Workloads | None:
