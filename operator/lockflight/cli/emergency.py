@@ -1,6 +1,8 @@
 """``emergency rollback`` and ``emergency deploy``: create all objects for an emergency with one command."""
 
-from collections.abc import Callable, Mapping, Sequence
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import replace
 from datetime import timedelta
 from typing import Any
 
@@ -16,14 +18,22 @@ from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.changelife import incident_of, incident_options
 from lockflight.cli.client import Manifest
 from lockflight.cli.commands import Group, NotFoundError, TimedOutError
-from lockflight.cli.manifests.components import build_components, manifests_options, registry_for
-from lockflight.cli.objects import first_problem, get, parse, wait_for
+from lockflight.cli.evidence import ReportsCommand
+from lockflight.cli.objects import get, parse, wait_for
 from lockflight.cli.options import DURATION, application_argument, environment_option, release_argument, release_version
 from lockflight.cli.promote import ensure_promotion
-from lockflight.cli.release import ensure_release, read_surroundings, source
-from lockflight.cli.releasespec import Origin, build, components, with_release_names
+from lockflight.cli.release_builder import ReleaseRequest, build_release
+from lockflight.cli.release_options import Content, content_options
 from lockflight.cli.rollback import note_scaling, ran_before, runs_there
-from lockflight.operations.emergencies import NOT_ASSESSED, Emergency, drafted_rollback_plan, ensure_emergency_change
+from lockflight.operations.emergencies import (
+    NOT_ASSESSED,
+    Emergency,
+    check_emergency,
+    drafted_rollback_plan,
+    ensure_emergency_change,
+    environments_to_pass,
+    promote_for_tests,
+)
 from lockflight.operations.rollbacks import why_no_way_back
 from lockflight.policy.changes.asked import roles_asked
 from lockflight.policy.changes.obstacles import HEADING, describe_closed_gates
@@ -80,40 +90,18 @@ def rollback(app: App, *, environment: str, application: str | None, to: str | N
     release = get(app, Release, to) if to else ran_before(app, target, runs_there(app, target, application))
     plan = {"strategy": given["strategy"] or Strategy.HELM_ROLLBACK, "steps": list(given["steps"])}
     note_scaling(target, release.spec.application)
-    _raise(app, release, target, Action.ROLLBACK, plan, given)
+    _raise(app, _request(app, release, target, Action.ROLLBACK, plan, given), given["timeout"])
 
 
-@emergency.command()
+@emergency.command(cls=ReportsCommand)
 @release_argument
-@click.option("--application", help="To create RELEASE: its application.")
-@click.option("--version", callback=release_version, help="To create RELEASE: its semantic version.")
-@click.option("--chart", metavar="REF", help="To create RELEASE: oci://HOST/PATH[:VERSION][@DIGEST].")
+@click.option("--application", help="To create RELEASE: its application. [default for a hotfix: from its name]")
 @click.option(
-    "--component",
-    "named",
-    metavar="NAME=REF",
-    multiple=True,
-    help="To create RELEASE: a component and its chart, or NAME=manifests; repeat, in the order of deployment.",
+    "--version",
+    callback=release_version,
+    help="To create RELEASE: its semantic version. [default for a hotfix: from its name]",
 )
-@manifests_options
-@click.option(
-    "--release-name",
-    "release_names",
-    metavar="[COMPONENT=]NAME",
-    multiple=True,
-    help="To create RELEASE: name of a component's Helm release, as after an adoption; repeat.",
-)
-@click.option("--digest", metavar="sha256:…", help="To create RELEASE: digest of the chart.")
-@click.option(
-    "--values",
-    metavar="FILE",
-    multiple=True,
-    help="To create RELEASE: values file; repeat; later files take precedence.",
-)
-@click.option("--from-git", is_flag=True, help="To create RELEASE: read branch, tag, and authors from Git.")
-@click.option(
-    "--hotfix-of", metavar="RELEASE", help="To create RELEASE as a hotfix of this release, which runs in production."
-)
+@content_options
 @_common
 def deploy(
     app: App,
@@ -122,88 +110,101 @@ def deploy(
     environment: str,
     application: str | None,
     version: str | None,
-    chart: str | None,
-    digest: str | None,
-    values: Sequence[str],
-    from_git: bool,
-    hotfix_of: str | None,
-    named: Sequence[str] = (),
-    manifests: Sequence[str] = (),
-    push: str | None = None,
-    plain_http: bool = False,
-    helm: str = "helm",
-    release_names: Sequence[str] = (),
+    content: Content,
     **given: Any,
 ) -> None:
-    """Promote RELEASE to an environment. With --chart, --component, or --manifests, it is created first."""
-    from pydantic import ValidationError
+    """Promote RELEASE to an environment, and to those before it that an emergency cannot skip.
 
-    registry = registry_for(manifests, push, helm, plain_http=plain_http)
-    target = get(app, Environment, environment)
-    if chart or named or manifests:
-        if not application or not version:
-            option = "--chart" if chart else "--manifests" if manifests else "--component"
-            msg = f"{option} creates a release: also give --application and --version"
-            raise click.UsageError(msg)
-        try:
-            built = build_components(app, application, version, manifests, named, registry) if manifests else None
-            parts = components(
-                version,
-                chart=chart,
-                chart_version=None,
-                repository=None,
-                digest=digest,
-                named=named,
-                values=values,
-                built=built.components if built else None,
-            )
-            known = read_surroundings(app, application, hotfix_of) if from_git else None
-            origin = source(version, {}, from_git=from_git, surroundings=known)
-            spec = build(application, version, parts, origin, None, (), None, Origin(None, hotfix_of, ()))
-            spec = with_release_names(spec, release_names)
-        except ValidationError as error:
-            raise click.UsageError(first_problem(error)) from error
-        spec = built.push(spec) if built else spec
-        created, result = ensure_release(app, release, spec, None)
+    With --set, values, or charts, RELEASE is created first, as by release create. It starts from what runs in the
+    environment, so a new image is enough: --set image.tag=1.4.1.
+    """
+    target, planned = get(app, Environment, environment), None
+    if _creates_release(app, release, content):
+        application, version = _identity(release, application, version, content)
+        planned = build_release(app, ReleaseRequest(release, application, version, content, repairs=target))
+    release_object = planned.release if planned else get(app, Release, release)
+    request = _request(
+        app, release_object, target, Action.DEPLOY, _rollback_plan(app, release_object, target, given), given
+    )
+    if planned is not None:
+        check_emergency(app, request)
+        created, result = planned.create(app)
         _show(app, created, RELEASE.plural, result)
-        release_object = parse(Release, created)
-    else:
-        release_object = get(app, Release, release)
-    drafted = drafted_rollback_plan(release_object, target)
+        request = replace(request, release=parse(Release, created))
+    _raise(app, request, given["timeout"])
+
+
+def _creates_release(app: App, name: str, content: Content) -> bool:
+    if content.has_charts or content.settings or content.env_values or content.push or content.plain_http:
+        return True
+    if content.is_empty:
+        return False
+    try:
+        get(app, Release, name)
+    except NotFoundError:
+        return True
+    app.note(f"! release {name} exists, and is deployed as it is: the options for creating it have no effect")
+    return False
+
+
+def _identity(name: str, application: str | None, version: str | None, content: Content) -> tuple[str, str]:
+    """The application and version of a new release. Those of a hotfix may be in its name."""
+    if application and version:
+        return application, version
+    if content.has_charts and not (content.settings or content.hotfix_of):
+        option = "--chart" if content.chart else "--manifests" if content.manifests else "--component"
+        msg = f"{option} creates a release: also give --application and --version, or --hotfix-of"
+        raise click.UsageError(msg)
+    parts = re.fullmatch(r"([^.]+)-v?([0-9]+\.[0-9]+\.[0-9]+.*)", name)
+    if parts is None:
+        msg = f"{name} is not APPLICATION-VERSION: also give --application and --version"
+        raise click.UsageError(msg)
+    return application or parts[1], version or parts[2]
+
+
+def _rollback_plan(app: App, release: Release, target: Environment, given: Mapping[str, Any]) -> Mapping[str, Any]:
+    drafted = drafted_rollback_plan(release, target)
     plan = {"strategy": given["strategy"], "steps": list(given["steps"])} if given["strategy"] else None
     if plan is None and drafted is None:
         msg = f"Helm cannot roll this release back: {_DESCRIBE_ROLLBACK}"
         raise click.UsageError(msg)
     uses_helm = plan is None and drafted is not None and drafted.strategy is Strategy.HELM_ROLLBACK
-    if uses_helm and (obstacle := why_no_way_back(app, target, release_object.spec.application)):
+    if uses_helm and (obstacle := why_no_way_back(app, target, release.spec.application)):
         # Gate RollbackPlan would stay closed, and the edit that opens it would void the approval.
         msg = f"Helm cannot return to what was last verified, because {obstacle}: {_DESCRIBE_ROLLBACK}"
         raise click.UsageError(msg)
-    _raise(app, release_object, target, Action.DEPLOY, plan or (drafted.dump() if drafted else {}), given)
+    return plan or (drafted.dump() if drafted else {})
 
 
-def _raise(
+def _request(
     app: App,
     release: Release,
     target: Environment,
     action: Action,
     plan: Mapping[str, Any],
     fields: Mapping[str, Any],
-) -> None:
-    """Create the change and the promotion, and print the command that approves the change."""
+) -> Emergency:
     incident = incident_of(
         fields["incident"], fields["severity"], fields["opened_at"], f"{app.now():%Y-%m-%dT%H:%M:%SZ}"
     )
-    request = Emergency(
+    return Emergency(
         release, target, action, incident, plan, fields["reason"], fields["security"], fields["freezes"], fields["name"]
     )
+
+
+def _raise(app: App, request: Emergency, timeout: timedelta) -> None:
+    """Create the change and the promotions, and print the command that approves the change."""
+    release, target, action = request.release, request.target, request.action
+    way = environments_to_pass(app, request)
     change, result = ensure_emergency_change(app, request)
     _show(app, change, CHANGE_REQUEST.plural, result)
     name = change["metadata"]["name"]
     reason = request.reason if action is Action.ROLLBACK else None
     promotion, result = ensure_promotion(app, release.metadata.name, target.metadata.name, name, action, reason)
     _show(app, promotion, PROMOTION.plural, result)
-    change_request = _assessed(app, name, fields["timeout"])
+    for test, result in promote_for_tests(app, release.metadata.name, way):
+        _show(app, test, PROMOTION.plural, result)
+    change_request = _assessed(app, name, timeout)
     if app.as_data:
         output.show_data(app, {"change": change_request.dump(), "promotion": promotion})
         return

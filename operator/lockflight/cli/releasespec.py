@@ -152,21 +152,23 @@ def components(
     if unbuilt := [name for name, reference in references if reference == MANIFESTS and name not in built]:
         msg = f"component {unbuilt[0]} has no manifests: give --manifests [ENV]/{unbuilt[0]}=PATH"
         raise click.UsageError(msg)
-    if values and (names <= built.keys() or any(text.partition("=")[0] in built for text in values)):
+    parts = [
+        built.get(name)
+        or Component(name=name, chart=chart_from(reference, version, explicit=False, repository=None, digest=None))
+        for name, reference in references
+    ]
+    return {"components": with_values(parts, values)}
+
+
+def with_values(parts: Sequence[Component], values: Sequence[str]) -> tuple[Component, ...]:
+    """The components with the files of ``--values``. Raises click.UsageError."""
+    charts = {part.name for part in parts if part.chart and not part.manifests}
+    others = {part.name for part in parts} - charts
+    if values and (not charts or any(text.partition("=")[0] in others for text in values)):
         msg = "--values is only for charts: change manifests in their overlay"
         raise click.UsageError(msg)
-    layers = _values_by_component(values, names - built.keys())
-    return {
-        "components": tuple(
-            built.get(name)
-            or Component(
-                name=name,
-                chart=chart_from(reference, version, explicit=False, repository=None, digest=None),
-                values=layers.get(name),
-            )
-            for name, reference in references
-        )
-    }
+    layers = _values_by_component(values, charts)
+    return tuple(Component(**{**dict(part), "values": layers.get(part.name)}) for part in parts)
 
 
 def _values_by_component(files: Sequence[str], names: set[str]) -> dict[str, dict[str, Any]]:

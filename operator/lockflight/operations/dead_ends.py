@@ -9,9 +9,9 @@ from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest, ChangeRequestSpec
-from lockflight.api.common import Meta, Ref
+from lockflight.api.common import CREATOR_ANNOTATION, Meta, Ref
 from lockflight.api.delegation import Delegation
-from lockflight.api.environment import Environment
+from lockflight.api.environment import Environment, Require
 from lockflight.api.kinds import AnyObject
 from lockflight.api.promotion import Action, ChangeRef, Promotion, PromotionSpec
 from lockflight.api.release import Release
@@ -23,13 +23,16 @@ from lockflight.operations.errors import CliError, ForbiddenError, NotFoundError
 from lockflight.operations.objects import LEASE, list_all
 from lockflight.operations.session import Session
 from lockflight.policy.changes.bulk import change_name_in_stack, qualified_name
+from lockflight.policy.changes.expected_route import SOMEBODY
+from lockflight.policy.gates.way_ahead import environments_ahead
 from lockflight.policy.promotion.dead_ends import DeadEnd, Way, find_dead_end
 from lockflight.policy.promotion.refusals import change_refusal, only_waits, release_refusal
-from lockflight.policy.snapshot import PLANNED_UID, Snapshot
+from lockflight.policy.snapshot import PLANNED_UID, GateInput, Snapshot
 from lockflight.policy.terms.verdicts import NamedVerdict, denied
 
 _READ_AGAIN_AFTER: Final = timedelta(seconds=15)
 _PLANNED: Final = "planned"
+_UNKNOWN_DIGEST: Final = f"sha256:{'0' * 64}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,9 +65,16 @@ class Foresight:
         environment: str,
         action: Action = Action.DEPLOY,
         removal: RemovalOptions | None = None,
+        planned: Release | None = None,
     ) -> None:
+        """``planned`` stands in for the release if that does not exist yet."""
         self._app, self._environment, self._action, self._removal = app, environment, action, removal
         self._name, self._objects = release, _read_for_gates(app)
+        self._is_planned = False
+        if planned and self._objects and self._objects.store.get(Release, app.namespace, release) is None:
+            meta = planned.metadata.with_fields(uid=f"{_PLANNED}-release", creation_timestamp=app.now())
+            resolved = planned.with_fields(metadata=meta, status=planned.status.with_fields(digest=_UNKNOWN_DIGEST))
+            self._objects, self._is_planned = self._objects.including(resolved), True
 
     def prospect(self, change: str | None = None) -> Prospect:
         """For a promotion under ``change``, or else under the one that the operator finds."""
@@ -102,7 +112,26 @@ class Foresight:
         """Raise CliError for a refusal."""
         if refusal is not None:
             msg = f"{self._subject}: {refusal.verdict.message}"
-            raise CliError(msg)
+            if self._is_planned:
+                msg += ". Nothing was created, so the version is still free"
+            lacks_source = self._is_planned and refusal.gate == reasons.SOURCE
+            raise CliError(msg, advice="name its source with --from-git, or --branch and --tag" if lacks_source else "")
+
+    @property
+    def has_one_way(self) -> bool:
+        """Whether no environment of the stack leaves a choice among those before it."""
+        rules = self._objects.effective_environments.values() if self._objects else ()
+        return all(each.spec.require is not Require.ANY for each in rules)
+
+    def way(self, spec: ChangeRequestSpec, name: str) -> tuple[str, ...]:
+        """The environments that the release still has to pass under a change, which need not exist yet."""
+        stack = self._app.namespace
+        meta = Meta(name=name, namespace=stack, uid=_PLANNED, generation=1, annotations={CREATOR_ANNOTATION: SOMEBODY})
+        exists = self._objects is not None and self._objects.store.get(ChangeRequest, stack, name) is not None
+        s = self._snapshot(name, None if exists else ChangeRequest(metadata=meta, spec=spec))
+        if s is None or s.release is None or s.environment is None or s.effective is None:
+            return ()
+        return environments_ahead(GateInput(s, s.release, s.environment, s.effective), self._app.now())
 
     def misfit(self, spec: ChangeRequestSpec, name: str | None = None) -> NamedVerdict | None:
         """Why nothing would start under a change that is about to be raised. ``name`` is for the message."""

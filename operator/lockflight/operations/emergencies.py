@@ -7,6 +7,7 @@ from typing import Any
 
 from pydantic import ValidationError
 
+from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest, ChangeRequestSpec, RollbackPlan
 from lockflight.api.common import ChangeType, Ref, Tier
 from lockflight.api.environment import Environment
@@ -26,7 +27,7 @@ from lockflight.operations.objects import (
     invalid,
     list_all,
 )
-from lockflight.operations.promotions import check_existing_promotion, numbered
+from lockflight.operations.promotions import check_existing_promotion, ensure_promotion, numbered
 from lockflight.operations.session import Session
 from lockflight.policy.changes.automatic import draft_rollback_plan, promotion_name
 from lockflight.policy.changes.review import NOT_ASSESSED as NOT_ASSESSED
@@ -58,6 +59,49 @@ def drafted_rollback_plan(release: Release, target: Environment) -> RollbackPlan
 
 def ensure_emergency_change(app: Session, request: Emergency) -> tuple[Manifest, str]:
     """Create the change if needed. Returns it with ``created`` or ``unchanged``. Raises CliError, InputError."""
+    check_emergency(app, request)
+    return _ensure_change(app, *_change_for(request))
+
+
+def check_emergency(app: Session, request: Emergency) -> None:
+    """Raise CliError or InputError if it could only be rejected. Its release need not exist yet."""
+    (name, spec), release = _change_for(request), request.release
+    # Check this first: a promotion under another change would block the new one.
+    if check_existing_promotion(app, release, request.target, request.action, name) is not None:
+        return
+    foresight = Foresight(app, release.metadata.name, request.target.metadata.name, request.action, planned=release)
+    _refuse_dead_end(foresight, name, spec)
+    is_new = not release.metadata.uid
+    for environment in foresight.way(spec, name) if is_new and foresight.has_one_way else ():
+        there = Foresight(app, release.metadata.name, environment, planned=release)
+        refusal = there.prospect().refusal
+        # Only the change lets it replace a higher version there.
+        there.refuse(None if refusal and refusal.gate == reasons.VERSION else refusal)
+
+
+def environments_to_pass(app: Session, request: Emergency) -> tuple[str, ...]:
+    """The environments that the release still needs, and that the emergency cannot skip."""
+    if request.action is not Action.DEPLOY:
+        return ()
+    name, spec = _change_for(request)
+    return Foresight(app, request.release.metadata.name, request.target.metadata.name).way(spec, name)
+
+
+def promote_for_tests(app: Session, release: str, environments: Sequence[str]) -> list[tuple[Manifest, str]]:
+    """Ask for the promotions on an emergency's way: none comes by itself where a higher version has been.
+
+    They pass the usual gates. One that is refused leaves the emergency as it is, because somebody else may create it.
+    """
+    promotions = []
+    for environment in environments:
+        try:
+            promotions.append(ensure_promotion(app, release, environment, None, Action.DEPLOY))
+        except CliError as error:
+            app.note(f"! it still has to pass {environment}: {error.message}")
+    return promotions
+
+
+def _change_for(request: Emergency) -> tuple[str, ChangeRequestSpec]:
     release, target, action, incident = request.release, request.target, request.action, request.incident
     _check_severity(incident, target)
     release_name, environment = release.metadata.name, target.metadata.name
@@ -80,11 +124,7 @@ def ensure_emergency_change(app: Session, request: Emergency) -> tuple[Manifest,
         )
     except ValidationError as error:
         raise invalid(error) from error
-    name = request.name or _name(incident["id"], release_name, environment)
-    # Check this first: a promotion under another change would block the new one.
-    if check_existing_promotion(app, release, target, action, name) is None:
-        _refuse_dead_end(Foresight(app, release_name, environment, action), name, spec)
-    return _ensure_change(app, name, spec)
+    return request.name or _name(incident["id"], release_name, environment), spec
 
 
 def _refuse_dead_end(foresight: Foresight, name: str, spec: ChangeRequestSpec) -> None:

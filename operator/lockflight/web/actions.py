@@ -134,7 +134,7 @@ def still_missing(
     for write in app.api.writes:
         if write.kind is CHANGE_REQUEST:
             objects.store.put(new_change := parse(app, ChangeRequest, write.manifest))
-        elif write.kind is PROMOTION:
+        elif write.kind is PROMOTION and write.manifest["metadata"]["name"] == name:
             promotion = parse(app, Promotion, write.manifest)
     if promotion is None:
         return []

@@ -60,6 +60,7 @@ from lockflight.ports.operator import Severity
 from lockflight.workflow.audit.release_record import adverse_events, earlier_passages, seal_adverse_events
 from lockflight.workflow.change.assess import Assessment, assess
 from lockflight.workflow.change.data_obstacles import data_obstacles
+from lockflight.workflow.change.losses import warn_of_losses, with_losses
 from lockflight.workflow.change.route import with_route
 from lockflight.workflow.gather import rule_objects
 from lockflight.workflow.gather.artifacts import look_up_ahead
@@ -100,8 +101,7 @@ async def set_promotable_condition(
     environments = {e.metadata.name: e for e in deps.store.list(Environment, stack)}
     previous = find(release.status.conditions, reasons.PROMOTABLE)
     skipped = _skipped_as_lower(deps, release, environments, effective_environments)
-    created = release.metadata.creation_timestamp
-    is_moving = (created is not None and now - created < _NEW_RELEASE_AGE) or any(map(is_open, promotions))
+    is_moving = _is_moving(release, promotions, now)
     lacked = tuple(each for each in release.status.obstacles if each.gate == reasons.VERSION)
     is_awaited = _follow_candidate(deps, release, environments) or is_moving or release.status.in_use
     lacks = _missing_hotfixes(deps, release, environments) if is_awaited or lacked else ()
@@ -159,6 +159,11 @@ async def set_promotable_condition(
     if text and (previous is None or previous.message != promotable.message):
         deps.events.emit(written, Severity.WARNING, promotable.reason, promotable.message)
     return written
+
+
+def _is_moving(release: Release, promotions: Iterable[Promotion], now: datetime) -> bool:
+    created = release.metadata.creation_timestamp
+    return (created is not None and now - created < _NEW_RELEASE_AGE) or any(map(is_open, promotions))
 
 
 def _promotable_inputs(release: Release, environments: Mapping[str, Environment]) -> int:
@@ -247,9 +252,12 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     kept = kept_contributions(deps, release.with_fields(status=status), effective_environments.values(), runs=running)
     status = status.with_fields(contributions=kept)
     status, due_by = _with_back_merge(deps, release.with_fields(status=status), effective_environments)
+    is_moving = _is_moving(release, promotions, deps.clock.now())
+    status = with_losses(deps, release.with_fields(status=status), effective_environments, is_moving=is_moving)
     # Guarded, because this pins the digest, and the new status is computed from the one that was read.
     written = await write_status(deps, release, status, guarded=True)
     _warn_if_back_merge_overdue(deps, release, written)
+    warn_of_losses(deps, release, written)
     next_check = await _create_automatic_promotions(deps, written, effective_environments)
     written = await set_promotable_condition(deps, written, effective_environments, promotions)
     times = (retry_at, route_ends_at, leaves_at, due_by, next_check, await draft_changes(deps, written))

@@ -53,7 +53,8 @@ CASES = {
 }
 SAME = re.compile(
     r".* --(font|archive-keys|key|checkpoint|stack-values|manifests)"
-    r"|emergency deploy --values|stack rights --env-values|(process rehearse|report process) paths"
+    r"|emergency deploy --(values|env-values|evidence)|stack rights --env-values"
+    r"|(process rehearse|report process) paths"
 )
 """Read by the same function as in one of the cases."""
 NOT_A_FILE_TO_READ = re.compile(

@@ -223,12 +223,15 @@ def test_other_content_under_the_tag_is_neither_used_nor_replaced(api: FakeApi) 
 
 def test_an_emergency_deploys_manifests_under_an_adopted_name(api: FakeApi) -> None:
     emergency = ("emergency", "deploy", "payments-2.4.0", "--env", "production", "--incident", "INC-7", "--timeout=0s")
-    result = run(api, *emergency, *CREATE[2:], *PUSH, "--manifests=production=web.yaml", "--release-name=shop")
+    options = (*CREATE[2:], *PUSH, "--manifests=production=web.yaml", "--release-name=shop")
+    _assert_refused(api, run(api, *emergency, *options), "but none for uat")
+
+    result = run(api, *emergency, *options, "--manifests=uat=web.yaml")
 
     assert result.exit_code == 0, result.output
     (component,) = _components(api)
-    assert (component["manifests"], component["releaseName"]) == ({"environments": ["production"]}, "shop")
-    assert (component["chart"]["digest"], len(api.writes)) == (DIGEST, 3)
+    assert (component["manifests"], component["releaseName"]) == ({"environments": ["production", "uat"]}, "shop")
+    assert (component["chart"]["digest"], len(api.writes)) == (DIGEST, 4)
 
 
 def test_rights_are_derived_from_the_overlay_of_each_environment(api: FakeApi) -> None:

@@ -80,12 +80,12 @@ async def test_an_emergency_is_sent_only_where_it_has_to_go(company, spec, first
     fix = await company.build("payments", "1.0.1", **spec)
     reader = Reader(company, fix)
     told = await company.run("jo", f"emergency deploy {fix} --env production --incident INC-1 --severity Sev1")
-    assert f"promote {fix} --env {first}" in told
+    assert f"{fix}-{first} created" in told
     assert reader.forecast() - company.clock.now() < MARGIN
     assert "uat (UAT)" not in await company.run("jo", f"plan {fix} --env production")
     await reader.obey(told)
     if first != "system-test":
-        await reader.follow(until="promote")
+        assert f"{fix}-system-test created" in told
     assert await company.running("production") == {"app": "1.0.1"}
     assert await environments_of(company, fix) == {first, "system-test", "production"}
 

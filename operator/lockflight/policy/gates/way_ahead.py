@@ -42,9 +42,7 @@ def expected_path(inputs: GateInput, now: datetime) -> UpstreamPath:
 
 def next_step_upstream(inputs: GateInput, now: datetime) -> str | None:
     """Return what to do in the first environment that the release still needs; None if it needs none."""
-    terms = _emergency_terms(inputs)
-    if terms is not None and Bypass.SIGN_OFFS in terms.bypass:
-        inputs = replace(inputs, snapshot=replace(inputs.snapshot, sign_offs_owed=frozenset(inputs.snapshot.upstream)))
+    inputs = _with_sign_offs_owed(inputs)
     path = expected_path(inputs, now)
     name = next(_missing(inputs, path, now, {inputs.effective.name}), None)
     if name is None:
@@ -53,6 +51,25 @@ def next_step_upstream(inputs: GateInput, now: datetime) -> str | None:
     if path.skipped:
         return f"with an approved change, it may skip {', '.join(path.skipped)}, but needs {name}: {step}"
     return step if name in path.names else f"it needs {name} before that: {step}"
+
+
+def environments_ahead(inputs: GateInput, now: datetime) -> tuple[str, ...]:
+    """Return all environments that the release still needs before this one, the earliest first."""
+    s = inputs.snapshot
+    has_plan = s.change is not None and s.change.status.plan_digest is not None
+    if not has_plan and any(each.kind == "Secret" for each in inputs.effective.spec.values_from):
+        # Its change can be approved only after the tests, and until then a hotfix has no shorter path.
+        regular = inputs.release.with_fields(spec=inputs.release.spec.with_fields(type=None))
+        inputs = replace(inputs, release=regular, snapshot=replace(s, release=regular))
+    inputs = _with_sign_offs_owed(inputs)
+    return tuple(_missing(inputs, expected_path(inputs, now), now, {inputs.effective.name}))
+
+
+def _with_sign_offs_owed(inputs: GateInput) -> GateInput:
+    terms = _emergency_terms(inputs)
+    if terms is None or Bypass.SIGN_OFFS not in terms.bypass:
+        return inputs
+    return replace(inputs, snapshot=replace(inputs.snapshot, sign_offs_owed=frozenset(inputs.snapshot.upstream)))
 
 
 def _emergency_terms(inputs: GateInput) -> EmergencyTerms | None:
@@ -71,6 +88,8 @@ def _missing(inputs: GateInput, path: UpstreamPath, now: datetime, visited: set[
             there = _seen_from(inputs, name)
             yield from _missing(there, expected_path(there, now), now, visited)
             yield name
+            if path.any_of_them:
+                return
 
 
 def _seen_from(inputs: GateInput, name: str) -> GateInput:

@@ -120,9 +120,9 @@ async def _emergency_form(visit: Visit, values: Values) -> Form:
         fields = [*_incident_fields(visit, objects, release, target), *(() if plan else ROLLBACK_FIELDS)]
         action = PromotionAction.DEPLOY if fix else PromotionAction.ROLLBACK
 
-        def write(app: PageSession, values: Values) -> str:
+        def emergency(app: PageSession, values: Values) -> emergencies.Emergency:
             incident = _incident(visit, values)
-            request = emergencies.Emergency(
+            return emergencies.Emergency(
                 release,
                 target,
                 action,
@@ -132,9 +132,15 @@ async def _emergency_form(visit: Visit, values: Values) -> Form:
                 freezes=values.all("freezes"),
                 name=emergencies.free_change_name(app, values.get("incident"), release.metadata.name, environment),
             )
+
+        way = emergencies.environments_to_pass(app, emergency(app, actions.placeholders(fields)))
+
+        def write(app: PageSession, values: Values) -> str:
+            request = emergency(app, values)
             change, _ = emergencies.ensure_emergency_change(app, request)
             name, reason = change["metadata"]["name"], None if fix else request.reason
             promotion, _ = ensure_promotion(app, release.metadata.name, environment, name, action, reason)
+            emergencies.promote_for_tests(app, release.metadata.name, way)
             return str(promotion["metadata"]["name"])
 
         promotion = write(app, actions.placeholders(fields))
@@ -151,6 +157,7 @@ async def _emergency_form(visit: Visit, values: Values) -> Form:
             fields=fields,
             happens=[
                 Line("An emergency change is raised, and its approvers are asked.", detail="It is reviewed afterward."),
+                *(Line(f"It is first promoted to {each}, in place of what is tested there.") for each in way),
                 _replaces(release, running, environment),
             ],
             missing=actions.still_missing(visit, app, objects, release, promotion),

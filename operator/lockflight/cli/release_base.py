@@ -1,0 +1,133 @@
+"""What runs of an application, as far as the person who creates its next release may see that."""
+
+from collections.abc import Mapping
+from contextlib import suppress
+from functools import cached_property
+
+from lockflight.api.common import Tier
+from lockflight.api.environment import Environment, EnvironmentSpec
+from lockflight.api.release import Release, ReleaseSpec
+from lockflight.cli.app import App
+from lockflight.cli.objects import list_all
+from lockflight.insight.stack_objects import StackObjects
+from lockflight.operations.errors import CliError, ForbiddenError
+from lockflight.policy.terms.versions import version_order, without_config
+
+
+class WhatRuns:
+    """Reads the releases and environments of the stack. A pipeline may see only the releases, or neither."""
+
+    def __init__(self, app: App, application: str) -> None:
+        self._app, self._application = app, application
+        self._all: dict[str, Release] | None = None
+        self._environments: list[Environment] = []
+        with suppress(ForbiddenError):
+            releases = list_all(app, Release, app.namespace)
+            by_age = sorted(releases, key=lambda each: each.metadata.creation_timestamp or app.now())
+            self._all = {each.metadata.name: each for each in by_age}
+        with suppress(ForbiddenError):
+            self._environments += sorted(list_all(app, Environment, app.namespace), key=lambda e: -e.spec.tier.rank)
+        self.releases = {name: each for name, each in (self._all or {}).items() if each.spec.application == application}
+        """Those of the application by name, the oldest first."""
+        self.production = [each for each in self._environments if each.spec.tier is Tier.PRODUCTION]
+
+    @cached_property
+    def rules(self) -> Mapping[str, EnvironmentSpec]:
+        """Those of each environment, with its baseline."""
+        app, objects = self._app, list(self._environments)
+        with suppress(ForbiddenError):
+            objects += list_all(app, Environment, app.root) if objects and app.root != app.namespace else ()
+        effective = StackObjects(app.namespace, app.root, objects, app.now()).effective_environments
+        return {name: each.spec for name, each in effective.items()}
+
+    @cached_property
+    def running(self) -> Mapping[str, Release]:
+        """By environment: the release that runs there, also if it only awaits its adoption."""
+        releases = self.releases.values()
+        found = {each.spec.adopts: each for each in releases if each.spec.adopts and each.awaits_adoption}
+        found |= {row.name: each for each in releases for row in each.status.environments if row.running_since}
+        for environment in self._environments:
+            for row in sorted(environment.targets_of(self._application), key=lambda each: each.deployed_at):
+                if row.release in self.releases:
+                    found[environment.metadata.name] = self.releases[row.release]
+        return found
+
+    @cached_property
+    def latest(self) -> Mapping[str, Release]:
+        """The same, and where nothing runs, the release that ran last."""
+        passages = [(row, each) for each in self.releases.values() for row in each.status.environments]
+        return {row.name: each for row, each in sorted(passages, key=lambda pair: pair[0].deployed_at)} | {
+            **self.running
+        }
+
+    def in_highest_tier(self) -> Release | None:
+        """What runs or ran closest to production. Without the environments, the newest release."""
+        if not self._environments:
+            return next(reversed(self.releases.values()), None)
+        return next((self.latest[e.metadata.name] for e in self._environments if e.metadata.name in self.latest), None)
+
+    def existing(self, version: str) -> Release | None:
+        """The release that an earlier run has created."""
+        return next((r for r in self.releases.values() if r.spec.version == version and not r.spec.adopts), None)
+
+    def named(self, name: str) -> Release | None:
+        """A release of any application, because this one may have been renamed."""
+        return (self._all or {}).get(name)
+
+    def sources_of_values(self, base: ReleaseSpec) -> dict[str, ReleaseSpec]:
+        """By environment, the release that has the values which ``base`` cannot know, because of an adoption."""
+        if base.adopts is None:
+            unknown = self.running.keys() - (base.environments or {}).keys()
+            return {name: self.running[name].spec for name in unknown if self.running[name].spec.adopts}
+        sources = {each.spec.adopts: each.spec for each in self.releases.values() if each.spec.adopts}
+        for name, each in self.running.items():
+            if name not in sources or each.spec.adopts or name in (each.spec.environments or {}):
+                sources[name] = each.spec
+        return sources
+
+    def check_hotfix_base(self, name: str, version: str) -> None:
+        """Raise CliError if production would certainly refuse a hotfix of this release."""
+        base = self._existing_base("--hotfix-of", name)
+        if base is None:
+            return
+        if self.production and not any(self._may_run(base, each) for each in self.production):
+            msg = f"--hotfix-of {name}: that is not the release of {self._application} in production"
+            raise CliError(msg, advice=self._advice("--hotfix-of"))
+        if version_order(version) <= version_order(base.spec.version):
+            msg = f"{name} has version {base.spec.version}, so its hotfix cannot be {version}"
+            raise CliError(msg, advice="give a higher version")
+
+    def check_config_base(self, name: str, version: str) -> None:
+        """Raise CliError if every environment would refuse a Config release of this release."""
+        base = self._existing_base("--based-on", name)
+        if base is None:
+            return
+        if base.spec.adopts:
+            msg = f"--based-on {name}: it was adopted without tests, so nothing shows that only values change"
+            raise CliError(msg, advice=f"give a higher version and --hotfix-of {name}")
+        if without_config(version) != without_config(base.spec.version):
+            msg = f"--based-on {name}: a Config release keeps the version of its base"
+            raise CliError(msg, advice=f"give --version {without_config(base.spec.version)}+cfg.N")
+
+    def _existing_base(self, option: str, name: str) -> Release | None:
+        base, sees_stack = self.named(name), self._all is not None and bool(self._all or self._environments)
+        if base is None and sees_stack:
+            msg = f"{option} {name}: there is no such release in {self._app.namespace}"
+            raise CliError(msg, advice=self._advice(option))
+        return base
+
+    def _may_run(self, base: Release, environment: Environment) -> bool:
+        """Also true if only Helm's storage can tell: after a restore or a handover, or while components differ."""
+        rows = environment.targets_of(self._application)
+        if environment.is_unknown(self._application) or any(row.components for row in rows):
+            return True
+        handed_over = {each.application for each in environment.status.removed_targets or () if each.kept_running}
+        if not rows:
+            return base.spec.application in handed_over or self.running.get(environment.metadata.name) is base
+        return any(row.release == base.metadata.name or row.digest == base.status.digest for row in rows)
+
+    def _advice(self, option: str) -> str:
+        places = [each.metadata.name for each in self.production] or sorted(self.running)
+        names = {place: self.running[place].metadata.name for place in places if place in self.running}
+        ways = (f"{place} runs {name}, so give {option} {name}" for place, name in names.items())
+        return "; ".join(ways) or f"production runs no release of {self._application}, so leave out {option}"

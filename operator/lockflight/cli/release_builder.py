@@ -1,0 +1,259 @@
+"""The one builder of releases. It checks what it can first, because creating a release uses up its version."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+import click
+from pydantic import ValidationError
+
+from lockflight.api.common import Meta, Tier
+from lockflight.api.environment import Environment
+from lockflight.api.kinds import RELEASE
+from lockflight.api.release import STARTED_BY_EXTRA, Release, ReleaseSpec, ReleaseType
+from lockflight.cli import output
+from lockflight.cli.app import App
+from lockflight.cli.client import Manifest
+from lockflight.cli.commands import AlreadyExistsError, CliError, NotFoundError
+from lockflight.cli.manifests.components import BuiltComponents, build_components, registry_for
+from lockflight.cli.objects import create as make
+from lockflight.cli.objects import first_problem
+from lockflight.cli.release_base import WhatRuns
+from lockflight.cli.release_names import with_inherited_names
+from lockflight.cli.release_options import Content
+from lockflight.cli.release_review import review
+from lockflight.cli.release_settings import with_settings
+from lockflight.cli.release_source import read_surroundings, scope, source
+from lockflight.cli.releasespec import (
+    Origin,
+    build,
+    check_environment_values,
+    components,
+    differences,
+    environments,
+    requirements,
+    with_release_names,
+    with_values,
+)
+from lockflight.operations.dead_ends import Foresight
+from lockflight.policy.changes.inheritance import components_of, with_inherited_values
+from lockflight.policy.terms.versions import is_version, without_config
+
+
+@dataclass(frozen=True, slots=True)
+class ReleaseRequest:
+    """What somebody has asked for."""
+
+    name: str
+    application: str
+    version: str
+    content: Content
+    config_of: str | None = None
+    train: str | None = None
+    repairs: Environment | None = None
+    """That of an emergency. Unless a base is named, the release starts from what runs there."""
+
+
+@dataclass(frozen=True, slots=True)
+class PlannedRelease:
+    """A complete release, of which nothing is pushed or stored yet."""
+
+    release: Release
+    built: BuiltComponents | None
+
+    def create(self, app: App, hold_reason: str | None = None) -> tuple[Manifest, str]:
+        """Push its manifests, and go on like ``ensure_release``."""
+        spec = self.built.push(self.release.spec) if self.built else self.release.spec
+        return ensure_release(app, self.release.metadata.name, spec, hold_reason)
+
+
+def build_release(app: App, request: ReleaseRequest) -> PlannedRelease:
+    """The release, with all that it takes over from what runs. Raises click.UsageError and CliError."""
+    content, application, version = request.content, request.application, request.version
+    if request.config_of and content.hotfix_of:
+        msg = "give either --based-on (a Config release) or --hotfix-of (a Hotfix release), not both"
+        raise click.UsageError(msg)
+    registry = registry_for(content.manifests, content.push, content.helm, plain_http=content.plain_http)
+    for each in content.evidence:
+        if each.remark:
+            output.note(each.remark)
+    runs, built = WhatRuns(app, application), None
+    origin, base = _origin(request, runs)
+    try:
+        if content.manifests:
+            built = build_components(
+                app, application, without_config(version), content.manifests, content.named, registry
+            )
+        spec = _as_given(app, request, runs, origin, _components(request, base, built))
+        check_environment_values(spec)
+        spec = with_inherited_names(app, with_release_names(spec, content.release_names), runs, base)
+        spec = _completed(spec, content, runs, base)
+    except ValidationError as error:
+        raise click.UsageError(first_problem(error)) from error
+    release = Release(metadata=Meta(name=request.name, namespace=app.namespace), spec=spec)
+    if runs.existing(version) is None:
+        review(app, release, runs, base)
+        if origin.hotfix_of and not content.has_charts and not request.repairs:
+            _refuse_dead_end(app, release, runs.production)
+    return PlannedRelease(release, built)
+
+
+def _origin(request: ReleaseRequest, runs: WhatRuns) -> tuple[Origin, Release | None]:
+    """The type of the release, and the one that it starts from. Raises CliError for a wrong base."""
+    content, existing = request.content, runs.existing(request.version)
+    name, hotfix_of = request.config_of or content.hotfix_of, content.hotfix_of
+    if name is None and request.repairs is not None:
+        running = runs.running.get(request.repairs.metadata.name)
+        # When the command is repeated, the fix itself may be what runs.
+        start = (existing.spec.based_on or existing.metadata) if existing else running and running.metadata
+        name = start.name if start else None
+        # With nothing but its own charts, it may as well be a build of the main branch.
+        if request.repairs.spec.tier is Tier.PRODUCTION and (content.settings or not content.has_charts):
+            hotfix_of = name
+    if existing is None and is_version(request.version):
+        if hotfix_of:
+            runs.check_hotfix_base(hotfix_of, request.version)
+        elif request.config_of:
+            runs.check_config_base(request.config_of, request.version)
+    base = (runs.named(name) or existing) if name else None
+    return Origin(request.config_of, hotfix_of, tuple(content.includes)), base
+
+
+def _components(request: ReleaseRequest, base: Release | None, built: BuiltComponents | None) -> dict[str, Any]:
+    content = request.content
+    describes_chart = content.chart_version or content.chart_repository or content.digest
+    if base is None or content.has_charts or describes_chart:
+        return components(
+            without_config(request.version),
+            chart=content.chart,
+            chart_version=content.chart_version,
+            repository=content.chart_repository,
+            digest=content.digest,
+            named=content.named,
+            values=content.values,
+            built=built.components if built else None,
+        )
+    if not (content.settings or content.values or content.env_values):
+        msg = f"this would change nothing in {base.metadata.name}: give --set PATH=VALUE, --values, or --chart"
+        raise click.UsageError(msg)
+    if base.spec.adopts and any(part.manifests for part in base.spec.parts()):
+        msg = f"{base.metadata.name} has only the manifests of {base.spec.adopts}: give --manifests ENV=PATH"
+        raise click.UsageError(msg)
+    return {"components": with_values(components_of(base), content.values)}
+
+
+def _as_given(app: App, request: ReleaseRequest, runs: WhatRuns, origin: Origin, parts: dict[str, Any]) -> ReleaseSpec:
+    content, version, from_git = request.content, request.version, request.content.from_git
+    based_on = origin.config_of or origin.hotfix_of
+    known = read_surroundings(app, request.application, based_on, runs) if from_git else None
+    told = {name: getattr(content, name) for name in ("repository", "revision", "branch", "tag", "authors")}
+    found = source(version, {k: v for k, v in told.items() if v}, from_git=from_git, surroundings=known)
+    existing = known.existing(version, found.revision) if known and found else None
+    return build(
+        request.application,
+        version,
+        parts,
+        found,
+        environments(content.env_values),
+        [given.evidence for given in content.evidence],
+        request.train,
+        origin,
+        scope(content.told_scope, from_git=from_git, existing=existing, version=version, surroundings=known),
+        requirements(content.requires),
+        content.replaceable,
+        take_over=content.take_over,
+        deletable=content.deletable,
+    )
+
+
+def _completed(given: ReleaseSpec, content: Content, runs: WhatRuns, base: Release | None) -> ReleaseSpec:
+    """``given`` with what it takes from its base, and with ``--set``."""
+
+    def finished(spec: ReleaseSpec) -> ReleaseSpec:
+        return ReleaseSpec.model_validate(with_settings(spec, content.settings, runs.rules).dump())
+
+    existing = runs.existing(given.version)
+    # Earlier versions inherited nothing, and a pipeline has to be repeatable across an upgrade.
+    if base is None or (existing and content.has_charts and _inheritable(existing.spec) == _inheritable(given)):
+        return finished(given)
+    if not content.has_charts:
+        given = given.with_fields(requires=given.requires or base.spec.requires, rollback_plan=base.spec.rollback_plan)
+        if given.type is ReleaseType.CONFIG and given.source is None and base.spec.source:
+            given = given.with_fields(source=base.spec.source.with_fields(run_url=None, started_by=None))
+    spec = with_inherited_values(given, base.spec, runs.sources_of_values(base.spec))
+    if existing is None:
+        return finished(spec)
+    # What the first run took from other releases than the base stands, because something else may run there now.
+    certain = {base.spec.adopts, *(base.spec.environments or ()), *(given.environments or ())}
+    entries = {name: own for name, own in (existing.spec.environments or {}).items() if name not in certain}
+    entries |= {name: own for name, own in (spec.environments or {}).items() if name in certain}
+    return finished(spec.with_fields(environments=entries or None))
+
+
+def _inheritable(spec: ReleaseSpec) -> object:
+    return [part.values for part in spec.parts()], spec.dump().get("environments"), spec.data()
+
+
+def _refuse_dead_end(app: App, hotfix: Release, production: Sequence[Environment]) -> None:
+    """Raise CliError if all of production would reject it, such as for its branch or tag."""
+    views = [Foresight(app, hotfix.metadata.name, each.metadata.name, planned=hotfix) for each in production]
+    refusals = [each.prospect().refusal for each in views]
+    if refusals and all(refusals):
+        views[0].refuse(refusals[0])
+
+
+def ensure_release(app: App, name: str, spec: ReleaseSpec, hold_reason: str | None) -> tuple[Manifest, str]:
+    """Create the release if needed. Returns it with ``created`` or ``unchanged``.
+
+    Raises CliError with the differing fields if the version exists with other content.
+    """
+    requested = spec.dump()
+    if hold_reason:
+        requested["hold"] = {"reason": hold_reason}
+    existing = _existing_release(app, name, spec)
+    if existing is None:
+        if spec.source and (starters := app.api.whoami().extra.get(STARTED_BY_EXTRA)):
+            requested["source"]["startedBy"] = starters[0]
+        try:
+            return make(app, Release, name, requested), "created"
+        except AlreadyExistsError:
+            # Somebody else has just created it: compare with that one.
+            existing = app.api.get(RELEASE, app.namespace, name)
+    stored = _normal(existing)
+    if not hold_reason:
+        stored.pop("hold", None)
+    if "committedAt" not in stored.get("source", {}):
+        # An older command line did not record it.
+        requested.get("source", {}).pop("committedAt", None)
+    for each in (stored, requested):
+        # Another run may build the same release.
+        for key in ("runUrl", "startedBy"):
+            each.get("source", {}).pop(key, None)
+    changed = list(differences(stored, requested))
+    if changed:
+        msg = (
+            f"release {existing['metadata']['name']} exists with other content: {'; '.join(changed)}. "
+            "A release is immutable: give the new content a new --version"
+        )
+        raise CliError(msg)
+    return existing, "unchanged"
+
+
+def _existing_release(app: App, name: str, spec: ReleaseSpec) -> Manifest | None:
+    """The release with this name, else one with the same application and version."""
+    try:
+        return app.api.get(RELEASE, app.namespace, name)
+    except NotFoundError:
+        for item in app.api.list(RELEASE, app.namespace):
+            identity = [item["spec"].get(key) for key in ("application", "version", "adopts")]
+            if identity == [spec.application, spec.version, spec.adopts]:
+                return item
+    return None
+
+
+def _normal(manifest: Manifest) -> dict[str, Any]:
+    """The spec without defaults of the API server, so that they do not count as a difference."""
+    try:
+        return ReleaseSpec.model_validate(manifest["spec"]).dump()
+    except ValidationError:
+        return dict(manifest["spec"])

@@ -1,0 +1,65 @@
+"""What the author of a release has to know before it is created: what it loses, and what it keeps unexpectedly."""
+
+from collections.abc import Iterator
+
+from lockflight.api.common import Tier
+from lockflight.api.release import WITHHELD, Release, ReleaseSpec, ReleaseType
+from lockflight.cli.app import App
+from lockflight.cli.release_base import WhatRuns
+from lockflight.operations.errors import CliError
+from lockflight.policy.changes.inheritance import counterparts
+from lockflight.policy.changes.losses import describe_losses
+from lockflight.policy.plans.release_values import by_path, selects_image, values_in
+from lockflight.policy.plans.values import merge_layers
+
+
+def review(app: App, release: Release, runs: WhatRuns, base: Release | None) -> None:
+    """Print the warnings. Raises CliError if a fix would lack a secret in production."""
+    warnings = describe_losses(release, runs.running, runs.rules, is_fix=base is not None)
+    if base is not None:
+        app.note(f"{release.metadata.name} starts from {base.metadata.name}")
+        warnings += _missing_secrets(release, runs)
+        for environment in runs.production:
+            warnings += _surprises(release.spec, base.spec, environment.metadata.name, runs)
+    for warning in dict.fromkeys(warnings):
+        app.note(f"! {warning}")
+
+
+def _missing_secrets(release: Release, runs: WhatRuns) -> Iterator[str]:
+    """The placeholders stay in the fix, because the chart would otherwise use its default password."""
+    for name, rules in runs.rules.items():
+        for part in () if rules.values_from else release.spec.parts():
+            values = by_path(merge_layers(release, part, name, rules, ()).values)
+            if paths := [".".join(path) for path, value in values.items() if WITHHELD in str(value)]:
+                problem = f"{name} cannot deploy it without the secret {', '.join(paths)}, which the adoption withheld"
+                advice = (
+                    "put that into a Secret in spec.valuesFrom of the environment; or let the chart refer to a Secret "
+                    f"of your own, and add --set {name}/{part.name}:{paths[0]}=null"
+                )
+                if rules.tier is Tier.PRODUCTION:
+                    raise CliError(problem, advice=advice)
+                yield f"{problem}: {advice}"
+
+
+def _surprises(spec: ReleaseSpec, base: ReleaseSpec, production: str, runs: WhatRuns) -> Iterator[str]:
+    """Values of production that give way to those for all, and images that are not the new or the tested ones."""
+    before = counterparts(spec, base, production)
+    for part in (each for each in spec.parts() if each.name in before):
+        old = before[part.name]
+        had, has = by_path(values_in(base, old, production)), by_path(values_in(spec, part, production))
+        was_common, common = {} if base.adopts else by_path(old.values or {}), by_path(part.values or {})
+        images = [path for path in has if selects_image(path) and has[path]]
+        for path in (each for each in common if each in had and not selects_image(each)):
+            if has.get(path) == common[path] and had[path] not in (common[path], was_common.get(path)):
+                yield f"{production} had its own {'.'.join(path)}, and now gets the value for all environments"
+        changed = {path[:-1] for path in images if has[path] != had.get(path)}
+        has_new_chart = part.chart.version != old.chart.version and spec.type is not ReleaseType.CONFIG
+        elsewhere = {name: by_path(values_in(spec, part, name)) for name in runs.running if base.adopts}
+        for path in images:
+            name, advice = ".".join(path), f"create another version with --set /{part.name}:{'.'.join(path)}=VALUE"
+            outranks_new_tag = path[-1] == "digest" and path[:-1] in changed
+            outranks_new_chart = has_new_chart and not changed and path[-1] not in ("repository", "name")
+            if has[path] == had.get(path) and (outranks_new_tag or outranks_new_chart):
+                yield f"{name} is still {has[path]}: if the fix is in that image, {advice}"
+            if others := [place for place, values in sorted(elsewhere.items()) if values.get(path) != has[path]]:
+                yield f"{name} differs in {', '.join(others)}: if {production} would get an untested image, {advice}"

@@ -1,0 +1,62 @@
+"""The condition KeepsWhatRuns, which warns of what a Release would take away, whoever has written it."""
+
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from lockflight.api.common import condition, find, merge
+from lockflight.api.environment import Environment
+from lockflight.api.release import Release, ReleaseStatus
+from lockflight.policy.changes.losses import describe_losses
+from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.versions import version_order
+from lockflight.ports.operator import Severity
+from lockflight.workflow.runtime.deps import Deps
+
+_MAX_MESSAGE: Final = 2048
+_KEEPS_WHAT_RUNS: Final = "KeepsWhatRuns"
+_LOSSES_FOUND: Final = "LossesFound"
+
+
+def with_losses(
+    deps: Deps, release: Release, effective_environments: Mapping[str, EffectiveEnvironment], *, is_moving: bool
+) -> ReleaseStatus:
+    """The status with the condition, which exists only while there is a loss. A release at rest gets no new one."""
+    status, previous = release.status, find(release.status.conditions, _KEEPS_WHAT_RUNS)
+    if release.spec.adopts or not (is_moving or previous):
+        return status
+    is_fix = release.spec.based_on is not None or status.route is not None
+    rules = {name: each.spec for name, each in effective_environments.items()}
+    # Specs are immutable, so the other releases need not wake this one.
+    with deps.store.without_tracking():
+        losses = describe_losses(release, dict(_replaced_by(deps, release)), rules, is_fix=is_fix)
+    if not losses:
+        return status.with_fields(conditions=tuple(each for each in status.conditions if each is not previous))
+    warning = condition(
+        _KEEPS_WHAT_RUNS,
+        status=False,
+        reason=_LOSSES_FOUND,
+        message="; ".join(losses)[:_MAX_MESSAGE],
+        generation=release.metadata.generation,
+        now=deps.clock.now(),
+    )
+    return status.with_fields(conditions=merge(status.conditions, [warning]))
+
+
+def warn_of_losses(deps: Deps, before: Release, after: Release) -> None:
+    """Emit an event when the condition appears, or names something else."""
+    old, new = (find(each.status.conditions, _KEEPS_WHAT_RUNS) for each in (before, after))
+    if new is not None and (old is None or old.message != new.message):
+        deps.events.emit(after, Severity.WARNING, new.reason, new.message)
+
+
+def _replaced_by(deps: Deps, release: Release) -> Iterator[tuple[str, Release]]:
+    """By environment, what runs where the release may still go. Only a route lets it replace a higher version."""
+    stack, own = release.metadata.namespace, version_order(release.spec.version)
+    has_been_in = {each.name for each in release.status.environments}
+    for environment in deps.store.list(Environment, stack):
+        name = environment.metadata.name
+        may_displace = release.status.route is not None and name not in has_been_in
+        for row in environment.targets_of(release.spec.application):
+            other = deps.store.get(Release, stack, row.release) if row.release != release.metadata.name else None
+            if other is not None and (may_displace or version_order(other.spec.version) <= own):
+                yield name, other

@@ -1,0 +1,93 @@
+"""A fix starts from what runs, and takes one command and one approval under the generated process."""
+
+import pytest
+
+from tests.workflow.bank import BOARD
+from tests.workflow.company import Company, live
+
+IMAGE = "registry.example/app:1.4.1"
+BASE = "payments-1.4.0-adopted-production"
+PLACES = ("integration", "system-test", "production")
+REPORTS = " ".join(f"--evidence {each}=Passed" for each in ("static-analysis", "unit-tests", "integration-tests"))
+CONTENT = f"--set image={IMAGE} --branch hotfix/1.4.1 --tag v1.4.1 {REPORTS}"
+DEPLOY = "emergency deploy payments-1.4.1 --env production --incident INC-1 --name inc"
+CREATE = "release create --application payments --version 1.4.1"
+_STAGES = {}
+
+
+@pytest.fixture
+async def adopted(tmp_path):
+    """Each environment was adopted with a Helm release and a database of its own."""
+    if not _STAGES:
+        company = Company(tmp_path, "2027-01-11T09:00", "--first-release", "2027-01-26")
+        company.images.push(IMAGE)
+        await company.settle()
+        await company.approve_rules()
+        for place in PLACES:
+            name, values = f"payments-1.4.0-adopted-{place}", {"image": "registry.example/app:1.4", "db": place}
+            await company.install_by_hand(company.target(place), f"api-{place}", values)
+            part = {"name": "app", "releaseName": f"api-{place}", "chart": company.chart(), "values": values}
+            spec = {"application": "payments", "version": "1.4.0", "adopts": place, "components": [part]}
+            await company.create("Release", name, spec)
+            await company.promote(name, place)
+        await company.settle()
+        statements = "--assessment Unchanged --security-impact none"
+        await company.run("jo", f"change new --name adopt --release {BASE} --env production {statements}")
+        company.decide("ChangeRequest", company.stack, "adopt", *BOARD)
+        await company.until("2027-01-15")
+        _STAGES["adopted"] = company
+    return await _STAGES["adopted"].copy()
+
+
+async def warning_of(company, release):
+    conditions = (await company.raw("Release", release))["status"]["conditions"]
+    return next((each["message"] for each in conditions if each["type"] == "KeepsWhatRuns"), None)
+
+
+async def test_a_new_image_changes_nothing_else_in_any_environment(adopted):
+    said = await adopted.run("jo", f"{DEPLOY} {CONTENT}")
+    assert "!" not in said
+    assert await warning_of(adopted, "payments-1.4.1") is None
+    assert "created" not in await adopted.run("jo", f"{DEPLOY} {CONTENT}")
+    await adopted.run("erin", "approve inc --role ecab --yes")
+
+    for place in PLACES:
+        assert adopted.helm.deployed(adopted.target(place), f"api-{place}").values == {"image": IMAGE, "db": place}
+    assert adopted.helm.deployed(adopted.target("local"), "api-production").values == {"image": IMAGE}
+    assert "unchanged" in await adopted.run("jo", f"{CREATE} --hotfix-of {BASE} {CONTENT}")
+
+
+async def test_one_approval_takes_it_past_a_newer_build(tmp_path):
+    company = await live(tmp_path)
+    company.images.push(IMAGE)
+    await company.build("payments", "2.0.0")
+
+    await company.run("jo", f"{DEPLOY} {CONTENT}")
+    await company.build("payments", "2.1.0")
+    assert await company.running("system-test") == {"app": "2.1.0"}
+    await company.run("erin", "approve inc --role ecab --yes")
+
+    assert [(await company.running(place))["app"] for place in PLACES] == ["2.1.0", "1.4.1", "1.4.1"]
+
+
+async def test_a_mistake_uses_up_no_version(adopted):
+    for line, words in {
+        f"{CREATE} --hotfix-of payments-1.4.0 {CONTENT}": f"give --hotfix-of {BASE}",
+        f"{DEPLOY} --hotfix-of payments-1.4.0-adopted-integration {CONTENT}": f"give --hotfix-of {BASE}",
+        f"{CREATE} --hotfix-of {BASE} --set image={IMAGE}": "--from-git",
+        f"{DEPLOY} --set image={IMAGE} --branch main": "only tagged builds",
+        f"{DEPLOY} {CONTENT} --severity Sev3": "only accepts emergencies of severity",
+        f"{DEPLOY} {CONTENT} --version 1.3.0": "give a higher version",
+        f"{DEPLOY} {CONTENT.replace('unit-tests=Passed', 'unit-tests=Failed')}": "unit-tests",
+    }.items():
+        assert words in await adopted.run("jo", line, exit_code=1)
+    assert all(each.spec.adopts for each in adopted.cluster.everything() if each.kind == "Release")
+
+
+async def test_the_operator_names_what_a_release_from_git_would_lose(adopted):
+    fix = await adopted.build("payments", "1.4.1", type="Hotfix", basedOn={"name": BASE})
+
+    warning = await warning_of(adopted, fix)
+    assert "in production, payments-1.4.1 removes the Helm release api-production" in warning
+    assert f"drops values that {BASE} gives component app: db, image" in warning
+    assert "integration" not in warning, "it has already arrived there"
