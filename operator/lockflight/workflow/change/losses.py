@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping
 from typing import Final
 
+from lockflight.api import reasons
 from lockflight.api.common import condition, find, merge
 from lockflight.api.environment import Environment
 from lockflight.api.release import Release, ReleaseStatus
@@ -13,15 +14,13 @@ from lockflight.ports.operator import Severity
 from lockflight.workflow.runtime.deps import Deps
 
 _MAX_MESSAGE: Final = 2048
-_KEEPS_WHAT_RUNS: Final = "KeepsWhatRuns"
-_LOSSES_FOUND: Final = "LossesFound"
 
 
 def with_losses(
     deps: Deps, release: Release, effective_environments: Mapping[str, EffectiveEnvironment], *, is_moving: bool
 ) -> ReleaseStatus:
     """The status with the condition, which exists only while there is a loss. A release at rest gets no new one."""
-    status, previous = release.status, find(release.status.conditions, _KEEPS_WHAT_RUNS)
+    status, previous = release.status, find(release.status.conditions, reasons.KEEPS_WHAT_RUNS)
     if release.spec.adopts or not (is_moving or previous):
         return status
     is_fix = release.spec.based_on is not None or status.route is not None
@@ -32,9 +31,9 @@ def with_losses(
     if not losses:
         return status.with_fields(conditions=tuple(each for each in status.conditions if each is not previous))
     warning = condition(
-        _KEEPS_WHAT_RUNS,
+        reasons.KEEPS_WHAT_RUNS,
         status=False,
-        reason=_LOSSES_FOUND,
+        reason=reasons.LOSSES_FOUND,
         message="; ".join(losses)[:_MAX_MESSAGE],
         generation=release.metadata.generation,
         now=deps.clock.now(),
@@ -44,7 +43,7 @@ def with_losses(
 
 def warn_of_losses(deps: Deps, before: Release, after: Release) -> None:
     """Emit an event when the condition appears, or names something else."""
-    old, new = (find(each.status.conditions, _KEEPS_WHAT_RUNS) for each in (before, after))
+    old, new = (find(each.status.conditions, reasons.KEEPS_WHAT_RUNS) for each in (before, after))
     if new is not None and (old is None or old.message != new.message):
         deps.events.emit(after, Severity.WARNING, new.reason, new.message)
 
