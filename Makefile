@@ -47,7 +47,7 @@ WORKERS  := 0
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help setup name-cluster venv demo test test-core test-slow test-all test-image times test-fast test-integration test-e2e test-faults test-charts test-upgrade simulate mutate soak test-platforms test-older older-kubernetes gitops test-gitops test-helm-controller test-tickets test-gitea test-metrics test-canaries real-node test-real-node test-like-kind screenshots check docs audit sbom bench surface crds lock clean
+.PHONY: help setup name-cluster venv demo test test-core test-slow test-pasts test-all test-image times test-fast test-integration test-e2e test-faults test-charts test-upgrade simulate mutate soak test-platforms test-older older-kubernetes gitops test-gitops test-helm-controller test-tickets test-gitea test-metrics test-canaries real-node test-real-node test-like-kind screenshots check docs audit sbom bench surface crds lock clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -80,6 +80,9 @@ test-core: setup ## Run the long scenarios that every change has to pass
 
 test-slow: setup ## Run all other long scenarios, or a part of them: SHARD=1/3
 	@$(RUN) pytest $(PARALLEL) $(WORKERS) $(TESTS) --part slow $(ONLY) $(if $(SHARD),--shard $(SHARD)) $(ARGS)
+
+test-pasts: setup ## Try every action on a service with every past, by command and as YAML
+	@$(RUN) pytest --dist load -n auto -p no:randomly tests/pasts/test_all_cells.py $(ARGS)
 
 test-all: ## Run every suite, continue where the last run stopped, and end with a table (takes hours)
 	@$(PYTHON) tools/test_all.py $(ARGS)

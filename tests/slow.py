@@ -47,6 +47,7 @@ SLOW = (
     "tests/workflow/test_archiving_explored.py",
     "tests/workflow/test_crashes.py",
     # Long scenarios in memory.
+    "tests/pasts/*",
     "tests/contract/test_tickets.py",
     "tests/ticket_systems/*",
     "tests/workflow/test_accepted_values.py",
@@ -101,6 +102,7 @@ CORE = (
     "tests/ticket_systems/test_edits.py",
     "tests/ticket_systems/test_life.py",
     # The generated process works in ordinary use.
+    "tests/pasts/test_sample.py",
     "tests/workflow/histories/test_advice.py",
     "tests/workflow/histories/test_year.py",
     # Only these run some lines of gates, approvals, or the audit trail.

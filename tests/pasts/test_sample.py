@@ -1,0 +1,37 @@
+"""The cells that every change has to pass."""
+
+import pytest
+
+from tests.pasts.actions import ACTIONS
+from tests.pasts.checks import check_cell
+from tests.pasts.pasts import PASTS
+
+SAMPLE = (
+    ("new", "train", "command"),
+    ("installed", "new_values", "command"),
+    ("adopted", "emergency", "command"),
+    ("adopted_and_hotfixed", "hotfix", "command"),
+    ("patched", "rollback", "command"),
+    ("hotfixed", "config_release", "command"),
+    ("rolled_back", "standard_change", "yaml"),
+    ("irreversible", "rollback", "yaml"),
+    ("removed", "freeze", "yaml"),
+    ("removal_failed", "failed_deployment", "yaml"),
+    ("removal_failed", "revert_of_drift", "yaml"),
+    ("renamed", "hold", "command"),
+    ("moved", "removal", "command"),
+    ("left_and_returned", "revert_of_drift", "command"),
+    ("in_two_clusters", "emergency", "yaml"),
+    ("deployed_by_argo_cd", "rollback", "yaml"),
+    ("deployed_by_flux", "new_values", "yaml"),
+)
+
+
+def test_it_has_every_past_and_every_action():
+    assert {past for past, _, _ in SAMPLE} == PASTS.keys()
+    assert {action for _, action, _ in SAMPLE} == ACTIONS.keys()
+
+
+@pytest.mark.parametrize(("past", "action", "way"), SAMPLE)
+async def test_cell(past, action, way, tmp_path):
+    await check_cell(past, action, way, tmp_path)
