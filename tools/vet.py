@@ -1,4 +1,4 @@
-"""Run `go vet` on the image's programs, with what `make setup` has compiled. Skips sources that have passed."""
+"""Vet and test the image's programs, with what `make setup` has compiled. Skips sources that have passed."""
 
 import sys
 from pathlib import Path
@@ -14,7 +14,7 @@ WORK = ROOT / ".tools"
 
 
 def main() -> int:
-    """Returns exit code 1 if vet finds something."""
+    """Returns exit code 1 if vet finds something, or a test fails."""
     tools = ROOT / "tools"
     modules = {PACKAGES["helm-engine"]: tools, VERIFIER["sigstore-verifier"]: tools / "sigstore-verifier"}
     for package, module in modules.items():
@@ -23,7 +23,7 @@ def main() -> int:
         if passed.is_file() and passed.read_text() == recipe:
             continue
         try:
-            if not build.vet(package):
+            if not (build.vet(package) and build.test(package)):
                 return 1
         except ProvisionError as error:
             print(f"\n{error}", file=sys.stderr)

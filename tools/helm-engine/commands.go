@@ -36,6 +36,7 @@ func (s *session) parse(flags *pflag.FlagSet, args []string, count int, configur
 	unawaited := flags.StringArray("no-wait-for", nil, "")
 	ignoreUnknownFields := flags.Bool("ignore-unknown-fields", false, "")
 	mayDelete := flags.StringArray("may-delete", nil, "")
+	gone := flags.StringArray("leave-out", nil, "")
 	apis := flags.String("apis", "", "")
 	if err := parse(flags, args, count); err != nil {
 		return nil, err
@@ -60,6 +61,7 @@ func (s *session) parse(flags *pflag.FlagSet, args []string, count int, configur
 		generated: map[string]kube.ResourceList{},
 	}
 	client.Namespace = s.namespace
+	revisions.gone = *gone
 	revisions.prepare, revisions.onlyRecorded = client.clearFailures, true
 	configuration.KubeClient = client
 	configuration.Releases = storage.Init(revisions)

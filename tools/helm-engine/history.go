@@ -38,6 +38,7 @@ type history struct {
 	prepare func() error
 	// Approve is asked before an upgrade creates its revision: nothing is applied earlier.
 	approve func(*releasev1.Release) error
+	gone    goneKinds
 }
 
 func newHistory(ctx context.Context, secrets corev1.SecretInterface, name, seen string) *history {
@@ -130,6 +131,9 @@ func (h *history) Query(labels map[string]string) ([]release.Releaser, error) {
 
 // Create stores the revision of this action, if that may be applied.
 func (h *history) Create(key string, revision release.Releaser) error {
+	if err := h.gone.fromRevision(revision.(*releasev1.Release)); err != nil {
+		return err
+	}
 	if h.approve != nil {
 		if err := h.approve(revision.(*releasev1.Release)); err != nil {
 			return err

@@ -73,6 +73,13 @@ func (c *kubeClient) Build(reader io.Reader, validate bool) (kube.ResourceList, 
 	if err != nil {
 		return nil, err
 	}
+	if c.rendering {
+		served, err := c.history.gone.fromManifest(string(text))
+		if err != nil {
+			return nil, err
+		}
+		text = []byte(served)
+	}
 	objects, err := c.Client.Build(bytes.NewReader(text), validate)
 	c.lastBuilt = built{string(text), objects}
 	rendered := c.rendering

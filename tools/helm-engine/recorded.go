@@ -21,7 +21,7 @@ var movedKinds = map[string]string{
 // no longer served gets the one that is. The record itself stays as it is.
 //
 // Objects of a kind that is gone do not exist anymore, and are left out. If the manifest is going to be applied, that is
-// an error instead, unless Kubernetes itself has removed the kind.
+// an error instead, unless Kubernetes itself has removed the kind: only the operator decides what else a rollback leaves out.
 func (c *kubeClient) buildRecorded(manifest string, toApply bool) (kube.ResourceList, error) {
 	objects, err := parseObjects(manifest)
 	if err != nil {

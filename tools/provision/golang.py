@@ -87,8 +87,15 @@ class GoBuild:
 
     def vet(self, package: str) -> bool:
         """Whether `go vet` finds nothing. With other flags than those of `build`, it would compile everything again."""
+        return self._succeeds(package, "vet")
+
+    def test(self, package: str) -> bool:
+        """Whether the package's own tests pass, if it has any."""
+        return self._succeeds(package, "test", "-vet=off")
+
+    def _succeeds(self, package: str, *arguments: str) -> bool:
         go = self.find_go()
-        command: list[str | Path] = [go, "vet", *self._flags, package]
+        command: list[str | Path] = [go, *arguments, *self._flags, package]
         return subprocess.run(command, env=self.env(go), cwd=self._modules, check=False).returncode == 0
 
     @contextmanager
