@@ -1,4 +1,4 @@
-"""``emergency rollback`` and ``emergency deploy``: create all objects for an emergency with one command."""
+"""``emergency rollback``, ``deploy``, and ``remove``: create all objects for an emergency with one command."""
 
 import re
 from collections.abc import Callable, Mapping
@@ -24,7 +24,7 @@ from lockflight.cli.options import DURATION, application_argument, environment_o
 from lockflight.cli.promote import ensure_promotion
 from lockflight.cli.release_builder import ReleaseRequest, build_release
 from lockflight.cli.release_options import Content, content_options
-from lockflight.cli.rollback import note_scaling, ran_before, runs_there
+from lockflight.cli.rollback import note_scaling, runs_there
 from lockflight.operations.emergencies import (
     NOT_ASSESSED,
     Emergency,
@@ -34,16 +34,22 @@ from lockflight.operations.emergencies import (
     environments_to_pass,
     promote_for_tests,
 )
-from lockflight.operations.rollbacks import why_no_way_back
+from lockflight.operations.rollbacks import (
+    RollbackRequest,
+    choose_retreat,
+    expected_reversals,
+    plan_to_undo,
+)
 from lockflight.policy.changes.asked import roles_asked
 from lockflight.policy.changes.obstacles import HEADING, describe_closed_gates
+from lockflight.policy.changes.strategies import refuse_strategy
 
 _DESCRIBE_ROLLBACK = "describe it with --strategy RollForward|Restore|Manual and --step"
 
 
 @click.group(cls=Group)
 def emergency() -> None:
-    """Roll back or promote a release because of an incident, with a single command.
+    """Roll back, promote, or remove a release because of an incident, with a single command.
 
     Creates the change, the promotion and, if needed, the release. Prints the command with which somebody on call
     approves it, and everything that would still hold it, such as a freeze. You cannot approve it yourself.
@@ -85,12 +91,36 @@ def _common(command: Callable[..., None]) -> Callable[..., None]:
 @click.option("--to", metavar="RELEASE", help="Release to roll back to. [default: the previous verified one]")
 @_common
 def rollback(app: App, *, environment: str, application: str | None, to: str | None, **given: Any) -> None:
-    """Roll back to the previous release. APPLICATION is optional if only one runs in the environment."""
+    """Roll back to the previous release, or uninstall a first deployment.
+
+    APPLICATION is optional if only one runs in the environment.
+    """
+    target, action = get(app, Environment, environment), Action.ROLLBACK
+    if to:
+        release = get(app, Release, to)
+    else:
+        retreat = choose_retreat(app, target, runs_there(app, target, application), is_emergency=True)
+        release, action = retreat.release, retreat.action
+    if action is Action.REMOVE:
+        output.note(f"the rollback plan of {release.metadata.name} is to uninstall it; its data stays")
+    else:
+        note_scaling(target, release.spec.application)
+    _take_back(app, release, target, action, given)
+
+
+@emergency.command()
+@click.argument("application")
+@_common
+def remove(app: App, *, application: str, environment: str, **given: Any) -> None:
+    """Uninstall an application from an environment. What holds data stays."""
     target = get(app, Environment, environment)
-    release = get(app, Release, to) if to else ran_before(app, target, runs_there(app, target, application))
-    plan = {"strategy": given["strategy"] or Strategy.HELM_ROLLBACK, "steps": list(given["steps"])}
-    note_scaling(target, release.spec.application)
-    _raise(app, _request(app, release, target, Action.ROLLBACK, plan, given), given["timeout"])
+    _take_back(app, get(app, Release, runs_there(app, target, application).release), target, Action.REMOVE, given)
+
+
+def _take_back(app: App, release: Release, target: Environment, action: Action, given: Mapping[str, Any]) -> None:
+    drafted = plan_to_undo(app, RollbackRequest(action, release, target, steps=tuple(given["steps"])))
+    plan = {"strategy": given["strategy"], "steps": list(given["steps"])} if given["strategy"] else drafted
+    _raise(app, _request(app, release, target, action, plan, given), given["timeout"])
 
 
 @emergency.command(cls=ReportsCommand)
@@ -163,17 +193,16 @@ def _identity(name: str, application: str | None, version: str | None, content: 
 
 
 def _rollback_plan(app: App, release: Release, target: Environment, given: Mapping[str, Any]) -> Mapping[str, Any]:
-    drafted = drafted_rollback_plan(release, target)
-    plan = {"strategy": given["strategy"], "steps": list(given["steps"])} if given["strategy"] else None
-    if plan is None and drafted is None:
-        msg = f"Helm cannot roll this release back: {_DESCRIBE_ROLLBACK}"
-        raise click.UsageError(msg)
-    uses_helm = plan is None and drafted is not None and drafted.strategy is Strategy.HELM_ROLLBACK
-    if uses_helm and (obstacle := why_no_way_back(app, target, release.spec.application)):
-        # Gate RollbackPlan would stay closed, and the edit that opens it would void the approval.
-        msg = f"Helm cannot return to what was last verified, because {obstacle}: {_DESCRIBE_ROLLBACK}"
-        raise click.UsageError(msg)
-    return plan or (drafted.dump() if drafted else {})
+    if given["strategy"]:
+        return {"strategy": given["strategy"], "steps": list(given["steps"])}
+    reversals = expected_reversals(app, release, target)
+    if (drafted := drafted_rollback_plan(release, target, reversals)) is not None:
+        return drafted.dump()
+    # Gate RollbackPlan would stay closed, and the edit that opens it would void the approval.
+    refusals = (refuse_strategy(Strategy.HELM_ROLLBACK, "the usual plan", each, reversals) for each in reversals)
+    cause = next((f" ({each.message})" for each in refusals if each is not None), "")
+    msg = f"Helm cannot roll this release back{cause}: {_DESCRIBE_ROLLBACK}"
+    raise click.UsageError(msg)
 
 
 def _request(
@@ -199,7 +228,7 @@ def _raise(app: App, request: Emergency, timeout: timedelta) -> None:
     change, result = ensure_emergency_change(app, request)
     _show(app, change, CHANGE_REQUEST.plural, result)
     name = change["metadata"]["name"]
-    reason = request.reason if action is Action.ROLLBACK else None
+    reason = None if action is Action.DEPLOY else request.reason
     promotion, result = ensure_promotion(app, release.metadata.name, target.metadata.name, name, action, reason)
     _show(app, promotion, PROMOTION.plural, result)
     for test, result in promote_for_tests(app, release.metadata.name, way):

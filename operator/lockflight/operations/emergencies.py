@@ -8,13 +8,13 @@ from typing import Any
 from pydantic import ValidationError
 
 from lockflight.api import reasons
-from lockflight.api.changerequest import ChangeRequest, ChangeRequestSpec, RollbackPlan
+from lockflight.api.changerequest import ChangeRequest, ChangeRequestSpec, RollbackPlan, Strategy
 from lockflight.api.common import ChangeType, Ref, Tier
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
-from lockflight.operations.changes import is_first_deployment
+from lockflight.operations.changes import draft
 from lockflight.operations.dead_ends import Foresight
 from lockflight.operations.errors import (
     AlreadyExistsError,
@@ -29,14 +29,15 @@ from lockflight.operations.objects import (
 )
 from lockflight.operations.promotions import check_existing_promotion, ensure_promotion, numbered
 from lockflight.operations.session import Session
-from lockflight.policy.changes.automatic import draft_rollback_plan, promotion_name
+from lockflight.policy.changes.automatic import promotion_name
 from lockflight.policy.changes.review import NOT_ASSESSED as NOT_ASSESSED
+from lockflight.policy.changes.strategies import Reversal
 from lockflight.policy.environments.settings import DEFAULT_SEVERITIES
 
 
 @dataclass(frozen=True, slots=True)
 class Emergency:
-    """A deployment or rollback because of an incident."""
+    """A deployment, rollback, or removal because of an incident."""
 
     release: Release
     target: Environment
@@ -50,17 +51,18 @@ class Emergency:
     name: str | None = None
 
 
-def drafted_rollback_plan(release: Release, target: Environment) -> RollbackPlan | None:
+def drafted_rollback_plan(
+    release: Release, target: Environment, reversals: Sequence[Reversal] = ()
+) -> RollbackPlan | None:
     """How to roll a deployment back; None if a person has to describe it."""
-    first = is_first_deployment(release, target)
-    irreversible = any(not part.reversible for part in release.spec.parts())
-    return draft_rollback_plan(release, first=first, irreversible=irreversible)
+    plan = draft(release, target, None, reversals).get("rollbackPlan")
+    return RollbackPlan.model_validate(plan) if plan else None
 
 
 def ensure_emergency_change(app: Session, request: Emergency) -> tuple[Manifest, str]:
     """Create the change if needed. Returns it with ``created`` or ``unchanged``. Raises CliError, InputError."""
     check_emergency(app, request)
-    return _ensure_change(app, *_change_for(request))
+    return _ensure_change(app, *_change_for(request), request.action)
 
 
 def check_emergency(app: Session, request: Emergency) -> None:
@@ -105,7 +107,7 @@ def _change_for(request: Emergency) -> tuple[str, ChangeRequestSpec]:
     release, target, action, incident = request.release, request.target, request.action, request.incident
     _check_severity(incident, target)
     release_name, environment = release.metadata.name, target.metadata.name
-    verb = "back to" if action is Action.ROLLBACK else "bring"
+    verb = {Action.DEPLOY: "bring", Action.ROLLBACK: "back to", Action.REMOVE: "remove"}[action]
     reason = request.reason or incident["id"]
     past = {"windows": list(request.freezes), "justification": reason} if request.freezes else None
     try:
@@ -116,6 +118,7 @@ def _change_for(request: Emergency) -> tuple[str, ChangeRequestSpec]:
                 "reason": reason,
                 "incident": incident,
                 "release_ref": Ref(name=release_name),
+                "action": "Remove" if action is Action.REMOVE else None,
                 "environments": (environment,),
                 "rollback_plan": request.rollback_plan,
                 "impact": {"security": request.security},
@@ -124,7 +127,7 @@ def _change_for(request: Emergency) -> tuple[str, ChangeRequestSpec]:
         )
     except ValidationError as error:
         raise invalid(error) from error
-    return request.name or _name(incident["id"], release_name, environment), spec
+    return request.name or _name(incident["id"], release_name, environment, action), spec
 
 
 def _refuse_dead_end(foresight: Foresight, name: str, spec: ChangeRequestSpec) -> None:
@@ -136,14 +139,16 @@ def _refuse_dead_end(foresight: Foresight, name: str, spec: ChangeRequestSpec) -
         raise CliError(msg, advice="choose another name with --name")
 
 
-def free_change_name(app: Session, incident: str, release: str, environment: str) -> str:
+def free_change_name(
+    app: Session, incident: str, release: str, environment: str, action: Action = Action.DEPLOY
+) -> str:
     """The usual name of the change, numbered if the incident has had one for this release that is over.
 
     That of an open one stays, so that a second attempt raises no second change.
     """
     changes = list_all(app, ChangeRequest, app.namespace)
     over = (c for c in changes if c.spec.cancel or c.status.used_by or (c.status.phase and c.status.phase.ended))
-    return numbered(_name(incident, release, environment), {change.metadata.name for change in over})
+    return numbered(_name(incident, release, environment, action), {change.metadata.name for change in over})
 
 
 def accepted_severities(target: Environment) -> Sequence[str]:
@@ -165,7 +170,7 @@ def _check_severity(incident: Mapping[str, Any], target: Environment) -> None:
         raise CliError(msg)
 
 
-def _ensure_change(app: Session, name: str, spec: ChangeRequestSpec) -> tuple[Manifest, str]:
+def _ensure_change(app: Session, name: str, spec: ChangeRequestSpec, action: Action) -> tuple[Manifest, str]:
     """Create the change, unless it already exists with the same content, so that the command can be repeated."""
     try:
         return create(app, ChangeRequest, name, spec.dump()), "created"
@@ -173,6 +178,9 @@ def _ensure_change(app: Session, name: str, spec: ChangeRequestSpec) -> tuple[Ma
         existing = get(app, ChangeRequest, name)
     # Earlier versions stated no impact on security, and the command has to be repeatable across an upgrade.
     ignored = {"incident": None} | ({"impact": None} if existing.spec.impact is None else {})
+    if action is not Action.DEPLOY and spec.rollback_plan and spec.rollback_plan.strategy is Strategy.ROLL_FORWARD:
+        # Its drafted plan names what ran when it was raised.
+        ignored["rollback_plan"] = None
     is_unchanged = existing.spec.with_fields(**ignored) == spec.with_fields(**ignored)
     number = existing.spec.incident.id if existing.spec.incident else None
     ended = existing.status.phase is not None and existing.status.phase.ended
@@ -183,7 +191,7 @@ def _ensure_change(app: Session, name: str, spec: ChangeRequestSpec) -> tuple[Ma
     return app.api.get(CHANGE_REQUEST, app.namespace, name), "unchanged"
 
 
-def _name(incident: str, release: str, environment: str) -> str:
+def _name(incident: str, release: str, environment: str, action: Action) -> str:
     """The incident's ID, reduced to the characters allowed in an object's name."""
     number = re.sub(r"[^a-z0-9]+", "-", incident.lower()).strip("-") or "emergency"
-    return promotion_name(f"{number}-{release}", environment)
+    return promotion_name(f"{number}-{release}", f"{environment}-remove" if action is Action.REMOVE else environment)

@@ -489,7 +489,13 @@ async def _create_draft(deps: Deps, release: Release, assessment: Assessment, ef
     pattern = await _matching_standard_change(deps, stack, assessment, effective)
     irreversible = bool(assessment.plan.irreversible)
     spec = draft_change(
-        release, environment, assessment.risk, first=assessment.first, irreversible=irreversible, pattern=pattern
+        release,
+        environment,
+        assessment.risk,
+        first=assessment.first,
+        irreversible=irreversible,
+        pattern=pattern,
+        reversals=assessment.reversals,
     )
     name = promotion_name(release.metadata.name, environment)
     manifest = {

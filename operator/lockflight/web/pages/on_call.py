@@ -7,13 +7,12 @@ from typing import Final
 from aiohttp import web
 
 from lockflight.api.change_records import Incident, IncidentSeverity
-from lockflight.api.changerequest import Strategy
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.api.promotion import Action as PromotionAction
 from lockflight.api.release import Release
 from lockflight.insight.stack_objects import StackObjects
-from lockflight.operations import emergencies, rollbacks
+from lockflight.operations import changes, emergencies, rollbacks
 from lockflight.operations.objects import get
 from lockflight.operations.promotions import ensure_promotion, requires_change
 from lockflight.operations.stacks import read_stack
@@ -23,7 +22,7 @@ from lockflight.policy.terms.versions import version_order
 from lockflight.web import actions, change_fields, forms
 from lockflight.web.actions import Action
 from lockflight.web.forms import Field, FieldError, Form, Line, Values
-from lockflight.web.pages.promote import ROLLBACK_FIELDS, rollback_plan
+from lockflight.web.pages.promote import ROLLBACK_FIELDS
 from lockflight.web.session import PageSession
 from lockflight.web.visit import Visit
 
@@ -50,12 +49,10 @@ async def _rollback_form(visit: Visit, values: Values) -> Form:
     def prepare(app: PageSession) -> Action:
         target, objects = get(app, Environment, environment), read_stack(app, app.root)
         running = rollbacks.runs_there(app, target, application)
-        release, others = _way_back(visit, app, target, running)
-        request = rollbacks.RollbackRequest(PromotionAction.ROLLBACK, release, target)
-        rollbacks.refuse_closed_way(app, target, running, release)
-        before = None if visit.request.query.get("to") else release
-        change = rollbacks.covering_change(app, target, running, release, before)
-        is_direct = before is not None or change is not None
+        retreat, others = _way_back(visit, app, target, running)
+        release, change, is_chosen = retreat.release, retreat.change, bool(visit.request.query.get("to"))
+        request = rollbacks.RollbackRequest(retreat.action, release, target)
+        is_direct = not request.removes and (not is_chosen or change is not None)
         if change is None and requires_change(target):
             change = rollbacks.usable_change(app, request)
         fields = _CHANGE_FIELDS if change is None and requires_change(target) else (_REASON,)
@@ -69,7 +66,7 @@ async def _rollback_form(visit: Visit, values: Values) -> Form:
         promotion = write(app, actions.placeholders(fields))
         if not app.api.writes:
             return Action(_under_way(visit, title, stack, promotion))
-        happens = [_replaces(release, running, environment)]
+        happens = [_goes_back(retreat, running, environment)]
         if change is not None:
             namespace, _, name = change.rpartition("/")
             happens.append(Line(f"It runs under change {change}.", visit.link("changes", namespace or stack, name)))
@@ -78,11 +75,11 @@ async def _rollback_form(visit: Visit, values: Values) -> Form:
             for write in app.api.writes
             if write.kind is CHANGE_REQUEST
         ]
-        to = "" if before else f" --to {release.metadata.name}"
+        to = f" --to {release.metadata.name}" if is_chosen else ""
         form = Form(
             title=title,
             back=back,
-            button=f"Roll back to {release.spec.version}",
+            button=f"{'Uninstall' if request.removes else 'Roll back to'} {release.spec.version}",
             fields=fields,
             happens=happens,
             missing=actions.still_missing(visit, app, objects, release, promotion, ran_before=is_direct),
@@ -111,14 +108,17 @@ async def _emergency_form(visit: Visit, values: Values) -> Form:
     def prepare(app: PageSession) -> Action:
         target, objects = get(app, Environment, environment), read_stack(app, app.root)
         running = rollbacks.runs_there(app, target, application)
-        release, others = _fix(app, objects, fix, running) if fix else _way_back(visit, app, target, running)
-        drafted = emergencies.drafted_rollback_plan(release, target) if fix else None
-        uses_helm = drafted is not None and drafted.strategy is Strategy.HELM_ROLLBACK
-        if uses_helm and rollbacks.why_no_way_back(app, target, application):
-            drafted = None
-        plan = drafted.dump() if drafted else None if fix else {"strategy": Strategy.HELM_ROLLBACK.value, "steps": []}
+        if fix:
+            release, others = _fix(app, objects, fix, running)
+            action, effect = PromotionAction.DEPLOY, _replaces(release, running, environment)
+            plan, command = changes.possible_draft(app, release, target).get("rollbackPlan"), f"deploy {fix}"
+        else:
+            retreat, others = _way_back(visit, app, target, running, is_emergency=True)
+            release, action, effect = retreat.release, retreat.action, _goes_back(retreat, running, environment)
+            plan = rollbacks.plan_to_undo(app, rollbacks.RollbackRequest(action, release, target))
+            to = "" if action is PromotionAction.REMOVE else f" --to {release.metadata.name}"
+            command = f"rollback {application}{to}"
         fields = [*_incident_fields(visit, objects, release, target), *(() if plan else ROLLBACK_FIELDS)]
-        action = PromotionAction.DEPLOY if fix else PromotionAction.ROLLBACK
 
         def emergency(app: PageSession, values: Values) -> emergencies.Emergency:
             incident = _incident(visit, values)
@@ -130,7 +130,9 @@ async def _emergency_form(visit: Visit, values: Values) -> Form:
                 plan or rollback_plan(values) or {},
                 values.get("reason") or None,
                 freezes=values.all("freezes"),
-                name=emergencies.free_change_name(app, values.get("incident"), release.metadata.name, environment),
+                name=emergencies.free_change_name(
+                    app, values.get("incident"), release.metadata.name, environment, action
+                ),
             )
 
         way = emergencies.environments_to_pass(app, emergency(app, actions.placeholders(fields)))
@@ -144,12 +146,6 @@ async def _emergency_form(visit: Visit, values: Values) -> Form:
             return str(promotion["metadata"]["name"])
 
         promotion = write(app, actions.placeholders(fields))
-        name = release.metadata.name
-        command = (
-            app.command(f"emergency deploy {name} --env {environment} --incident INCIDENT")
-            if fix
-            else app.command(f"emergency rollback {application} --to {name} --env {environment} --incident INCIDENT")
-        )
         form = Form(
             title=title,
             back=back,
@@ -158,13 +154,13 @@ async def _emergency_form(visit: Visit, values: Values) -> Form:
             happens=[
                 Line("An emergency change is raised, and its approvers are asked.", detail="It is reviewed afterward."),
                 *(Line(f"It is first promoted to {each}, in place of what is tested there.") for each in way),
-                _replaces(release, running, environment),
+                effect,
             ],
             missing=actions.still_missing(visit, app, objects, release, promotion),
             others=actions.other_releases(visit, others, "deploy" if fix else "to"),
             basis=actions.basis_of(app, release, target),
             is_dangerous=True,
-            command=command,
+            command=app.command(f"emergency {command} --env {environment} --incident INCIDENT"),
         )
         paths = {"rollbackPlan": "steps", "rollback_plan": "steps", "freezeOverride": "freezes"}
         return Action(form, lambda app, values: visit.link("promotions", stack, write(app, values)), paths)
@@ -178,13 +174,14 @@ def _place(visit: Visit) -> tuple[str, str, str]:
 
 
 def _way_back(
-    visit: Visit, app: PageSession, target: Environment, running: TargetStatus
-) -> tuple[Release, list[Release]]:
-    """The release to go back to, and the latest others that ran there."""
+    visit: Visit, app: PageSession, target: Environment, running: TargetStatus, *, is_emergency: bool = False
+) -> tuple[rollbacks.Retreat, list[Release]]:
+    """How to go back, and the latest other releases that ran there."""
     name = visit.request.query.get("to")
-    release = _of_application(app, name, running) if name else rollbacks.ran_before(app, target, running)
+    to = _of_application(app, name, running) if name else None
+    retreat = rollbacks.choose_retreat(app, target, running, to, is_emergency=is_emergency)
     earlier = rollbacks.earlier_releases(app, target, running)
-    return release, [other for other in earlier if other.metadata.name != release.metadata.name][:_MAX_OTHERS]
+    return retreat, [other for other in earlier if other.metadata.name != retreat.release.metadata.name][:_MAX_OTHERS]
 
 
 def _fix(app: PageSession, objects: StackObjects, name: str, running: TargetStatus) -> tuple[Release, list[Release]]:
@@ -210,6 +207,17 @@ def _of_application(app: PageSession, name: str, running: TargetStatus) -> Relea
 
 def _replaces(release: Release, running: TargetStatus, environment: str) -> Line:
     return Line(f"{release.spec.version} replaces {running.version} in {environment} as soon as all gates are open.")
+
+
+def _goes_back(retreat: rollbacks.Retreat, running: TargetStatus, environment: str) -> Line:
+    if retreat.action is PromotionAction.REMOVE:
+        return Line(
+            f"{running.version} is uninstalled from {running.namespace} as soon as all gates are open.",
+            detail="Its data stays.",
+        )
+    if retreat.restores_values:
+        return Line(f"{running.version} gets its earlier values in {environment} as soon as all gates are open.")
+    return _replaces(retreat.release, running, environment)
 
 
 def _under_way(visit: Visit, title: str, stack: str, promotion: str) -> Form:
