@@ -2419,6 +2419,44 @@ spec:
                 - application
                 - namespace
                 x-kubernetes-list-type: map
+              earlierGovernance:
+                description: 'In a baseline: the governance that was in effect before. Rules that were approved under
+                  it stay in force for emergencies and rollbacks.'
+                items:
+                  description: Who must approve the rules of an environment before they take effect.
+                  properties:
+                    approvals:
+                      description: Approvals required for the environment, its baseline, its calendar and every edited
+                        freeze.
+                      items:
+                        description: How many different people with a role are required.
+                        properties:
+                          count:
+                            description: Number of different people. Default 1.
+                            format: int64
+                            maximum: 10
+                            minimum: 1
+                            type: integer
+                          role:
+                            description: The role, as named in RBAC (approvalroles).
+                            maxLength: 40
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                            type: string
+                        required:
+                        - role
+                        type: object
+                      maxItems: 8
+                      minItems: 1
+                      type: array
+                      x-kubernetes-list-map-keys:
+                      - role
+                      x-kubernetes-list-type: map
+                  required:
+                  - approvals
+                  type: object
+                maxItems: 8
+                type: array
               firstMetricsServers:
                 description: Digest of the first metricsServers. With others, the baseline has to be approved again.
                 maxLength: 71
@@ -3013,6 +3051,13 @@ spec:
                 description: Generation of the spec that this status describes.
                 format: int64
                 type: integer
+              originalMetricsServers:
+                description: The first metricsServers, once they have changed.
+                items:
+                  maxLength: 512
+                  type: string
+                maxItems: 1024
+                type: array
               outputs:
                 description: A requirement or a result of an environment, and who provides it.
                 items:

@@ -53,7 +53,7 @@ from lockflight.api.environment_rules import (
     SubjectAccess,
     Trust,
 )
-from lockflight.api.governance import Governance, RuleStatus
+from lockflight.api.governance import MAX_EARLIER_GOVERNANCE, Governance, RuleStatus
 from lockflight.api.health import TargetHealth
 from lockflight.api.identities import Identities
 from lockflight.api.in_force import Versioned
@@ -730,6 +730,14 @@ class EnvironmentStatus(RuleStatus):
     )
     first_metrics_servers: Digest | None = Field(
         None, description="Digest of the first metricsServers. With others, the baseline has to be approved again."
+    )
+    original_metrics_servers: (
+        Annotated[tuple[Annotated[str, Field(max_length=512)], ...], Field(max_length=1024)] | None
+    ) = Field(None, description="The first metricsServers, once they have changed.")
+    earlier_governance: Annotated[tuple[Governance, ...], Field(max_length=MAX_EARLIER_GOVERNANCE)] | None = Field(
+        None,
+        description="In a baseline: the governance that was in effect before. Rules that were approved under it stay "
+        "in force for emergencies and rollbacks.",
     )
     git_servers: Annotated[tuple[Annotated[str, Field(max_length=512)], ...], Field(max_length=64)] | None = Field(
         None, description="In a baseline: the values gitServers of the operator's chart, if any."

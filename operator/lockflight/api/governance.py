@@ -15,6 +15,7 @@ from lockflight.api.in_force import InForce
 
 LONGEST = 128
 """Maximum entries in the approvals of a rule object, which keeps them through all edits."""
+MAX_EARLIER_GOVERNANCE = 8
 
 
 class Governance(Schema):

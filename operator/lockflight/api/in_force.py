@@ -14,7 +14,7 @@ from lockflight.api.restored import Restorable
 
 _T = TypeVar("_T")
 
-_CHART_VALUES: Final = frozenset({"identities", "gitServers", "metricsServers"})
+CHART_VALUES: Final = frozenset({"identities", "gitServers", "metricsServers"})
 """What the ``approvedSpec`` of a baseline has besides its spec."""
 
 
@@ -54,7 +54,7 @@ class Versioned(Restorable):
             return
         try:
             content = json.loads(status.approved_spec or "")
-            approved = fields["spec"].model_validate({key: content[key] for key in content.keys() - _CHART_VALUES})
+            approved = fields["spec"].model_validate({key: content[key] for key in content.keys() - CHART_VALUES})
         except ValueError:
             # The edit does not have the approved digest, so gates stay closed until it is approved.
             return

@@ -152,6 +152,10 @@ class EffectiveEnvironment:
     """The baseline names the calendar, so a calendar with the same name in the stack is ignored."""
     baseline: Environment | None = None
     """The baseline of its tier."""
+    path_problems: tuple[str, ...] = ()
+    """Those of the ``problems`` that are about the upstream environments."""
+    new_tier_problems: tuple[str, ...] = ()
+    """Those of the ``path_problems`` that only environments cause which were created after this one was approved."""
 
     def calendar_namespaces(self, stack: str, root: str) -> tuple[str, ...]:
         """The namespaces in which its calendar may be, in search order."""

@@ -316,7 +316,8 @@ async def reconcile_access(deps: Deps, name: str) -> datetime | None:
         next_check = min(filter(None, (next_check, deps.clock.now() + _interval(environment))))
         if not cluster_of(name) and await _lacks_on_call_policy(deps, environment):
             declared_bindings = tuple(grant for grant in declared_bindings if not grant.on_call)
-    changes = grant_changes(objects, declared_bindings, widen=widen)
+    widen_temporary = not widen and await _grants_emergency_access(deps, environment, declared_bindings)
+    changes = grant_changes(objects, declared_bindings, widen=widen, widen_temporary=widen_temporary)
     await _apply(deps, namespace, changes, objects, environment)
     deps.rbac.invalidate_holders(name)
     if environment is None:
@@ -395,6 +396,12 @@ async def _declared_bindings(
         grants = without_revoked(grants, permanent_grants(each for rule in edited for each in rule.spec.access or ()))
     counts = not effective.problems and await rule_objects.environment_rules_approved(deps, environment, effective)
     return (*grants, *timed), counts, next_change
+
+
+async def _grants_emergency_access(deps: Deps, environment: Environment | None, grants: Sequence[Grant]) -> bool:
+    if environment is None or all(grant.until is None for grant in grants):
+        return False
+    return await rule_objects.allows_emergency_access(deps, environment, effective_environment(deps, environment))
 
 
 async def _lacks_on_call_policy(deps: Deps, environment: Environment) -> bool:

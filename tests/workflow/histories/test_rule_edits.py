@@ -8,6 +8,7 @@ import pytest
 from lockflight.api.auditrecord import AuditAction
 from tests.unit.cli.fakes import data
 from tests.workflow.company import Company, live
+from tests.workflow.test_governance import _upgrade_chart
 from tests.workflow.world import ROOT
 
 HOLIDAYS = {"country": "DE", "dates": ["2027-12-24"]}
@@ -70,6 +71,17 @@ async def test_a_new_holiday_stops_neither_an_emergency_nor_its_rollback(company
 
     await company.approve_rules()
     assert _audited_calendar(company) == (2, "in force")
+
+
+async def test_neither_a_larger_quorum_nor_a_new_alias_stops_an_emergency(company: Company) -> None:
+    await company.edit_rule("Environment", "production", governance={"approvals": [{"role": "cab", "count": 3}]})
+    company.decide("Environment", ROOT, "production", "carl", "cora", "chris")
+    await company.settle()
+    await _upgrade_chart(company, aliases=[{"person": "new@bank.example", "names": ["new-1"]}])
+    assert company.waiting_rules() >= {f"ReleaseCalendar {ROOT}/releases", f"Environment {ROOT}/production"}
+    await _emergency(company)
+    assert await company.running("production") == {"app": "1.0.1"}
+    assert "under the last approved rules" in str(company.records(AuditAction.APPLIED)[-1].spec.facts)
 
 
 async def test_an_emergency_starts_after_the_members_have_moved_on(company: Company) -> None:

@@ -101,21 +101,25 @@ def rbac_subject(subject: AccessSubject) -> RbacSubject:
     return RbacSubject(subject.kind, subject.name, subject.namespace or "")
 
 
-def grant_changes(bindings: Sequence[Mapping[str, Any]], grants: Iterable[Grant], *, widen: bool) -> GrantChanges:
+def grant_changes(
+    bindings: Sequence[Mapping[str, Any]], grants: Iterable[Grant], *, widen: bool, widen_temporary: bool = False
+) -> GrantChanges:
     """The changes to the RoleBindings of a namespace.
 
-    Without ``widen`` (rules that are not approved yet), access is only revoked, never granted.
+    Without ``widen`` (rules that are not approved yet), access is only revoked, never granted. ``widen_temporary``
+    still grants that of emergencies.
     """
     managed = {str(obj["metadata"]["name"]): obj for obj in bindings if is_managed_binding(obj)}
     make, change = [], []
     kept_bindings: set[str] = set()
     for grant in grants:
         binding = managed.get(grant.name)
+        may_widen = widen or (widen_temporary and grant.until is not None)
         if binding is None:
-            make += [grant] if widen else []
+            make += [grant] if may_widen else []
             continue
         has = set(binding_subjects(binding))
-        target = grant if widen else replace(grant, subjects=grant.subjects & has)
+        target = grant if may_widen else replace(grant, subjects=grant.subjects & has)
         # A binding names its role for good: one to another role is taken away, and made anew by the next pass.
         if str((binding.get("roleRef") or {}).get("name")) != grant.role or not target.subjects:
             continue

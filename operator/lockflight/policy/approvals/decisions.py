@@ -16,7 +16,6 @@ from lockflight.api.changerequest import Approval, ChangeRequest, Observed
 from lockflight.api.common import INDEPENDENCE_LABEL, RiskLevel, RoleCount, parse_duration
 from lockflight.api.delegation import Delegation
 from lockflight.api.environment import ChangeControl, Environment, Independence
-from lockflight.api.identities import Identities
 from lockflight.api.in_force import as_approved
 from lockflight.api.kinds import BY_NAME
 from lockflight.api.promotion import Action, Attestation, Phase, Promotion, SignOff
@@ -25,6 +24,7 @@ from lockflight.api.standardchange import StandardChange
 from lockflight.api.tickets import TicketApproval, TicketRecord
 from lockflight.policy.approvals import evidence
 from lockflight.policy.approvals.ballot import Authority, Ballot, Objection
+from lockflight.policy.approvals.chart_values import approved_persons
 from lockflight.policy.approvals.conditions import enforced_conditions
 from lockflight.policy.approvals.coverage import coverage_of_target, with_coverage
 from lockflight.policy.approvals.in_force import with_seal
@@ -44,7 +44,6 @@ from lockflight.policy.approvals.train_window import DEFAULT_VALID_FOR as DEFAUL
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.former_digests import digest_before_upgrade
-from lockflight.policy.terms.persons import Persons, persons_with
 from lockflight.policy.terms.rights import ATTEST, EVIDENCE_TYPES, SIGN_OFF, Question
 
 RISK_ROSE: Final = "approved at a lower risk level, and the running release has changed since"
@@ -314,15 +313,8 @@ def new_rule_approvals(rule: RuleObject, needs: Sequence[RoleCount], digest: str
         plan_digest=digest,
         barred=editors_of(rule.metadata, "the rule"),
         authority=Authority(namespace=home, not_releasing_in=tuple(dict.fromkeys((home, *stacks)))),
-        approved_persons=_approved_persons(rule),
+        approved_persons=approved_persons(rule) if isinstance(rule, Environment) else None,
     )
-
-
-def _approved_persons(rule: RuleObject) -> Persons | None:
-    """For a baseline: the persons according to the values ``identities`` that were last approved with it."""
-    if not isinstance(rule, Environment) or rule.status.governance is None or rule.status.approved_spec is None:
-        return None
-    return persons_with(Identities.model_validate(json.loads(rule.status.approved_spec).get("identities", {})))
 
 
 def pattern_approvals(

@@ -4,8 +4,12 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from lockflight.api.changerequest import Approval
+from lockflight.api.environment import Environment
+from lockflight.api.governance import MAX_EARLIER_GOVERNANCE, Governance
 from lockflight.api.in_force import InForce
 from lockflight.policy.approvals.ballot import Ballot
+from lockflight.policy.approvals.required import Count
+from lockflight.policy.terms.rights import Rights
 
 
 def with_seal(ballot: Ballot[Approval], in_force: InForce | None) -> Ballot[Approval]:
@@ -27,6 +31,29 @@ def with_seal(ballot: Ballot[Approval], in_force: InForce | None) -> Ballot[Appr
     were_checked = in_force.independent or not ballot.authority.not_releasing_in
     sealed = in_force.approvals if were_checked else ()
     return replace(ballot, entries=entries, generation=in_force.generation, sealed=sealed, unrelated=unrelated)
+
+
+def count_as_sealed(ballot: Ballot[Approval], baseline: Environment | None, rights: Rights) -> Count:
+    """Count for a repair: a version in force may meet what its baseline required before more was asked for.
+
+    That never makes up for an approval that was withdrawn.
+    """
+    count = ballot.count(rights)
+    if count.complete or not ballot.sealed or baseline is None:
+        return count
+    sealed = (ballot.entries[index] for index in ballot.sealed)
+    if any(entry.by not in count.by_role.get(entry.role, ()) for entry in sealed):
+        return count
+    required = filter(None, (baseline.status.governance, *(baseline.status.earlier_governance or ())))
+    counts = (replace(ballot, needs=each.approvals).count(rights) for each in required)
+    return next((each for each in counts if each.complete), count)
+
+
+def earlier_governance(baseline: Environment, governance: Governance | None) -> tuple[Governance, ...] | None:
+    """What a baseline has required before, once ``governance`` is in effect."""
+    known = filter(None, (*(baseline.status.earlier_governance or ()), baseline.status.governance))
+    earlier = tuple(each for each in known if each != governance) if governance is not None else ()
+    return earlier[-MAX_EARLIER_GOVERNANCE:] or None
 
 
 def seal(

@@ -234,8 +234,10 @@ def is_among(user: str, names: Iterable[str], persons: Persons) -> bool:
 
 def is_certainly(user: str, other: str, persons: Persons) -> bool:
     """Whether both names belong to one person beyond doubt, so that one may act for the other."""
-    first, second = persons.identify(user), persons.identify(other)
-    return same_person(user) == same_person(other) or (first.is_person and second.is_person and first.id == second.id)
+    pairs = ((each.identify(user), each.identify(other)) for each in persons.versions)
+    return same_person(user) == same_person(other) or all(
+        first.is_person and second.is_person and first.id == second.id for first, second in pairs
+    )
 
 
 def why_barred(user: str, barred: Mapping[str, str], persons: Persons) -> str | None:
@@ -318,7 +320,7 @@ def lacks_submission(change: ChangeRequest, persons: Persons = BUILT_IN) -> bool
     creator, generation = change.metadata.creator, change.metadata.generation
     return (
         creator is not None
-        and persons.identify(creator).needs_submitter
+        and any(each.identify(creator).needs_submitter for each in persons.versions)
         and not _approved_without_submitter(change, creator)
         and not any(e.generation == generation and is_person(e.by or "", persons) for e in change.status.submissions)
     )

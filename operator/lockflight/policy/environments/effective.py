@@ -123,9 +123,18 @@ def merge_baseline(
     _check_tier_minimum(merged, problems)
     check_metric_rules(merged, problems.refuse)
     check_review_rules(merged.entry, problems.refuse)
-    _check_upstream(environment, upstream, stack, problems)
+    path, new_tiers = _Problems(), _Problems()
+    _check_upstream(environment, upstream, stack, path, new_tiers)
+    path_problems = (*path.problems, *new_tiers.problems)
     return EffectiveEnvironment(
-        environment.metadata.name, merged, upstream, tuple(problems.problems), names_calendar(baseline), baseline
+        environment.metadata.name,
+        merged,
+        upstream,
+        (*problems.problems, *path_problems),
+        names_calendar(baseline),
+        baseline,
+        path_problems=path_problems,
+        new_tier_problems=tuple(new_tiers.problems),
     )
 
 
@@ -430,7 +439,11 @@ def _check_minimum_of_change_control(control: ChangeControl | None, tier: Tier, 
 
 
 def _check_upstream(
-    environment: Environment, upstream: tuple[str, ...], stack: Sequence[Environment], problems: _Problems
+    environment: Environment,
+    upstream: tuple[str, ...],
+    stack: Sequence[Environment],
+    problems: _Problems,
+    new_tiers: _Problems,
 ) -> None:
     by_name = {e.metadata.name: e for e in stack}
     for name in upstream:
@@ -453,7 +466,9 @@ def _check_upstream(
     if bypassed:
         names = ", ".join(e.metadata.name for e in bypassed)
         tiers = " and ".join(dict.fromkeys(e.spec.tier for e in bypassed))
-        problems.refuse(
+        is_approved = environment.status.in_force is not None and environment.status.in_force.approvals
+        are_new = is_approved and lower_at_approval(environment, stack).isdisjoint(e.metadata.name for e in bypassed)
+        (new_tiers if are_new else problems).refuse(
             "promotesFrom",
             ", ".join(upstream) or "[]",
             f"a path through tier {tiers}, which this stack has: name {names}, or retire it (spec.retired)",

@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any, Final
 
@@ -15,11 +15,14 @@ from lockflight.api.kinds import BY_NAME, Rule
 from lockflight.api.promotion import WaitingFor
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.analysis.rules import invalid_queries
+from lockflight.policy.approvals.chart_values import approved_chart_values, approved_persons
 from lockflight.policy.approvals.decisions import how_to_approve, rule_approvals
+from lockflight.policy.approvals.in_force import count_as_sealed
 from lockflight.policy.approvals.required import Count, RuleObject, required_rule_approvals, rules_needing_approval
 from lockflight.policy.audit.chain import json_differences, rule_spec_as_written
 from lockflight.policy.changes.emergency import is_emergency
-from lockflight.policy.snapshot import GateInput, Snapshot, needs_release_and_environment
+from lockflight.policy.changes.repairs import Repair, repair_of, unapproved_servers, with_problems_for
+from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot, needs_release_and_environment
 from lockflight.policy.terms import former_digests
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, passed, waiting
@@ -28,13 +31,12 @@ from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, 
 @needs_release_and_environment
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/rules.md."""
-    if inputs.effective.problems:
-        return waiting(
-            reasons.ENVIRONMENT_INVALID, f"environment {inputs.effective.name}: {'; '.join(inputs.effective.problems)}"
-        )
-    unapproved = _unapproved_rule(inputs)
-    if unapproved is not None:
-        return unapproved
+    closed = _invalid(inputs, None) or _unapproved_rule(inputs, None)
+    repair = repair_of(inputs.snapshot, now) if closed is not None else None
+    if repair is not None:
+        closed = _invalid(inputs, repair) or _unapproved_rule(inputs, repair) or _unapproved_server(inputs, repair)
+    if closed is not None:
+        return closed
     if inputs.effective.spec.retired and not inputs.removal:
         return denied(
             reasons.RETIRED,
@@ -52,7 +54,25 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         name = f"{changing.kind} {changing.metadata.namespace}/{changing.metadata.name}"
         message = f"the operator has yet to count the latest approvals of {name}"
         return waiting(reasons.CANNOT_EVALUATE, message, now + RECHECK_INTERVAL)
+    if repair is not None:
+        return passed("emergencies and rollbacks go on under the last approved rules, although other releases wait")
     return passed(f"meets the rules of tier {inputs.effective.spec.tier}")
+
+
+def _invalid(inputs: GateInput, repair: Repair | None) -> Verdict | None:
+    effective = with_problems_for(repair, inputs.environment, inputs.effective)
+    problems = "; ".join(effective.problems)
+    return waiting(reasons.ENVIRONMENT_INVALID, f"environment {effective.name}: {problems}") if problems else None
+
+
+def _unapproved_server(inputs: GateInput, repair: Repair) -> Verdict | None:
+    """The operator only reaches today's servers, so nothing can be judged by the approved ones."""
+    servers = unapproved_servers(inputs) if repair is Repair.EMERGENCY else []
+    closed = _unapproved_rule(inputs, None) if servers else None
+    if closed is None:
+        return None
+    cause = f"this emergency depends on {' and '.join(servers)}, which changed in the operator's chart"
+    return replace(closed, message=f"{cause}; unless the platform team undoes that, {closed.message}")
 
 
 def _is_about_to_change(rule: Rule) -> bool:
@@ -155,6 +175,13 @@ def baseline_digest(baseline: Environment, identities: Identities) -> str:
     return _digest_in_use(baseline, _approved_content(baseline, identities), lambda spec: spec)
 
 
+def last_approved_digest(baseline: Environment) -> str:
+    """The digest of the baseline in force with the values of the chart that were approved, instead of today's."""
+    approved = as_approved(baseline)
+    content = {**rule_spec_as_written(approved), **approved_chart_values(baseline)}
+    return _digest_in_use(approved, content, lambda spec: spec)
+
+
 def _digest_in_use(rule: RuleObject, spec: dict[str, Any], content: Callable[[dict[str, Any]], object]) -> str:
     """The digest of ``content(spec)``; in the former spellings if the first decision on this version refers to that."""
     current = canonical_digest(content(spec))
@@ -184,6 +211,9 @@ def with_metrics_servers(baseline: Environment, servers: list[str]) -> Environme
     """The baseline with these metrics servers in its status."""
     first = baseline.status.first_metrics_servers or (canonical_digest(servers) if servers else None)
     status = baseline.status.with_fields(metrics_servers=tuple(servers) or None, first_metrics_servers=first)
+    before = baseline.status.metrics_servers
+    if before and before != status.metrics_servers and canonical_digest(list(before)) == first:
+        status = status.with_fields(original_metrics_servers=before)
     return baseline.with_fields(status=status)
 
 
@@ -232,27 +262,40 @@ def _text(value: object) -> str | None:
     return value if value is None or isinstance(value, str) else json.dumps(value, ensure_ascii=False)
 
 
-def rule_statuses(snapshot: Snapshot) -> tuple[RuleStatus, ...]:
+def rule_statuses(snapshot: Snapshot, repair: Repair | None = None) -> tuple[RuleStatus, ...]:
     """The rule objects that apply to a promotion, with their approvals; empty if none need approval."""
     effective = snapshot.effective
     if effective is None:
         return ()
-    needs, statuses = required_rule_approvals(effective), []
-    for rule in rules_needing_approval(snapshot):
-        if not isinstance(rule, Environment):
-            digest = rule_digest(as_approved(rule))
-        elif rule is snapshot.environment:
-            digest = rule_digest(as_approved(rule).in_all_clusters(), effective.promotes_from)
-        else:
-            digest = baseline_digest(as_approved(rule), snapshot.rights.persons.settings)
-        count = rule_approvals(rule, needs, digest, snapshot.stack).count(snapshot.rights)
-        statuses.append(RuleStatus(rule, digest, count))
-    return tuple(statuses)
+    return tuple(rule_status(snapshot, effective, rule, repair) for rule in rules_needing_approval(snapshot))
 
 
-def _unapproved_rule(inputs: GateInput) -> Verdict | None:
+def rule_status(s: Snapshot, effective: EffectiveEnvironment, rule: RuleObject, repair: Repair | None) -> RuleStatus:
+    """A rule with its approvals. For a repair, those that have put it in force are enough."""
+    needs, digest = required_rule_approvals(effective), _digest_for(s, effective, rule, None)
+    status = RuleStatus(rule, digest, rule_approvals(rule, needs, digest, s.stack).count(s.rights))
+    if status.approved or repair is None:
+        return status
+    digest = _digest_for(s, effective, rule, repair)
+    count = count_as_sealed(rule_approvals(rule, needs, digest, s.stack), effective.baseline, s.rights)
+    return RuleStatus(rule, digest, count) if count.complete else status
+
+
+def _digest_for(s: Snapshot, effective: EffectiveEnvironment, rule: RuleObject, repair: Repair | None) -> str:
+    if not isinstance(rule, Environment):
+        return rule_digest(as_approved(rule))
+    in_force, persons = rule.status.in_force, s.rights.persons
+    if rule is s.environment:
+        path = in_force.promotes_from if in_force and repair is Repair.ROLLBACK else effective.promotes_from
+        return rule_digest(as_approved(rule).in_all_clusters(), path)
+    approved = approved_persons(rule) if repair is not None and in_force is not None else None
+    judges_as_approved = approved is not None and any(each.settings == approved.settings for each in persons.versions)
+    return last_approved_digest(rule) if judges_as_approved else baseline_digest(as_approved(rule), persons.settings)
+
+
+def _unapproved_rule(inputs: GateInput, repair: Repair | None) -> Verdict | None:
     """A verdict that blocks the promotion until each rule has an approved version; None if nothing is missing."""
-    lacking = [row for row in rule_statuses(inputs.snapshot) if not row.approved]
+    lacking = [row for row in rule_statuses(inputs.snapshot, repair) if not row.approved]
     if not lacking:
         return None
     rejected = any(row.count.rejected_by for row in lacking)

@@ -6,14 +6,14 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.common import find
-from lockflight.api.in_force import as_approved, generation_in_force
+from lockflight.api.in_force import generation_in_force
 from lockflight.api.promotion import WaitingFor
 from lockflight.api.tickets import RoleBasis, TicketApproval, TicketReading, TicketRecord, TicketStage
-from lockflight.policy.approvals.decisions import rule_approvals
 from lockflight.policy.approvals.required import required_rule_approvals
+from lockflight.policy.changes.repairs import repair_of
 from lockflight.policy.changes.ticket_roles import how_to_name_members, unprovable_roles
 from lockflight.policy.changes.tickets import current_ticket, describe_ticket, fresh_until, required_system
-from lockflight.policy.gates.rules import RuleStatus, rule_digest
+from lockflight.policy.gates.rules import rule_status
 from lockflight.policy.snapshot import GateInput, Snapshot, needs_release_and_environment
 from lockflight.policy.terms.verdicts import (
     RECHECK_INTERVAL,
@@ -44,7 +44,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         return unprovable
     if s.trusts_last_reading:
         return verdict
-    unusable, until = _why_unusable(inputs, system), reading_valid_until(s, now)
+    unusable, until = _why_unusable(inputs, system, now), reading_valid_until(s, now)
     if verdict.open and until is not None and unusable is None:
         return passed(verdict.message, retry_at=min(until, verdict.retry_at or until))
     outage = unusable or _outage(s, system)
@@ -196,7 +196,7 @@ def _within_dates(change: ChangeRequest, ticket: TicketRecord, reading: TicketRe
     return passed(f"{name} is approved and in state {reading.state}{planned}{note}", retry_at=end)
 
 
-def _why_unusable(inputs: GateInput, name: str) -> str | None:
+def _why_unusable(inputs: GateInput, name: str, now: datetime) -> str | None:
     """Why nothing counts that was read with the ChangeSystem as it is now."""
     s, system = inputs.snapshot, inputs.snapshot.change_system
     if system is None:
@@ -204,11 +204,9 @@ def _why_unusable(inputs: GateInput, name: str) -> str | None:
             f"ChangeSystem {name} does not exist in the operator's namespace, or cannot be read: the platform team "
             "creates it, or removes spec.changeControl.changeSystemRef"
         )
-    needs = required_rule_approvals(inputs.effective)
-    if not needs:
+    if not required_rule_approvals(inputs.effective):
         return None
-    digest = rule_digest(as_approved(system))
-    status = RuleStatus(system, digest, rule_approvals(system, needs, digest, s.stack).count(s.rights))
+    status = rule_status(s, inputs.effective, system, repair_of(s, now))
     return None if status.approved else f"{status.missing}: {status.approve_command}"
 
 

@@ -10,7 +10,7 @@ expressions can take exponential time. Names are compared in pairs, since ``sam`
 
 import re
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from fnmatch import fnmatchcase
 from functools import cached_property, lru_cache
@@ -54,6 +54,11 @@ CHOSEN_SESSION: Final = Cause(
     "cannot be attributed to a person, because whoever assumes this role chooses the session name",
     "sign in through Identity Center or, if an identity provider sets the session name, ask the platform team to add "
     "the role to the chart value identities.federatedRoles",
+)
+_NOT_APPROVED: Final = Cause(
+    Kind.UNATTRIBUTED,
+    "cannot be attributed to a person while the chart value identities waits for approval",
+    "ask somebody else, or have the baselines approved",
 )
 
 PROGRAMS: Final = (
@@ -177,6 +182,13 @@ class Persons:
     """The built-in forms of names together with the platform team's settings."""
 
     settings: Identities = NO_IDENTITIES  # It is frozen.
+    approved: tuple["Persons", ...] = ()
+    """While ``settings`` wait for approval: the last approved versions. The answer that lets less through applies."""
+
+    @property
+    def versions(self) -> tuple["Persons", ...]:
+        """This one, and those that have to agree with it."""
+        return (self, *self.approved)
 
     def identify(self, name: str) -> Identity:
         """Who is behind a user name, a Git author, or an account in a ticket system."""
@@ -191,11 +203,13 @@ class Persons:
         if any(re.search(pattern, address) for pattern in PROGRAMS):
             return Identity(name, "", PROGRAM, display_name)
         account = _account(address)
-        return Identity(name, self._id(address, account), self._cause(address, account), display_name)
+        identity = Identity(name, self._id(address, account), self._cause(address, account), display_name)
+        is_disputed = any(each.identify(name).kind is not identity.kind for each in self.approved)
+        return replace(identity, cause=_NOT_APPROVED) if is_disputed else identity
 
     def same(self, name: str, other: str) -> bool:
         """Whether one person may hold both names: see ``Identity.may_be``."""
-        return self.identify(name).may_be(self.identify(other))
+        return any(each.identify(name).may_be(each.identify(other)) for each in self.versions)
 
     def _id(self, address: str, account: str) -> str:
         patterned = next(

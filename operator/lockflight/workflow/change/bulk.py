@@ -34,7 +34,7 @@ from lockflight.workflow.change.gather import (
 from lockflight.workflow.change.reconcile import change_is_finished, write_change
 from lockflight.workflow.change.train import train_of
 from lockflight.workflow.gather.rule_lookup import change_systems_of
-from lockflight.workflow.gather.rule_objects import ask_rights, critical_date_freezes
+from lockflight.workflow.gather.rule_objects import ask_approver_rights, critical_date_freezes
 from lockflight.workflow.gather.snapshot import effective_environment
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
@@ -98,7 +98,7 @@ async def gather_bulk_change(deps: Deps, change: ChangeRequest) -> ChangeInputs:
         environments=effective,
         promotions=deps.store.by_index(Promotion, Index.PROMOTIONS_UNDER, None, name),
         problems=problems,
-        rights=await ask_rights(deps, ballot.questions(deps.options.persons), fresh=False),
+        rights=await ask_approver_rights(deps, ballot, effective.values(), fresh=False),
         delegations=delegations,
         irreversible=irreversible_in(assessed, effective),
         change_systems=change_systems_of(deps, effective.values(), change),

@@ -37,6 +37,7 @@ from lockflight.policy.changes.bulk import next_free_slot, schedule_conflicts
 from lockflight.policy.changes.change import observed_approvals
 from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.override import change_is_exempt, freezes_to_override
+from lockflight.policy.changes.repairs import requested_repair, with_problems_for
 from lockflight.policy.changes.risk import used_environments
 from lockflight.policy.changes.standard import check_pattern as judge_standard_change
 from lockflight.policy.changes.strategies import Reversal
@@ -62,7 +63,7 @@ from lockflight.workflow.change.scans import summarize_scans
 from lockflight.workflow.change.train import train_of
 from lockflight.workflow.gather import rule_objects, selftest
 from lockflight.workflow.gather.rule_lookup import change_systems_of
-from lockflight.workflow.gather.rule_objects import ask_rights, calendar_of, critical_date_freezes
+from lockflight.workflow.gather.rule_objects import ask_approver_rights, ask_rights, calendar_of, critical_date_freezes
 from lockflight.workflow.gather.snapshot import bulk_changes, effective_environment
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
@@ -97,7 +98,7 @@ async def gather_change(deps: Deps, change: ChangeRequest) -> ChangeInputs:
         planned, (), tuple(with_used.values()), release=release, plan_digest=digest, delegations=delegations
     )
     # Other tools act on the condition of an activity without checking again, so use fresh permissions.
-    rights = await ask_rights(deps, ballot.questions(deps.options.persons), fresh=change.spec.activity is not None)
+    rights = await ask_approver_rights(deps, ballot, with_used.values(), fresh=change.spec.activity is not None)
     debts, ratification, next_debt_check = await settle_debts(deps, planned, with_used, release, ballot, rights)
     listed = deps.store.list_cached(FreezeWindow, root, stack)
     freezes = (*listed, *critical_date_freezes(deps, stack, effective.values(), now))
@@ -320,7 +321,10 @@ def unreachable_environments(deps: Deps, change: ChangeRequest, release: Release
 
     @cache
     def effective(name: str) -> EffectiveEnvironment | None:
-        return effective_environment(deps, environments[name]) if name in environments else None
+        if (environment := environments.get(name)) is None:
+            return None
+        repair = requested_repair(change, release, environment)
+        return with_problems_for(repair, environment, effective_environment(deps, environment))
 
     passed_environments = {row.name for row in release.status.environments}
     # Emergencies may skip environments, and hotfixes take a shorter path.

@@ -324,6 +324,7 @@ async def _add_rights(deps: Deps, snapshot: Snapshot, *, fresh: bool) -> Snapsho
         ask_rights(deps, (*questions(snapshot), *scan_questions(snapshot)), fresh=fresh),
         verify_signatures(deps, snapshot),
     )
+    rights = replace(rights, persons=snapshot.rights.persons)
     return replace(await _with_record(deps, snapshot), rights=rights, signatures=signatures)
 
 

@@ -11,7 +11,7 @@ from lockflight.api import reasons
 from lockflight.api.address import address_of, cluster_of, namespace_in
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import CANARY, ENVIRONMENT_LABEL, STACK_LABEL
+from lockflight.api.common import CANARY, ENVIRONMENT_LABEL, STACK_LABEL, Tier
 from lockflight.api.deployer import home_of_account
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import ACCESS_UNTIL_ANNOTATION, AccessLevel
@@ -34,12 +34,13 @@ from lockflight.policy.changes.emergency import active_grants, grants_access, re
 from lockflight.policy.changes.emergency import next_access_change as temporary_access_next_access_change
 from lockflight.policy.records import audit_subject
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.persons import Persons
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.policy.terms.rights import Question
 from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.gather.clusters import is_in_reach, problem_with_cluster
-from lockflight.workflow.gather.rule_objects import review_access
+from lockflight.workflow.gather.rule_objects import persons_in, review_access
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
 
@@ -56,14 +57,22 @@ async def temporary_access(deps: Deps, stack: str, environment: str, *, fresh: b
         get = deps.shared_reads.of(deps.hub.get)
         read = await asyncio.gather(*(get("ChangeRequest", c.metadata.namespace, c.metadata.name) for c in changes))
         changes = tuple(c for c in read if isinstance(c, ChangeRequest))
-    return active_grants(changes, environment, deps.clock.now(), deps.options.persons)
+    if not changes:
+        return ()
+    return active_grants(changes, environment, deps.clock.now(), _persons(deps, stack, environment))
+
+
+def _persons(deps: Deps, stack: str, name: str) -> Persons:
+    environment = deps.store.get(Environment, stack, name)
+    return persons_in(deps, [environment.spec.tier] if environment is not None else Tier)
 
 
 def warn_about_refused_access(deps: Deps, stack: str, environment: str) -> None:
     """Emit an event for people whom an approved emergency names, but who may not get access."""
     now = deps.clock.now()
     for change in changes_with_access(deps, stack, environment):
-        refused = refused_subjects(change, deps.options.persons) if grants_access(change, environment, now) else {}
+        persons = _persons(deps, stack, environment)
+        refused = refused_subjects(change, persons) if grants_access(change, environment, now) else {}
         if refused:
             text = "; ".join(f"{subject} {reason}" for subject, reason in sorted(refused.items()))
             deps.events.emit(change, Severity.WARNING, reasons.ACCESS_REFUSED_TO_APPROVER, f"no access: {text}")

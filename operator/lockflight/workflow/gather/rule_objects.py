@@ -20,8 +20,9 @@ from lockflight.api.release import Boarded, Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import MOST_USES, StandardChange, StandardUse
 from lockflight.policy.approvals.ballot import Ballot
+from lockflight.policy.approvals.chart_values import persons_in_force
 from lockflight.policy.approvals.decisions import new_rule_approvals, rule_approvals
-from lockflight.policy.approvals.in_force import seal, with_seal
+from lockflight.policy.approvals.in_force import count_as_sealed, earlier_governance, seal, with_seal
 from lockflight.policy.approvals.required import (
     Count,
     RuleObject,
@@ -36,9 +37,16 @@ from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.tickets import required_system
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.environments.upstream import declared_upstream
-from lockflight.policy.gates.rules import RuleStatus, baseline_digest, last_approved_spec, rule_digest
+from lockflight.policy.gates.rules import (
+    RuleStatus,
+    baseline_digest,
+    last_approved_digest,
+    last_approved_spec,
+    rule_digest,
+)
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.baselines import baseline_for_tier
+from lockflight.policy.terms.persons import Persons
 from lockflight.policy.terms.rights import Question, Rights
 from lockflight.ports.errors import PortError
 from lockflight.workflow.gather.rule_lookup import calendar_namespaces as calendar_namespaces
@@ -63,6 +71,19 @@ async def ask_rights(deps: Deps, questions: Iterable[Question], *, fresh: bool) 
     answers = await asyncio.gather(*(_ask(deps, question, fresh=fresh) for question in different))
     answered = {q: answer for q, answer in zip(different, answers, strict=True) if answer is not None}
     return Rights(answered, persons=deps.options.persons)
+
+
+def persons_in(deps: Deps, tiers: Iterable[Tier]) -> Persons:
+    """Who counts as one person for decisions about these tiers."""
+    return persons_in_force(deps.options.persons, deps.store.list(Environment, deps.options.root_namespace), tiers)
+
+
+async def ask_approver_rights(
+    deps: Deps, ballot: Ballot[Approval], environments: Iterable[EffectiveEnvironment], *, fresh: bool
+) -> Rights:
+    """The rights with which the approvals of a change for these environments are counted."""
+    persons = persons_in(deps, (each.spec.tier for each in environments))
+    return replace(await ask_rights(deps, ballot.questions(persons), fresh=fresh), persons=persons)
 
 
 async def _ask(deps: Deps, q: Question, *, fresh: bool) -> bool | None:
@@ -210,7 +231,8 @@ async def _baseline_approvals(deps: Deps, baseline: Environment) -> tuple[dict[s
     governance = written.spec.governance if is_approved or not needs else baseline.status.governance
     needs_in_force = merge_role_counts(baseline_rule_approvals(baseline))
     stays = await stays_in_force(deps, baseline, needs_in_force, baseline_digest(as_approved(baseline), identities))
-    return _status_fields(deps, written, versions, governance, problem or "", stays=stays)
+    fields, conditions = _status_fields(deps, written, versions, governance, problem or "", stays=stays)
+    return fields | {"earlier_governance": earlier_governance(baseline, governance)}, conditions
 
 
 async def environment_rules_approved(deps: Deps, environment: Environment, effective: EffectiveEnvironment) -> bool:
@@ -221,6 +243,21 @@ async def environment_rules_approved(deps: Deps, environment: Environment, effec
         rules.append((baseline, baseline_digest(as_approved(baseline), deps.options.persons.settings)))
     for rule, digest in rules if needs else ():
         if not (await _count_approvals(deps, rule, needs, digest, fresh=True)).approved:
+            return False
+    return True
+
+
+async def allows_emergency_access(deps: Deps, environment: Environment, effective: EffectiveEnvironment) -> bool:
+    """Whether the last approved rules are in force for emergency access, which depends on no path and no server."""
+    baseline, in_force = effective.baseline, environment.status.in_force
+    if baseline is None or baseline.status.in_force is None or in_force is None:
+        return False
+    if effective.problems != effective.path_problems:
+        return False
+    own_digest = rule_digest(as_approved(environment), in_force.promotes_from)
+    for rule, digest in ((environment, own_digest), (baseline, last_approved_digest(baseline))):
+        ballot = rule_approvals(rule, required_rule_approvals(effective), digest)
+        if not count_as_sealed(ballot, baseline, await ask_rights(deps, ballot.questions(), fresh=True)).complete:
             return False
     return True
 
@@ -318,7 +355,9 @@ def _status_fields(
     }
     if not needs and find(rule.status.conditions, reasons.APPROVED) is None:
         return update, []
-    effect = "no release may enter where it applies"
+    refused = {entry.plan_digest for entry in rule.status.approvals if entry.decision != "Approved"}
+    stops_repairs = in_force is None or in_force.plan_digest in refused
+    effect = f"no {'release' if stops_repairs else 'planned release'} may enter where it applies"
     if stays and in_force is not None and versions.edit_waits:
         effect = f"version {in_force.generation} stays in force"
     elif isinstance(rule, FreezeWindow) and governance is None:

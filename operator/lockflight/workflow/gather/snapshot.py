@@ -16,6 +16,7 @@ from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.analysis.rules import metric_rules
 from lockflight.policy.analysis.servers import longest_delay
+from lockflight.policy.approvals.chart_values import persons_in_force
 from lockflight.policy.approvals.decisions import separation_unenforced
 from lockflight.policy.artifacts.rules import artifact_rules
 from lockflight.policy.audit.chain import RULE_KINDS
@@ -222,6 +223,7 @@ def _with_environment(context: ReadContext, objects: Objects, snapshot: Snapshot
         rehearsed = rollback_rehearsals(release, possible_rehearsals(context, release), tiers, effective.spec.tier)
     return replace(
         snapshot,
+        rights=Rights(persons=persons_in_force(context.options.persons, objects.baselines, [environment.spec.tier])),
         environment=environment,
         effective=effective,
         upstream=upstream,

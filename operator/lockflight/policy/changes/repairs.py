@@ -1,0 +1,72 @@
+"""Repairs: emergencies and rollbacks, which go on under the last approved rules. See ADR 0318."""
+
+from dataclasses import replace
+from datetime import datetime
+from enum import Enum, auto
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.environment import Environment
+from lockflight.api.promotion import Action
+from lockflight.api.release import Release
+from lockflight.api.routes import RouteKind
+from lockflight.policy.analysis.rules import metric_rules
+from lockflight.policy.approvals.chart_values import changed_git_hosts, changed_metrics_servers
+from lockflight.policy.changes.back_out import back_out
+from lockflight.policy.changes.route import goes_back, route_of
+from lockflight.policy.environments.urgency import is_emergency, terms_of_promotion
+from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
+from lockflight.policy.source.origin import source_of
+from lockflight.policy.terms.git_links import repository_name
+from lockflight.policy.terms.versions import version_order
+
+
+class Repair(Enum):
+    """A rollback relies on what ran in its target, but an emergency also on the path there, and on servers."""
+
+    ROLLBACK = auto()
+    EMERGENCY = auto()
+
+
+def repair_of(s: Snapshot, now: datetime) -> Repair | None:
+    """Return which kind of repair the promotion is, if any. Gate ChangeControl asks for its approvals."""
+    cover = back_out(s, now)
+    is_rollback = s.promotion.spec.action is Action.ROLLBACK or (cover is not None and cover.covered)
+    if is_rollback or (s.promotion.spec.action is Action.DEPLOY and s.release and goes_back(s, s.release)):
+        return Repair.ROLLBACK
+    is_urgent = terms_of_promotion(s) is not None or route_of(s, now).kind is RouteKind.EMERGENCY
+    return Repair.EMERGENCY if is_urgent else None
+
+
+def requested_repair(change: ChangeRequest, release: Release, environment: Environment) -> Repair | None:
+    """Return which kind of repair a change asks for, according to what the environment shows as running."""
+    targets, own = environment.targets_of(release.spec.application), version_order(release.spec.version)
+    was_there = any(each.name == environment.metadata.name for each in release.status.environments)
+    if was_there and any(version_order(each.version) > own for each in targets):
+        return Repair.ROLLBACK
+    return Repair.EMERGENCY if is_emergency(change) else None
+
+
+def with_problems_for(
+    repair: Repair | None, environment: Environment, effective: EffectiveEnvironment
+) -> EffectiveEnvironment:
+    """Keep only the problems that stop it: a rollback takes no path, and an emergency takes the approved one."""
+    if repair is None or environment.status.in_force is None:
+        return effective
+    excused = effective.path_problems if repair is Repair.ROLLBACK else effective.new_tier_problems
+    return replace(effective, problems=tuple(each for each in effective.problems if each not in excused))
+
+
+def unapproved_servers(inputs: GateInput) -> list[str]:
+    """Return the servers that judge the release, here or upstream, and whose entries in the chart await approval."""
+    s, baseline = inputs.snapshot, inputs.effective.baseline
+    if baseline is None:
+        return []
+    specs = [each.spec for each in (inputs.effective, *s.upstream.values())]
+    measuring = {rule.server for spec in specs for _, rule in metric_rules(spec)}
+    servers = [f"metrics server {name}" for name in sorted(measuring & changed_metrics_servers(baseline))]
+    source = source_of(inputs.release, s.releases_by_name)
+    host = (repository_name(source.repository or "") or "").partition("/")[0] if source else ""
+    needs_reviews = any(spec.entry is not None and spec.entry.reviews is not None for spec in specs)
+    if needs_reviews and host in changed_git_hosts(baseline):
+        servers.append(f"Git server {host}")
+    return servers
