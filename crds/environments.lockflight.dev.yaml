@@ -2269,6 +2269,40 @@ spec:
                 x-kubernetes-list-map-keys:
                 - application
                 x-kubernetes-list-type: map
+              departures:
+                description: The last removal or handover of each application, even if it has returned since.
+                items:
+                  description: The last removal or handover of an application.
+                  properties:
+                    application:
+                      description: Name of the application.
+                      maxLength: 253
+                      type: string
+                    handedOver:
+                      description: 'true: it kept running.'
+                      enum:
+                      - true
+                      type: boolean
+                    leftAt:
+                      description: When the removal or the handover began.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                    promotionUID:
+                      description: UID of its Promotion.
+                      maxLength: 64
+                      type: string
+                    version:
+                      description: The version that ran last, if that is known.
+                      maxLength: 253
+                      type: string
+                  required:
+                  - application
+                  - leftAt
+                  - promotionUID
+                  type: object
+                maxItems: 1024
+                type: array
               drift:
                 description: Targets that differ from their last promotion.
                 items:
@@ -3190,6 +3224,30 @@ spec:
                   - promotionUID
                   type: object
                 maxItems: 256
+                type: array
+              renames:
+                description: The applications of the stack that were renamed. Restrictions follow all their names.
+                items:
+                  description: An application that has taken over Helm releases of another one.
+                  properties:
+                    application:
+                      description: The application that has taken them.
+                      maxLength: 253
+                      type: string
+                    formerName:
+                      description: The application that has handed them over.
+                      maxLength: 253
+                      type: string
+                    renamedAt:
+                      description: When the new name was deployed here. Absent if it was renamed only in other environments.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                  required:
+                  - formerName
+                  - application
+                  type: object
+                maxItems: 1024
                 type: array
               returningValues:
                 description: The values that a rollback would bring back, for the last three earlier releases of each

@@ -63,6 +63,7 @@ from lockflight.api.routes import RouteRules
 from lockflight.api.routine import MAX_SCALED, ScaledWorkload
 from lockflight.api.running import RunningComponents
 from lockflight.api.scans import ScanRule
+from lockflight.api.services import MAX_REMEMBERED, Departure, Rename
 
 
 class Require(StrEnum):
@@ -679,6 +680,12 @@ class EnvironmentStatus(RuleStatus):
         None,
         description="Applications that were handed over, and those that were uninstalled, as long as promotions exist "
         "that had deployed them.",
+    )
+    renames: Annotated[tuple[Rename, ...], Field(max_length=MAX_REMEMBERED)] | None = Field(
+        None, description="The applications of the stack that were renamed. Restrictions follow all their names."
+    )
+    departures: Annotated[tuple[Departure, ...], Field(max_length=MAX_REMEMBERED)] | None = Field(
+        None, description="The last removal or handover of each application, even if it has returned since."
     )
     left_behind: Annotated[tuple[TargetStatus, ...], Field(max_length=256)] | None = Field(
         None, description="Copies that are still installed in a namespace or cluster from which their target has moved."

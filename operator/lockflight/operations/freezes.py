@@ -39,6 +39,7 @@ from lockflight.policy.calendar.freezes import ActiveFreeze, describe_frozen_tra
 from lockflight.policy.calendar.recurrence import Span
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.windows import Target, critical_freezes, freeze_occurrences, freeze_selects
+from lockflight.policy.terms.services import service_of
 
 _MAX_LISTED: Final = 400
 """Characters of a list of names."""
@@ -116,6 +117,7 @@ def unmatched(
     names, tiers = {e.metadata.name for e in environments}, {e.spec.tier.value for e in environments}
     applications = {release.spec.application for release in releases}
     applications |= {running.application for e in environments for running in e.status.targets}
+    applications |= {name for e, each in product(environments, applications) for name in service_of(e, each).names}
     parts = (
         ("environment", selector.names, names),
         ("environment in tier", [tier.value for tier in selector.tiers], tiers),
@@ -128,7 +130,7 @@ def unmatched(
     ]
     freeze = FreezeWindow(metadata=Meta(name="planned", namespace=""), spec=spec)
     targets = product(environments, applications if spec.applications else [""])
-    if any(freeze_selects(freeze, Target(e.metadata.name, e.spec.tier, name)) for e, name in targets):
+    if any(freeze_selects(freeze, Target.of(e, name)) for e, name in targets):
         yield from problems
         return
     places = listed(sorted({f"{e.metadata.name} ({e.spec.tier})" for e in environments}), _MAX_LISTED)
@@ -178,14 +180,12 @@ def still_covering(app: Session, freeze: FreezeWindow) -> list[ActiveFreeze]:
 
 def _overlap(freeze: FreezeWindow, other: FreezeWindow, environments: Sequence[Environment], root: str) -> bool:
     """Whether both select one target. Without ``environments``, whether they could."""
-    places = [
-        (e.metadata.name, e.spec.tier) for e in environments if other.metadata.namespace in (root, e.metadata.namespace)
-    ]
+    applications = (*freeze.spec.applications, *other.spec.applications) or ("",)
+    in_scope = (each for each in environments if other.metadata.namespace in (root, each.metadata.namespace))
+    targets = [Target.of(*each) for each in product(in_scope, applications)]
     if not environments:
         names = [name for each in (freeze, other) if each.spec.environments for name in each.spec.environments.names]
-        places = list(product(names or [""], Tier))
-    applications = (*freeze.spec.applications, *other.spec.applications) or ("",)
-    targets = (Target(name, tier, application) for (name, tier), application in product(places, applications))
+        targets = [Target(*each) for each in product(names or [""], Tier, applications)]
     return any(freeze_selects(freeze, target) and freeze_selects(other, target) for target in targets)
 
 

@@ -33,6 +33,7 @@ from lockflight.policy.terms.companions import Companions
 from lockflight.policy.terms.helm_history import replaced_revisions
 from lockflight.policy.terms.plan import Footprint, Plan, PlanProblem, Ref, Revision, short_digest, version_label
 from lockflight.policy.terms.rights import Rights, Signature
+from lockflight.policy.terms.services import service_of
 from lockflight.policy.terms.verdicts import Verdict, waiting
 
 if TYPE_CHECKING:
@@ -156,6 +157,14 @@ class EffectiveEnvironment:
     """Those of the ``problems`` that are about the upstream environments."""
     new_tier_problems: tuple[str, ...] = ()
     """Those of the ``path_problems`` that only environments cause which were created after this one was approved."""
+    environment: Environment | None = field(default=None, compare=False, repr=False)
+    """The Environment itself."""
+
+    def names_of(self, subject: Release | str) -> tuple[str, ...]:
+        """All names of a service here, its own first: see ``service_of``."""
+        if self.environment is None:
+            return (subject if isinstance(subject, str) else subject.spec.application,)
+        return service_of(self.environment, subject).names
 
     def calendar_namespaces(self, stack: str, root: str) -> tuple[str, ...]:
         """The namespaces in which its calendar may be, in search order."""

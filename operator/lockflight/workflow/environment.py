@@ -42,6 +42,7 @@ from lockflight.policy.environments.configuration import pending_condition
 from lockflight.policy.environments.effective import baseline_problems
 from lockflight.policy.environments.health_text import TROUBLE
 from lockflight.policy.environments.places import left_behind_condition
+from lockflight.policy.environments.service_pasts import is_departure, with_service_pasts
 from lockflight.policy.environments.settings import environment_dependents, hold_in_force
 from lockflight.policy.environments.stage import entry_requirements, exit_requirements
 from lockflight.policy.environments.upstream import upstream_environments
@@ -170,7 +171,7 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
         else environment_dependents(environment, stage, promotions, lambda e: upstream_environments(e, stage))
     )
     approvals, approved = await environment_approvals(deps, environment, effective)
-    status = environment.status.with_fields(
+    status = _with_pasts(deps, environment, stage, promotions, rows).status.with_fields(
         **(
             {
                 "observed_generation": generation,
@@ -200,6 +201,22 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
     written = await write_status(deps, environment, status, guarded=True)
     times = (next_configuration_check(deps, written, effective), next_metrics_check(deps, queries))
     return min(filter(None, times), default=None)
+
+
+def _with_pasts(
+    deps: Deps,
+    environment: Environment,
+    stack: Sequence[Environment],
+    promotions: Sequence[Promotion],
+    running: Sequence[TargetStatus],
+) -> Environment:
+    names = {each.spec.release_ref.name for each in promotions if is_departure(each)}
+    # Only the version is used, which is immutable.
+    with deps.store.without_tracking():
+        releases = {
+            name: each for name in names if (each := deps.store.get(Release, environment.metadata.namespace, name))
+        }
+    return with_service_pasts(environment, stack, promotions, running, releases)
 
 
 async def _is_still_bound(deps: Deps, environment: Environment, copy: TargetStatus) -> bool:

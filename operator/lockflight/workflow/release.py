@@ -54,10 +54,11 @@ from lockflight.policy.records import hold_entry
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.digests import release_digest
 from lockflight.policy.terms.plan import Plan, PlanProblem
+from lockflight.policy.terms.services import service_of
 from lockflight.ports.charts import ChartError, combine_errors
 from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Severity
-from lockflight.workflow.audit.release_record import adverse_events, earlier_passages, seal_adverse_events
+from lockflight.workflow.audit.release_record import adverse_events, earlier_passages, names_of, seal_adverse_events
 from lockflight.workflow.change.assess import Assessment, assess
 from lockflight.workflow.change.data_obstacles import data_obstacles
 from lockflight.workflow.change.losses import warn_of_losses, with_losses
@@ -282,7 +283,9 @@ def _open_bulk_changes(deps: Deps, release: Release) -> Iterator[BulkChangeUse]:
 
 async def _with_record(deps: Deps, release: Release) -> ReleaseStatus:
     """A new release gets what is on record for its digest, in the same write as that digest."""
-    status = with_earlier_failures(release, recorded_failures(await _last_record_of_digest(deps, release))).status
+    records = [await _last_record_of_digest(deps, release, name) for name in names_of(deps, release)]
+    failures = {each.id: each for record in reversed(records) for each in recorded_failures(record)}
+    status = with_earlier_failures(release, failures.values()).status
     return status.with_fields(earlier_passages=(await earlier_passages(deps, release))[:_MAX_ENVIRONMENTS] or None)
 
 
@@ -291,14 +294,18 @@ async def _record_failures(deps: Deps, release: Release) -> None:
         await deps.audit.seal(release.metadata.namespace, entry)
 
 
-async def _last_record_of_digest(deps: Deps, release: Release) -> AuditRecordSpec | None:
-    subject = digest_subject(release)
+async def _last_record_of_digest(deps: Deps, release: Release, application: str = "") -> AuditRecordSpec | None:
+    subject = digest_subject(release, application)
     record = await deps.audit.rule(subject.kind, subject.namespace, subject.name)
     return record.spec if record is not None else None
 
 
 async def _earlier_hold(deps: Deps, release: Release) -> Reason | None:
-    for name in names_with_hold(release):
+    with deps.store.without_tracking():
+        services = [service_of(each, release) for each in deps.store.list(Environment, release.metadata.namespace)]
+    # A version does not tell services apart, so a name that another one has reused does not count.
+    reused = {name for each in services for name in each.all_names if name not in each.names}
+    for name in names_with_hold(release, (name for each in services for name in each.names if name not in reused)):
         if (last := await deps.audit.rule(release.kind, release.metadata.namespace, name)) is not None:
             return recorded_hold(last.spec)
     return None

@@ -22,6 +22,7 @@ from lockflight.policy.calendar.windows import Target, freeze_selects
 from lockflight.policy.environments.health_text import brief_health, describe_health
 from lockflight.policy.environments.upstream import upstream_environments
 from lockflight.policy.environments.waves import current_cluster
+from lockflight.policy.terms.services import service_of
 
 _URGENCY: Final = {tone: rank for rank, tone in enumerate(Tone)}
 _TROUBLE: Final = frozenset({Tone.BAD, Tone.UNREACHABLE, Tone.DRIFT})
@@ -207,8 +208,9 @@ class Pipeline:
         for each in cell.unpromoted:
             told = Headline(each.text, Tone.QUIET if each.lower_than else Tone.PEOPLE)
             yield Note(told, is_incoming=not each.lower_than, release=each.release, version=each.version)
-        own = (environment.spec.applications or {}).get(application)
-        if own is not None and own.hold is not None and all(note.headline.tone is not Tone.HELD for note in notes):
+        held = {name for name, settings in (environment.spec.applications or {}).items() if settings.hold}
+        is_held = not held.isdisjoint(service_of(environment, application).names)
+        if is_held and all(note.headline.tone is not Tone.HELD for note in notes):
             yield Note(Headline("Application on hold", Tone.HELD))
 
     def marks(self, environment: Environment, application: str = "") -> list[Headline]:
@@ -227,7 +229,7 @@ class Pipeline:
             marks.append(Headline("Break-glass access", Tone.BAD))
         if spec.hold is not None or (ready is not None and ready.reason == reasons.HELD):
             marks.append(Headline("On hold", Tone.HELD))
-        target = Target(name, spec.tier, application)
+        target = Target.of(environment, application)
         ends = [each.end for each in (self.freezes or {}).get(name, ()) if freeze_selects(each.window, target)]
         if ends and spec.tier is not Tier.LOCAL:
             last = "lifted" if None in ends else day_or_time(max(filter(None, ends)), self.now, self.zone)

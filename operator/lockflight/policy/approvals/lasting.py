@@ -23,18 +23,18 @@ RELEASE_DIGEST_KIND: Final = "ReleaseDigest"
 _MAX_IMAGES: Final = 256
 
 
-def digest_subject(release: Release) -> AuditSubject:
-    """The subject of records about the content of a release, whichever object has it."""
-    return _subject(release)
+def digest_subject(release: Release, application: str = "") -> AuditSubject:
+    """The subject of records about the content of a release, under its application's name or this other one."""
+    return _subject(release, application)
 
 
-def rejection_subject(release: Release, environment: str) -> AuditSubject:
+def rejection_subject(release: Release, environment: str, application: str = "") -> AuditSubject:
     """The subject of the record that this content was rejected for an environment."""
-    return _subject(release, environment)
+    return _subject(release, application, environment)
 
 
-def _subject(release: Release, *scope: str) -> AuditSubject:
-    name = short_digest(canonical_digest([release.spec.application, release.status.digest, *scope]))[:32]
+def _subject(release: Release, application: str, *scope: str) -> AuditSubject:
+    name = short_digest(canonical_digest([application or release.spec.application, release.status.digest, *scope]))[:32]
     return AuditSubject(kind=RELEASE_DIGEST_KIND, namespace=release.metadata.namespace, name=name, uid=name)
 
 
@@ -107,10 +107,13 @@ def earlier_passage(
     )
 
 
-def names_with_hold(release: Release) -> tuple[str, ...]:
-    """The names under which a hold of this release may be on record: its own, then the usual one of its version."""
-    usual = f"{release.spec.application}-{release.spec.version}".lower().replace("+", "-")
-    return tuple(dict.fromkeys((release.metadata.name, usual)))
+def names_with_hold(release: Release, applications: Iterable[str] = ()) -> tuple[str, ...]:
+    """The names under which a hold of this release may be on record: its own, then the usual ones of its version.
+
+    ``applications`` are the other names of its application.
+    """
+    usual = (f"{name}-{release.spec.version}" for name in (release.spec.application, *applications))
+    return tuple(dict.fromkeys((release.metadata.name, *(name.lower().replace("+", "-") for name in usual))))
 
 
 def recorded_hold(last: AuditRecordSpec | None) -> Reason | None:

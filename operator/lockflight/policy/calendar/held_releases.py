@@ -1,9 +1,11 @@
 """What a freeze holds back: changes that are planned during it, and promotions that wait."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import product
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
+from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.policy.calendar.windows import Target, freeze_occurrences, freeze_selects
@@ -17,17 +19,19 @@ def changes_during(
     changes: Iterable[ChangeRequest],
     tiers: Mapping[Place, Tier],
     applications: Mapping[Place, str],
+    environments: Iterable[Environment] = (),
 ) -> list[ChangeRequest]:
     """Changes whose schedule overlaps the freeze, the earliest first. Raises InvalidTime.
 
-    ``tiers`` has those of all environments, ``applications`` those of all releases.
+    ``tiers`` has those of all environments, ``applications`` those of all releases. ``environments`` know their other
+    names.
     """
-    affected = []
+    affected, places = [], _Places(tiers, applications, environments)
     for change in changes:
         schedule, phase = change.spec.schedule, change.status.phase
         if schedule is None or (phase is not None and phase.ended) or _is_exempt(freeze, change):
             continue
-        targets = (target for _, target in _targets(change, tiers, applications))
+        targets = (target for _, target in places.targets(change))
         if any(freeze_selects(freeze, t) for t in targets) and _overlaps(freeze, change):
             affected.append((schedule.start, change.metadata.namespace, change.metadata.name, change))
     return [row[-1] for row in sorted(affected, key=lambda row: row[:3])]
@@ -39,15 +43,18 @@ def held_releases(
     promotions: Iterable[Promotion],
     tiers: Mapping[Place, Tier],
     applications: Mapping[Place, str],
+    environments: Iterable[Environment] = (),
 ) -> list[str]:
     """What the freeze holds back, such as ``payments-2.4.0 in payments/production``. Raises InvalidTime.
 
     These are the releases of changes that are planned during the freeze, and those that wait without a schedule.
     """
+    environments = tuple(environments)
+    places = _Places(tiers, applications, environments)
     releases = [
         f"{name} in {stack}/{target.environment}"
-        for change in changes_during(freeze, changes, tiers, applications)
-        for (stack, name), target in _targets(change, tiers, applications)
+        for change in changes_during(freeze, changes, tiers, applications, environments)
+        for (stack, name), target in places.targets(change)
         if freeze_selects(freeze, target)
     ]
     by_name = {(change.metadata.namespace, change.metadata.name): change for change in changes}
@@ -55,28 +62,38 @@ def held_releases(
         stack, spec = promotion.metadata.namespace, promotion.spec
         waits = promotion.status.phase in (None, Phase.WAITING, Phase.ON_HOLD) and spec.action is not Action.ROLLBACK
         change = by_name.get((stack, promotion.status.change or ""))
-        tier = tiers.get((stack, spec.environment_ref.name))
-        if not waits or tier is None or (change and (change.spec.schedule or _is_exempt(freeze, change))):
+        if not waits or (change and (change.spec.schedule or _is_exempt(freeze, change))):
             continue
         release = spec.release_ref.name
-        if freeze_selects(freeze, Target(spec.environment_ref.name, tier, applications.get((stack, release), ""))):
+        target = places.target((stack, spec.environment_ref.name), applications.get((stack, release), ""))
+        if target is not None and freeze_selects(freeze, target):
             releases.append(f"{release} in {stack}/{spec.environment_ref.name}")
     return list(dict.fromkeys(releases))
 
 
-def _targets(
-    change: ChangeRequest, tiers: Mapping[Place, Tier], applications: Mapping[Place, str]
-) -> Iterator[tuple[Place, Target]]:
-    """The releases or activity of the change, and where they are deployed."""
-    home, spec = change.metadata.namespace, change.spec
-    releases = [(row.stack, row.name) for row in spec.releases or ()] or [(home, spec.release or change.metadata.name)]
-    named_applications = spec.activity.applications if spec.activity else ()
-    for release in releases:
-        for environment in spec.environments:
-            tier = tiers.get((release[0], environment))
-            for application in named_applications or (applications.get(release, ""),):
-                if tier is not None:
-                    yield release, Target(environment, tier, application)
+class _Places:
+    def __init__(
+        self, tiers: Mapping[Place, Tier], applications: Mapping[Place, str], environments: Iterable[Environment]
+    ) -> None:
+        self._tiers, self._applications = tiers, applications
+        self._environments = {(each.metadata.namespace, each.metadata.name): each for each in environments}
+
+    def target(self, environment: Place, application: str) -> Target | None:
+        """None if the environment does not exist."""
+        if environment in self._environments:
+            return Target.of(self._environments[environment], application)
+        return Target(environment[1], self._tiers[environment], application) if environment in self._tiers else None
+
+    def targets(self, change: ChangeRequest) -> Iterator[tuple[Place, Target]]:
+        """The releases or activity of the change, and where they are deployed."""
+        home, spec = change.metadata.namespace, change.spec
+        own = (home, spec.release or change.metadata.name)
+        named_applications = spec.activity.applications if spec.activity else ()
+        for release in [(row.stack, row.name) for row in spec.releases or ()] or [own]:
+            applications = named_applications or (self._applications.get(release, ""),)
+            for environment, application in product(spec.environments, applications):
+                if (target := self.target((release[0], environment), application)) is not None:
+                    yield release, target
 
 
 def _is_exempt(freeze: FreezeWindow, change: ChangeRequest) -> bool:

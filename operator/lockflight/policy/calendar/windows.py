@@ -9,7 +9,9 @@ from functools import lru_cache
 from typing import Final
 
 from lockflight.api.common import ChangeType, Meta, Tier, parse_duration
+from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow, FreezeWindowSpec, Selector
+from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ChangeWindow, CriticalDate, OnHolidays, ReleaseCalendar
 from lockflight.policy.calendar.recurrence import NearestSpans, Recurrence, Span, recurrence
 from lockflight.policy.calendar.times import (
@@ -20,6 +22,7 @@ from lockflight.policy.calendar.times import (
     wall_time_to_instant,
 )
 from lockflight.policy.calendar.trains import business_days
+from lockflight.policy.terms.services import service_of
 
 FOREVER: Final = datetime.max.replace(tzinfo=UTC)
 """The end of a freeze that lasts until a person lifts it."""
@@ -49,6 +52,14 @@ class Target:
     environment: str
     tier: Tier
     application: str
+    other_names: tuple[str, ...] = ()
+    """The earlier and later names of the application."""
+
+    @classmethod
+    def of(cls, environment: Environment, subject: Release | str) -> "Target":
+        """The service of a release or an application there, with all its names."""
+        own_name, *others = service_of(environment, subject).names
+        return cls(environment.metadata.name, environment.spec.tier, own_name, tuple(others))
 
 
 def freeze_occurrences(freeze: FreezeWindow) -> FreezeOccurrences:
@@ -78,7 +89,8 @@ def freeze_selects(freeze: FreezeWindow, target: Target) -> bool:
         return False
     if selector is not None and selector.names and target.environment not in selector.names:
         return False
-    return not freeze.spec.applications or target.application in freeze.spec.applications
+    selected = freeze.spec.applications
+    return not selected or any(name in selected for name in (target.application, *target.other_names))
 
 
 # Change windows

@@ -55,7 +55,7 @@ def automatic_promotions(
         if (
             effective.spec.auto_promote
             and not effective.spec.retired
-            and hold_in_force(effective, release.spec.application) is None
+            and hold_in_force(effective, release) is None
             and not effective.problems
             and (retry is not None or (not of_release and not was_deployed_to(release, name, uids)))
             and higher_version(release, name, uids, into_environment, releases) is None

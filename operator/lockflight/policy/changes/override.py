@@ -10,6 +10,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType, RoleCount
 from lockflight.api.freezewindow import FreezeWindow, OnRunning, versions_in_force
 from lockflight.api.promotion import Promotion
+from lockflight.api.release import Release
 from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.approvals.required import Count
 from lockflight.policy.audit.chain import AuditEntry
@@ -32,7 +33,13 @@ def promotion_target(s: Snapshot) -> Target | None:
     """Return the promotion's target; None if its release or environment does not exist."""
     if s.release is None or s.effective is None:
         return None
-    return Target(s.effective.name, s.effective.spec.tier, s.release.spec.application)
+    return target_in(s.effective, s.release)
+
+
+def target_in(effective: EffectiveEnvironment, subject: Release | str) -> Target:
+    """Return ``Target.of`` for an environment with its baseline."""
+    own_name, *others = effective.names_of(subject)
+    return Target(effective.name, effective.spec.tier, own_name, tuple(others))
 
 
 def freezes_for_promotion(s: Snapshot, target: Target, now: datetime) -> FreezeStatus:

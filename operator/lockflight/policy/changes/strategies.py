@@ -9,11 +9,11 @@ from lockflight.api.changerequest import Strategy
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Phase
 from lockflight.api.release import Release
-from lockflight.policy.environments.handovers import predecessors
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.way_back import WayBack, deployments_under_change, way_back
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.plan import Plan
+from lockflight.policy.terms.services import service_of
 from lockflight.policy.terms.verdicts import Verdict, waiting
 
 _ADVICE: Final = {
@@ -151,7 +151,7 @@ def _with_surroundings(
     elsewhere = (row for row in environment.targets_of(application) if not environment.concerns(row))
     return replace(
         reversal,
-        former_name=next(iter(predecessors(environment, release)), None),
+        former_name=next(iter(service_of(environment, release).takes_over), None),
         moves_from=environment.moving_from(application),
         runs_in_other_clusters=any(
             row.verified_at and row.promotion_uid not in undoing and not environment.has_moved(row) for row in elsewhere

@@ -135,6 +135,7 @@ def merge_baseline(
         baseline,
         path_problems=path_problems,
         new_tier_problems=tuple(new_tiers.problems),
+        environment=environment,
     )
 
 

@@ -9,38 +9,24 @@ from lockflight.api.release import Release
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.progress import execution_order, has_left_changes
+from lockflight.policy.terms.services import service_of
 
 
 def former_names(environment: Environment, release: Release) -> tuple[str, ...]:
-    """The other applications that have handed over a Helm release of ``release``, in any cluster."""
-    if not environment.status.removed_targets:
-        return ()
-    application, wanted = release.spec.application, release.spec.helm_releases(environment.metadata.name)
-    names = {
-        handover.application
-        for each in environment.by_cluster()
-        for handover in each.handovers_in(each.target_namespace(application))
-        if any(kept.helm_release in wanted for kept in handover.kept_running or ())
-    }
-    return tuple(sorted(names - {application}))
+    """The released name of ``Service.handed_over_by``."""
+    return service_of(environment, release).handed_over_by
 
 
 def predecessors(environment: Environment, release: Release) -> tuple[str, ...]:
-    """The same, and those that still have to hand one over, so that both changes can be approved together."""
-    application, wanted = release.spec.application, release.spec.helm_releases(environment.metadata.name)
-    names = set(former_names(environment, release))
-    if not environment.targets_of(application):
-        places = {each.target_namespace(application) for each in environment.by_cluster()}
-        rows = (row for row in environment.status.targets if row.namespace in places)
-        names |= {row.application for row in rows if any(each.helm_release in wanted for each in row.revisions)}
-    return tuple(sorted(names))
+    """The released name of ``Service.takes_over``."""
+    return service_of(environment, release).takes_over
 
 
 def describe_takeovers(environment: Environment, release: Release) -> Iterator[str]:
     """What a deployment finds in its target that is not the running application. No standard change covers that."""
     application = release.spec.application
     namespace = environment.target_namespace(application)
-    yield from (f"takes over what runs as application {name}" for name in predecessors(environment, release))
+    yield from (f"takes over what runs as application {name}" for name in service_of(environment, release).takes_over)
     if any(each.application == application for each in environment.handovers_in(namespace)):
         yield "takes back what was handed over"
     if _has_copy_in_target(environment, application):
@@ -57,7 +43,7 @@ def is_unwatched(s: Snapshot) -> bool:
     if s.environment is None or s.release is None:
         return False
     is_copy = _has_copy_in_target(s.environment, s.release.spec.application)
-    return is_copy or bool(handed_over_at(s) or former_names(s.environment, s.release))
+    return is_copy or bool(handed_over_at(s) or service_of(s.environment, s.release).handed_over_by)
 
 
 def handed_over_at(s: Snapshot) -> datetime | None:

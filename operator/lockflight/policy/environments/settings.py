@@ -266,17 +266,17 @@ def image_registries(spec: EnvironmentSpec) -> tuple[str, ...]:
     return (spec.entry.images.registries if spec.entry and spec.entry.images else None) or ()
 
 
-def hold_in_force(effective: EffectiveEnvironment, application: str) -> HoldInForce | None:
-    """The hold that applies to ``application``; if there are several, the one with the widest scope."""
+def hold_in_force(effective: EffectiveEnvironment, application: Release | str) -> HoldInForce | None:
+    """The hold that applies to a service under any of its names; of several, the one with the widest scope."""
     base = effective.baseline.spec if effective.baseline is not None else None
     if base is not None and base.hold is not None:
         return HoldInForce(base.hold.reason, baseline=True)
     if effective.spec.hold is not None:
         return HoldInForce(effective.spec.hold.reason)
-    for spec in (base, effective.spec):
-        settings = (spec.applications or {}).get(application) if spec is not None else None
-        if settings is not None and settings.hold is not None:
-            return HoldInForce(settings.hold.reason, application, baseline=spec is base)
+    for spec in (each for each in (base, effective.spec) if each is not None):
+        held = {name: settings.hold for name, settings in (spec.applications or {}).items() if settings.hold}
+        if held and (name := next((each for each in effective.names_of(application) if each in held), None)):
+            return HoldInForce(held[name].reason, name, baseline=spec is base)
     return None
 
 

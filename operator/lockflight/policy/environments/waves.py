@@ -122,7 +122,10 @@ def targets_and_copies(
     environment: Environment, promotions: Sequence[Promotion], releases: Mapping[str, Release]
 ) -> tuple[tuple[TargetStatus, ...], tuple[TargetStatus, ...]]:
     """What runs in the environment, and what is left behind: an application runs where it was deployed last."""
-    rows, removals = _installed(environment, promotions, releases), _removals(environment, promotions)
+    rows, removals = (
+        _installed(environment, promotions, releases),
+        last_removals(environment.status.removed_targets or (), promotions),
+    )
     # One promotion reaches its clusters one after the other, which makes none of them the newer place.
     arrived_at = {row.promotion_uid: row.deployed_at for row in sorted(rows, key=lambda row: row.deployed_at)}
     targets: list[TargetStatus] = []
@@ -167,7 +170,7 @@ def removed_targets(
     environment: Environment, promotions: Sequence[Promotion], running: Iterable[TargetStatus]
 ) -> tuple[RemovedTarget, ...]:
     """The handovers, and the other removals while a promotion or a copy of the application still exists."""
-    removals, rows = _removals(environment, promotions), tuple(running)
+    removals, rows = last_removals(environment.status.removed_targets or (), promotions), tuple(running)
     for target in rows:
         removals.pop((target.application, target.namespace), None)
     if not removals:
@@ -187,9 +190,11 @@ def _without_renamed(handover: RemovedTarget, running: Iterable[TargetStatus]) -
     return handover.with_fields(kept_running=kept or None, writers=handover.writers if kept else None)
 
 
-def _removals(environment: Environment, promotions: Iterable[Promotion]) -> dict[tuple[str, str], RemovedTarget]:
-    """The last removal of each application from each namespace."""
-    removals = {(each.application, each.namespace): each for each in environment.status.removed_targets or ()}
+def last_removals(
+    shown: Iterable[RemovedTarget], promotions: Iterable[Promotion]
+) -> dict[tuple[str, str], RemovedTarget]:
+    """The last removal of each application from each namespace. ``shown`` are those in the status."""
+    removals = {(each.application, each.namespace): each for each in shown}
     for there in _by_address(each for each in promotions if each.spec.action is Action.REMOVE).values():
         for removal in filter(None, map(_removal, sorted(there, key=execution_order))):
             known = removals.get(place := (removal.application, removal.namespace))

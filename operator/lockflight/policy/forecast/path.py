@@ -21,10 +21,11 @@ from lockflight.policy.calendar.meetings import meeting_for
 from lockflight.policy.calendar.recurrence import Span
 from lockflight.policy.calendar.schedule import EntryKind, build_schedule
 from lockflight.policy.calendar.times import YEARS, InvalidTime, load_time_zone
-from lockflight.policy.calendar.windows import FOREVER, Target, critical_freezes, freeze_selects
+from lockflight.policy.calendar.windows import FOREVER, critical_freezes, freeze_selects
 from lockflight.policy.changes.automatic import higher_version
 from lockflight.policy.changes.base_release import is_behind_production
 from lockflight.policy.changes.expected_route import lacks_only_a_change, with_expected_route
+from lockflight.policy.changes.override import target_in
 from lockflight.policy.changes.replacement import with_place
 from lockflight.policy.changes.route import route_of
 from lockflight.policy.changes.route_advice import change_command
@@ -123,8 +124,7 @@ def _freezes_on_the_way(
     s: Snapshot, calendar: ReleaseCalendar, effective: EffectiveEnvironment, period: Span
 ) -> Iterator[FreezeTime]:
     """The freezes of this environment, and of no other tier, in ``period``."""
-    application = s.release.spec.application if s.release else ""
-    target = Target(effective.name, effective.spec.tier, application)
+    target = target_in(effective, s.release or "")
     for freeze in (*versions_in_force(s.freezes), *critical_freezes(calendar, period.start)):
         if freeze_selects(freeze, target) and period.start < period.end:
             yield from freeze_times(freeze, period)

@@ -8,7 +8,7 @@ from lockflight.api.address import cluster_of, namespace_in
 from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, TIER_LABEL, Tier
 from lockflight.api.deployer import tool_in
 from lockflight.policy.changes.removals import deleted_data, describe_refusal
-from lockflight.policy.environments.handovers import former_names, handed_over_at, may_take_back
+from lockflight.policy.environments.handovers import handed_over_at, may_take_back
 from lockflight.policy.environments.outage import CLUSTER_PROBLEMS
 from lockflight.policy.environments.places import how_to_regain_access, is_move_over
 from lockflight.policy.environments.revisions import is_deployed, newest_revision
@@ -18,6 +18,7 @@ from lockflight.policy.plans.immutable import describe_obstacle, describe_outcom
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.commands import promote_command
 from lockflight.policy.terms.plan import HelmStatus, Plan, PlanProblem, Revision, deployer_user
+from lockflight.policy.terms.services import service_of
 from lockflight.policy.terms.status_text import join_names
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, passed, waiting
 
@@ -167,10 +168,11 @@ def _check_place(inputs: GateInput, target: str, recheck_at: datetime) -> Verdic
     if s.promotion.spec.left_in and not is_move_over(inputs.environment, application):
         message = f"{application} is not verified in its new place, so the copy in {target} may still be needed"
         return waiting(reasons.TARGET_MOVED, f"{message}: complete the move first", recheck_at)
-    if s.adopts and (former := former_names(inputs.environment, inputs.release)):
+    former = service_of(inputs.environment, inputs.release).handed_over_by
+    if s.adopts and former:
         message = f"it has run in {name} as {former[0]}, so it cannot get a starting point: deploy a new version"
         return denied(reasons.NO_LONGER_MANAGED, message)
-    given_away = former_names(inputs.environment, inputs.release) if inputs.rollback or inputs.removal else ()
+    given_away = former if inputs.rollback or inputs.removal else ()
     if (handover := handed_over_at(s)) is not None and not may_take_back(s, handover):
         given_away = (application,)
     if not given_away:

@@ -9,8 +9,14 @@ from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.promotion import WaitingFor
 from lockflight.policy.calendar.freezes import ActiveFreeze, InvalidFreeze, freeze_key
 from lockflight.policy.calendar.times import InvalidTime
-from lockflight.policy.calendar.windows import FOREVER, Target
-from lockflight.policy.changes.override import FreezeOverride, freeze_override, freeze_permits, freezes_for_promotion
+from lockflight.policy.calendar.windows import FOREVER
+from lockflight.policy.changes.override import (
+    FreezeOverride,
+    freeze_override,
+    freeze_permits,
+    freezes_for_promotion,
+    target_in,
+)
 from lockflight.policy.environments.queue import expected_duration
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.verdicts import Verdict, passed, waiting
@@ -31,7 +37,7 @@ class _UpcomingFreezes:
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/freeze.md."""
     s = inputs.snapshot
-    target = Target(inputs.effective.name, inputs.effective.spec.tier, inputs.release.spec.application)
+    target = target_in(inputs.effective, inputs.release)
     try:
         freezes = freezes_for_promotion(s, target, now)
     except InvalidTime as problem:

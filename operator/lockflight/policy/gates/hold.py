@@ -48,15 +48,17 @@ def _is_way_out(inputs: GateInput) -> bool:
 
 def _environment_hold(inputs: GateInput) -> Verdict | None:
     """Return a verdict if the environment, or the application there, is on hold. This stops rollbacks, too."""
-    hold, name = hold_in_force(inputs.effective, inputs.release.spec.application), inputs.effective.name
+    hold, name = hold_in_force(inputs.effective, inputs.release), inputs.effective.name
     if hold is None:
         return None
     held = ((hold.baseline and inputs.effective.baseline) or inputs.environment).metadata
     command = f"lockflight -n {held.namespace} unhold --env {held.name}"
     if hold.application:
+        own_name = inputs.release.spec.application
+        service = own_name if hold.application == own_name else f"{hold.application}, another name of {own_name},"
         return waiting(
             reasons.APPLICATION_HELD,
-            f"{hold.application} is on hold in {name} ({hold.reason}): {command} --application {hold.application}",
+            f"{service} is on hold in {name} ({hold.reason}): {command} --application {hold.application}",
         )
     held_object = f"the baseline of environment {name}" if hold.baseline else f"environment {name}"
     return waiting(

@@ -176,7 +176,7 @@ def _not_automatic(way: Way, name: str, promote: str) -> DeadEnd | None:
         command = f"lockflight -n {way.stack} unhold {release.metadata.name}"
         message = f"it is on hold ({release.hold.reason}): run {command}"
         return DeadEnd(name, reasons.HELD, message)
-    if (hold := hold_in_force(effective, release.spec.application)) is not None:
+    if (hold := hold_in_force(effective, release)) is not None:
         return DeadEnd(name, reasons.HELD, f"{name} is paused ({hold.reason})", final=False)
     return None
 

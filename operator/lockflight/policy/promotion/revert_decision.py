@@ -107,8 +107,7 @@ def tries_may_reset(row: DriftStatus, interval: timedelta, now: datetime) -> boo
 def closed_gates(s: Snapshot, now: datetime) -> Sequence[str]:
     """Return the messages of closed gates. Approvals and overrides of the original change no longer count."""
     rows = evaluate(GATES, replace(s, changes=(), bulk_change=None), now)
-    application = s.release.spec.application if s.release is not None else ""
-    hold = hold_in_force(s.effective, application) if s.effective is not None else None
+    hold = hold_in_force(s.effective, s.release or "") if s.effective is not None else None
     # Only a hold on the environment counts. A release on hold may stay where it runs.
     on_hold = [f"{reasons.HOLD}: {s.promotion.spec.environment_ref.name} is on hold: {hold.reason}"] if hold else []
     return [*on_hold, *(str(row) for row in rows if not row.verdict.open)]

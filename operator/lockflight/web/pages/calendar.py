@@ -190,7 +190,9 @@ def _trial(visit: Visit, objects: ReadableObjects, stacks: Sequence[str], zone: 
     namespaces = (*stacks, visit.site.root)
     tiers = {(e.metadata.namespace, e.metadata.name): e.spec.tier for e in objects.all(Environment, stacks)}
     releases = {(r.metadata.namespace, r.metadata.name): r.spec.application for r in objects.all(Release, stacks)}
-    return changes_during(freeze, objects.all(ChangeRequest, namespaces), tiers, releases)
+    return changes_during(
+        freeze, objects.all(ChangeRequest, namespaces), tiers, releases, objects.all(Environment, stacks)
+    )
 
 
 async def _stacks(visit: Visit) -> tuple[list[str], list[str]]:

@@ -182,7 +182,9 @@ def _effects(
     yield Line(f"{period}, {nothing} starts in {names} of {scope}.", detail=detail)
     applications = {(r.metadata.namespace, r.metadata.name): r.spec.application for r in objects.all(Release, stacks)}
     changes = objects.all(ChangeRequest, (*stacks, visit.site.root))
-    held = held_releases(freeze, changes, objects.all(Promotion, stacks), tiers, applications)
+    held = held_releases(
+        freeze, changes, objects.all(Promotion, stacks), tiers, applications, objects.all(Environment, stacks)
+    )
     if held:
         count = f"{len(held)} release{'s' if len(held) > 1 else ''}"
         yield Line(f"It holds {count}{', unless deployed before' if start else ''}.", detail=_named(held))

@@ -140,7 +140,7 @@ def _moves_by_itself(objects: ReadableObjects, rules: EffectiveEnvironment, rele
     releases = [each for each in objects.all(Release, stack) if each.spec.application == release.spec.application]
     there = [each for each in objects.all(Promotion, stack) if each.spec.environment_ref.name == rules.name]
     own = [each.status.phase for each in there if each.spec.release_ref.name == release.metadata.name]
-    if release.hold or rules.problems or hold_in_force(rules, release.spec.application):
+    if release.hold or rules.problems or hold_in_force(rules, release):
         return False
     if own:
         return any(phase is None or not phase.final for phase in own)

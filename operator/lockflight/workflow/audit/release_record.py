@@ -10,7 +10,7 @@ from lockflight.api.release import EarlierPassage, Release
 from lockflight.api.release_record import AdverseEvent, RecordedPromotion
 from lockflight.policy.approvals.lasting import earlier_passage
 from lockflight.policy.changes.adverse import adverse_entries, standing_events
-from lockflight.policy.environments.handovers import predecessors
+from lockflight.policy.terms.services import names_in_stack, service_of
 from lockflight.workflow.audit.adverse_events import fates_of, shown_events
 from lockflight.workflow.runtime.deps import Deps
 
@@ -19,7 +19,15 @@ async def adverse_events(deps: Deps, release: Release, change: ChangeRequest | N
     """What stands against the release, for a decision on ``change``. The objects may be ahead of the audit trail."""
     records = await deps.audit.release_records(release.metadata.namespace)
     shown = shown_events(deps, release, besides=change)
-    return standing_events(release, records.adverse_events(release.spec.application), shown)
+    recorded = {key: each for name in names_of(deps, release) for key, each in records.adverse_events(name).items()}
+    return standing_events(release, recorded, shown)
+
+
+def names_of(deps: Deps, release: Release) -> tuple[str, ...]:
+    """The names of its application under which something may be on record about its digest."""
+    # Thousands of old releases must not wake with each environment. Promotions and changes read those anyway.
+    with deps.store.without_tracking():
+        return names_in_stack(deps.store.list(Environment, release.metadata.namespace), release)
 
 
 async def seal_adverse_events(deps: Deps, stack: str, names: Iterable[str]) -> None:
@@ -52,9 +60,15 @@ async def recorded_promotions(deps: Deps, environment: Environment, application:
 
 
 async def recorded_in_target(deps: Deps, environment: Environment, release: Release) -> tuple[RecordedPromotion, ...]:
-    """Those of the release's application and, while it is renamed, before them those of its old name."""
-    names = (*predecessors(environment, release), release.spec.application)
-    return tuple([each for name in names for each in await recorded_promotions(deps, environment, name)])
+    """Those of the release's application, and before them those under its earlier names."""
+    earlier = [
+        each
+        for name, until in service_of(environment, release).ran_as.items()
+        for each in await recorded_promotions(deps, environment, name)
+        if each.started_at <= until
+    ]
+    earlier.sort(key=lambda each: each.started_at)
+    return *earlier, *await recorded_promotions(deps, environment, release.spec.application)
 
 
 async def earlier_passages(deps: Deps, release: Release) -> tuple[EarlierPassage, ...]:

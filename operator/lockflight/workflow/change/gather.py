@@ -36,7 +36,7 @@ from lockflight.policy.changes.base_release import is_overtaken
 from lockflight.policy.changes.bulk import next_free_slot, schedule_conflicts
 from lockflight.policy.changes.change import observed_approvals
 from lockflight.policy.changes.emergency import owes_ratification
-from lockflight.policy.changes.override import change_is_exempt, freezes_to_override
+from lockflight.policy.changes.override import change_is_exempt, freezes_to_override, target_in
 from lockflight.policy.changes.repairs import requested_repair, with_problems_for
 from lockflight.policy.changes.risk import used_environments
 from lockflight.policy.changes.standard import check_pattern as judge_standard_change
@@ -383,12 +383,12 @@ def _targets_with_freezes(
         return ()
     listed = deps.store.list_cached(FreezeWindow, deps.options.root_namespace, stack)
     activity = change.spec.activity
-    applications = activity.applications if activity else (release.spec.application,) if release else ()
+    subjects: Sequence[Release | str] = activity.applications if activity else (release,) if release else ()
     targets = []
-    for name, environment in effective_environments.items():
+    for environment in effective_environments.values():
         freezes = (*listed, *critical_date_freezes(deps, stack, [environment], schedule.start))
-        rows = applications or tuple(sorted(deps.store.applications(stack))) or ("",)
-        targets += [(Target(name, environment.spec.tier, application), freezes) for application in rows]
+        rows = subjects or tuple(sorted(deps.store.applications(stack))) or ("",)
+        targets += [(target_in(environment, each), freezes) for each in rows]
     return targets
 
 

@@ -1,6 +1,7 @@
 """Write into a change what its approvers have to know besides the plan: its history, and its route."""
 
 from collections.abc import Iterator, Sequence
+from itertools import product
 
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest, ChangeRequestStatus
@@ -20,7 +21,7 @@ from lockflight.policy.changes.past import (
 )
 from lockflight.ports.errors import PortError
 from lockflight.workflow.audit.adverse_events import later_rollbacks
-from lockflight.workflow.audit.release_record import adverse_events
+from lockflight.workflow.audit.release_record import adverse_events, names_of
 from lockflight.workflow.change.context import records_of
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
@@ -71,7 +72,11 @@ async def _needs_trail(deps: Deps, change: ChangeRequest, releases: Sequence[Rel
         return True
     if any(event.type is EventType.REJECTED for event in (*history.events, *decision_events(change))):
         return False
-    subjects = (rejection_subject(release, name) for release in releases for name in change.spec.environments)
+    subjects = (
+        rejection_subject(release, environment, name)
+        for release in releases
+        for environment, name in product(change.spec.environments, names_of(deps, release))
+    )
     return any([await deps.audit.sealed(each.namespace, each.uid, AuditAction.RELEASE_REJECTED) for each in subjects])
 
 
@@ -86,8 +91,8 @@ async def _recorded_events(deps: Deps, change: ChangeRequest, releases: Sequence
         # An environment that is created later has rejected nothing so far.
         with deps.store.without_tracking():
             environments = {*change.spec.environments, *(e.metadata.name for e in deps.store.list(Environment, stack))}
-        for environment in sorted(environments):
-            subject = rejection_subject(release, environment)
+        for environment, name in product(sorted(environments), names_of(deps, release)):
+            subject = rejection_subject(release, environment, name)
             if (marker := await deps.audit.rule(subject.kind, subject.namespace, subject.name)) is None:
                 continue
             refusals = await records_of(deps, AuditAction.REFUSED) if refusals is None else refusals

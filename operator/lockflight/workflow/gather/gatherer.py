@@ -50,7 +50,7 @@ from lockflight.policy.terms.helm_history import replaced_revisions
 from lockflight.policy.terms.plan import Plan, PlanProblem, Ref, Revision, deployer_user
 from lockflight.policy.terms.rights import Signature
 from lockflight.ports.errors import GoneError, PortError, RefusedError, UnreachableError
-from lockflight.workflow.audit.release_record import adverse_events, recorded_in_target
+from lockflight.workflow.audit.release_record import adverse_events, names_of, recorded_in_target
 from lockflight.workflow.gather import clusters, live_objects, selftest
 from lockflight.workflow.gather.adoption import find_adoption_problem
 from lockflight.workflow.gather.artifacts import with_artifact_facts
@@ -346,11 +346,12 @@ async def _recorded_rejections(deps: Deps, s: Snapshot, release: Release) -> tup
     if s.standard_change is None:
         return ()
     environment = s.promotion.spec.environment_ref.name
-    subject = rejection_subject(release, environment)
-    record = await deps.audit.rule(subject.kind, subject.namespace, subject.name)
-    if record is None or was_deployed_since(release, environment, record.spec.instant):
-        return ()
-    return (record.spec.facts["changeName"],)
+    for name in names_of(deps, release):
+        subject = rejection_subject(release, environment, name)
+        record = await deps.audit.rule(subject.kind, subject.namespace, subject.name)
+        if record is not None and not was_deployed_since(release, environment, record.spec.instant):
+            return (record.spec.facts["changeName"],)
+    return ()
 
 
 async def _add_target_state(deps: Deps, objects: Objects, *, read_again: bool, cluster: str | None = None) -> Gathered:

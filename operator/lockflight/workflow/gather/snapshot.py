@@ -27,7 +27,6 @@ from lockflight.policy.changes.emergency import has_debts_for, is_emergency
 from lockflight.policy.changes.risk import rollback_rehearsals
 from lockflight.policy.changes.route import requested_route
 from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.environments.handovers import predecessors
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.targets import revisions_from_status
 from lockflight.policy.environments.waves import promotions_in
@@ -43,6 +42,7 @@ from lockflight.policy.terms.baselines import baseline_for_tier
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import Revision
 from lockflight.policy.terms.rights import ASSUMED_RIGHTS, Question, Rights
+from lockflight.policy.terms.services import service_of
 from lockflight.policy.upstream import may_have_withdrawn_results
 from lockflight.workflow.audit.adverse_events import shown_events
 from lockflight.workflow.gather.claims import other_owners
@@ -124,9 +124,7 @@ def build_snapshot(context: ReadContext, objects: Objects) -> Snapshot:
         delegations=_delegations_that_count(objects, bulk_change),
         other_promotions=other_promotions,
         environment_changes=_changes_of_promotions(context, (promotion, *other_promotions.open)),
-        changes_with_debts=changes_with_debts(
-            context.store, stack, name, release.spec.application if release else None
-        ),
+        changes_with_debts=changes_with_debts(context.store, stack, name, release),
         hotfix_changes=objects.hotfix_changes if bulk_change is None else (),
         production_environments=frozenset(each.metadata.name for each in production),
         running_in_clusters=_verified_in_clusters(production),
@@ -163,7 +161,7 @@ def with_former_names(
     """
     store, stack, name = context.store, release.metadata.namespace, environment.metadata.name
     releases = store.siblings(stack, release.spec.application)
-    for former in predecessors(environment, release):
+    for former in service_of(environment, release).takes_over:
         earlier = store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, stack, target_value(former, name))
         promotions = TargetPromotions((*promotions, *(each for each in earlier if each.status.finished_at)))
         releases = ApplicationReleases({**store.siblings(stack, former), **releases})
@@ -498,13 +496,17 @@ def helm_releases_of_others(
 
 
 def changes_with_debts(
-    store: Store, stack: str, environment: str, application: str | None
+    store: Store, stack: str, environment: str, application: Release | str | None
 ) -> tuple[ChangeRequest, ...]:
-    """The changes of a stack with open obligations for a target, from the store."""
+    """The changes of a stack with open obligations for a target, under any of its names, from the store."""
+    owing = store.by_index(ChangeRequest, Index.OWING_FOR, stack, environment)
+    stored = store.get(Environment, stack, environment) if owing else None
+    own_name = application.spec.application if isinstance(application, Release) else application
+    names = service_of(stored, application).names if stored and application else (own_name,)
     return tuple(
         change
-        for change in store.by_index(ChangeRequest, Index.OWING_FOR, stack, environment)
-        if has_debts_for(change, environment, application, _application(store, change))
+        for change in owing
+        if any(has_debts_for(change, environment, name, _application(store, change)) for name in names)
     )
 
 

@@ -110,12 +110,14 @@ def held_back(deps: Deps, freeze: FreezeWindow, namespace: str) -> list[str]:
     selected_stacks = stacks(deps) if own == namespace == root else {own if namespace == root else namespace}
     changes = [change for stack in {*selected_stacks, root} for change in deps.store.list(ChangeRequest, stack)]
     promotions = [promotion for stack in selected_stacks for promotion in deps.store.list(Promotion, stack)]
-    tiers = {
-        (stack, e.metadata.name): e.spec.tier for stack in selected_stacks for e in deps.store.list(Environment, stack)
-    }
+    environments = [each for stack in selected_stacks for each in deps.store.list(Environment, stack)]
+    tiers = {(e.metadata.namespace, e.metadata.name): e.spec.tier for e in environments}
     releases = [release for stack in selected_stacks for release in deps.store.list(Release, stack)]
     applications = {(r.metadata.namespace, r.metadata.name): r.spec.application for r in releases}
-    held = (held_releases(each, changes, promotions, tiers, applications) for each in versions_in_force([freeze]))
+    held = (
+        held_releases(each, changes, promotions, tiers, applications, environments)
+        for each in versions_in_force([freeze])
+    )
     return list(dict.fromkeys(name for names in held for name in names))
 
 

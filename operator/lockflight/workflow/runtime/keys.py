@@ -323,7 +323,8 @@ def _of_status(obj: AnyObject) -> object:
             servers = obj.status.metrics_servers, obj.status.git_servers
             soaks = tuple((row.digest, each) for row in obj.status.health or () for each in interruptions_of(row))
             places = obj.status.removed_targets, tuple((e.release, e.namespace) for e in obj.status.left_behind or ())
-            return obj.status.approvals, obj.status.governance, servers, invalid_queries(obj), drift, soaks, places
+            pasts = places, obj.status.renames, obj.status.departures
+            return obj.status.approvals, obj.status.governance, servers, invalid_queries(obj), drift, soaks, pasts
         case ReleaseCalendar():
             return obj.status.approvals, obj.status.governance
         case Cluster():

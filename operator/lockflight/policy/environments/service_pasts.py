@@ -1,0 +1,119 @@
+"""Works out the renames and departures in the status of an environment. Only ``service_of`` interprets them."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+from lockflight.api.common import Tier
+from lockflight.api.environment import Environment, RemovedTarget, TargetStatus
+from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.release import Release
+from lockflight.api.services import MAX_REMEMBERED, Departure, Rename
+from lockflight.policy.environments.waves import last_removals
+from lockflight.policy.terms.progress import execution_order, execution_start, promoted_application
+from lockflight.policy.terms.versions import is_version, version_order
+
+
+def with_service_pasts(
+    environment: Environment,
+    stack: Iterable[Environment],
+    promotions: Sequence[Promotion],
+    running: Sequence[TargetStatus],
+    releases: Mapping[str, Release],
+) -> Environment:
+    """The environment with what its promotions and the other environments have shown since its status was written.
+
+    ``running`` is what runs now. Of ``releases``, only those of the removals are needed.
+    """
+    renames = _renames(environment, stack, promotions, running)
+    renamed_at = {each.former_name: each.renamed_at for each in renames if each.renamed_at}
+    departures = [
+        each
+        for each in _departures(environment, promotions, releases)
+        # It has not left, but goes on under another name.
+        if not (each.application in renamed_at and renamed_at[each.application] >= each.left_at)
+    ]
+    status = environment.status.with_fields(
+        renames=tuple(renames[-MAX_REMEMBERED:]) or None, departures=tuple(departures[-MAX_REMEMBERED:]) or None
+    )
+    return environment.with_fields(status=status)
+
+
+def is_departure(promotion: Promotion) -> bool:
+    """Whether it has removed or handed over a service. Removing an old copy, or undoing a deployment, does not."""
+    spec, status = promotion.spec, promotion.status
+    has_removed = spec.action is Action.REMOVE and status.phase is Phase.SUCCEEDED and status.execution is not None
+    return has_removed and not (spec.left_in or promotion.rolls_back)
+
+
+def _renames(
+    environment: Environment,
+    stack: Iterable[Environment],
+    promotions: Sequence[Promotion],
+    running: Sequence[TargetStatus],
+) -> list[Rename]:
+    """Those of other environments, and then its own, oldest first. What developers try in tier Local stays there."""
+    others = (each for each in stack if each.spec.tier is not Tier.LOCAL)
+    elsewhere = (each.with_fields(renamed_at=None) for other in others for each in other.status.renames or ())
+    known = environment.status.renames or ()
+    # Earlier versions noted no renames, but the promotions of their handovers tell.
+    unnoted = (each for each in last_removals((), promotions).values() if not _is_noted(each, known))
+    new = _takeovers((*(environment.status.removed_targets or ()), *unnoted), running)
+    renames = {(each.former_name, each.application): each for each in (*elsewhere, *known, *new)}
+    return [each for _, each in sorted(renames.items(), key=lambda item: (_timestamp(item[1]), item[0]))]
+
+
+def _timestamp(rename: Rename) -> float:
+    return rename.renamed_at.timestamp() if rename.renamed_at else 0
+
+
+def _is_noted(handover: RemovedTarget, renames: Iterable[Rename]) -> bool:
+    times = (each.renamed_at for each in renames if each.former_name == handover.application)
+    return any(renamed_at is not None and renamed_at >= handover.removed_at for renamed_at in times)
+
+
+def _takeovers(handovers: Iterable[RemovedTarget], running: Sequence[TargetStatus]) -> Iterator[Rename]:
+    for handover in handovers:
+        kept = {each.helm_release for each in handover.kept_running or ()}
+        for row in running if kept else ():
+            has_followed = row.namespace == handover.namespace and row.deployed_at >= handover.removed_at
+            has_taken = row.verified_at is not None and any(each.helm_release in kept for each in row.revisions)
+            if has_followed and has_taken and row.application != handover.application:
+                yield Rename(former_name=handover.application, application=row.application, renamed_at=row.deployed_at)
+
+
+def _departures(
+    environment: Environment, promotions: Sequence[Promotion], releases: Mapping[str, Release]
+) -> list[Departure]:
+    """The last of each application, oldest first. It stays after a return, which may be rolled back."""
+    last = {each.application: each for each in environment.status.departures or ()}
+    for promotion in sorted(filter(is_departure, promotions), key=execution_order):
+        application, left_at = promoted_application(promotion), execution_start(promotion)
+        known = last.get(application)
+        if known is None or (known.promotion_uid != promotion.metadata.uid and known.left_at <= left_at):
+            last[application] = Departure(
+                application=application,
+                version=_last_version(environment, promotion, releases),
+                left_at=left_at,
+                promotion_uid=promotion.metadata.uid,
+                handed_over=promotion.spec.hands_over or None,
+            )
+    # Earlier versions noted no departures, and their promotions may be gone.
+    existing = {each.metadata.uid for each in promotions}
+    for removal in reversed(environment.status.removed_targets or ()):
+        is_back = bool(environment.targets_of(removal.application))
+        if not (removal.application in last or removal.promotion_uid in existing or removal.rollback or is_back):
+            last[removal.application] = Departure(
+                application=removal.application,
+                left_at=removal.removed_at,
+                promotion_uid=removal.promotion_uid,
+                handed_over=bool(removal.kept_running) or None,
+            )
+    return sorted(last.values(), key=lambda each: (each.left_at, each.application))
+
+
+def _last_version(environment: Environment, removal: Promotion, releases: Mapping[str, Release]) -> str | None:
+    """The highest that the status still shows from before the removal, or else that of the release that it names."""
+    rows = environment.targets_of(promoted_application(removal))
+    before = [row for row in rows if row.deployed_at <= execution_start(removal)]
+    shown = [*(row.version for row in before), *(each.version for row in before for each in row.components or ())]
+    release = releases.get(removal.spec.release_ref.name)
+    return max(filter(is_version, shown), key=version_order, default=release.spec.version if release else None)

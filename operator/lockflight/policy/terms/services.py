@@ -1,0 +1,126 @@
+"""Which service is this? The one answer: all of its names, and whether it has left an environment. See ADR 0327.
+
+Whatever restricts a service asks here. Whatever permits something goes by the name in the release alone.
+"""
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Final
+
+from lockflight.api.environment import Environment
+from lockflight.api.release import Release
+from lockflight.api.services import Departure, Rename
+
+_STILL: Final = datetime.max.replace(tzinfo=UTC)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Service:
+    """An application in one environment, with its past."""
+
+    names: tuple[str, ...]
+    """Its own name, then its earlier and later ones, unless another service runs here under one of them."""
+    all_names: tuple[str, ...]
+    """The same with those that were reused. For what is recorded about a digest, which tells services apart."""
+    ran_as: Mapping[str, datetime]
+    """Its earlier names in this environment, each with the time until which what happened under it is its past."""
+    takes_over: tuple[str, ...]
+    """The applications whose Helm releases the release would take, whether or not they are handed over yet."""
+    handed_over_by: tuple[str, ...]
+    """Those of them that are."""
+    absence: Departure | None
+    """How it has left under any of its names, unless it has been verified here since."""
+
+
+def service_of(environment: Environment, subject: Release | str) -> Service:
+    """The service of a release, or of an application. Only a release tells of a rename that is yet to happen."""
+    application = subject if isinstance(subject, str) else subject.spec.application
+    handed_over_by, takes_over = ((), ()) if isinstance(subject, str) else _previous_owners(environment, subject)
+    renames = (
+        *(environment.status.renames or ()),
+        *(Rename.model_construct(former_name=name, application=application, renamed_at=_STILL) for name in takes_over),
+    )
+    names = _connected(application, _without_reused(environment, renames))
+    return Service(
+        names=names,
+        all_names=_connected(application, renames),
+        ran_as=_earlier_names(application, renames),
+        takes_over=takes_over,
+        handed_over_by=handed_over_by,
+        absence=_absence(environment, names),
+    )
+
+
+def names_in_stack(environments: Iterable[Environment], release: Release) -> tuple[str, ...]:
+    """``all_names`` in any of the environments of its stack."""
+    names = (name for each in environments for name in service_of(each, release).all_names)
+    return tuple(dict.fromkeys((release.spec.application, *names)))
+
+
+def describe_absence(absence: Departure) -> str:
+    """Such as "payments 1.1.0 was removed on 2027-02-22"."""
+    what = " ".join(filter(None, (absence.application, absence.version)))
+    return f"{what} was {'handed over' if absence.handed_over else 'removed'} on {absence.left_at:%Y-%m-%d}"
+
+
+def _previous_owners(environment: Environment, release: Release) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Who has handed over a Helm release of ``release`` in any cluster; and the same with those who still have to."""
+    application = release.spec.application
+    runs_here = bool(environment.targets_of(application))
+    if runs_here and not environment.status.removed_targets:
+        return (), ()
+    wanted = release.spec.helm_releases(environment.metadata.name)
+    places = {each.target_namespace(application) for each in environment.by_cluster()}
+    handovers = (each for place in places for each in environment.handovers_in(place))
+    done = {each.application for each in handovers if any(r.helm_release in wanted for r in each.kept_running or ())}
+    done.discard(application)
+    rows = () if runs_here else (row for row in environment.status.targets if row.namespace in places)
+    due = {row.application for row in rows if any(each.helm_release in wanted for each in row.revisions)}
+    return tuple(sorted(done)), tuple(sorted(done | due))
+
+
+def _without_reused(environment: Environment, renames: Sequence[Rename]) -> list[Rename]:
+    """One service cannot run twice, so an old name that runs beside a later one belongs to another service."""
+    running = {row.application for row in environment.status.targets} if renames else set()
+    steps = [(each.former_name, each.application) for each in renames]
+
+    def is_reused(rename: Rename) -> bool:
+        old = rename.former_name
+        return old in running and not running.isdisjoint(_reachable(rename.application, steps) - {old})
+
+    return [each for each in renames if not is_reused(each)]
+
+
+def _connected(application: str, renames: Sequence[Rename]) -> tuple[str, ...]:
+    forward = [(each.former_name, each.application) for each in renames]
+    names = _reachable(application, [*forward, *((new, old) for old, new in forward)])
+    return application, *sorted(names - {application})
+
+
+def _reachable(start: str, steps: Collection[tuple[str, str]]) -> set[str]:
+    found = {start}
+    while further := {end for begin, end in steps if begin in found} - found:
+        found |= further
+    return found
+
+
+def _earlier_names(application: str, renames: Iterable[Rename]) -> dict[str, datetime]:
+    here = ((each.renamed_at, each.former_name, each.application) for each in renames if each.renamed_at)
+    until = {application: _STILL}
+    for renamed_at, old, new in sorted(here, reverse=True):
+        if new in until and renamed_at <= until[new]:
+            until.setdefault(old, renamed_at)
+    del until[application]
+    return until
+
+
+def _absence(environment: Environment, names: Sequence[str]) -> Departure | None:
+    departures = [each for each in environment.status.departures or () if each.application in names]
+    if not departures:
+        return None
+    running = {row.application for row in environment.status.targets if row.verified_at}
+    if not running.isdisjoint(names):
+        # While it runs under another name, only its own can have left.
+        departures = [each for each in departures if each.application == names[0] and names[0] not in running]
+    return max(departures, key=lambda each: each.left_at, default=None)
