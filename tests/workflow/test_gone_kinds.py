@@ -6,7 +6,7 @@ from lockflight.adapters.helm_program import Capabilities
 from lockflight.ports.helm import HelmJob, Rendered
 from tests.fakes.helm import rendering
 from tests.workflow.terminal import run_as
-from tests.workflow.world import INTEGRATION, FakeWorld
+from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld
 
 APP, TARGET, KIND = "payments-app", "payments-integration", ("old.example.com", "Scrape")
 WORKLOAD = {"template": {"spec": {"containers": [{"name": "app", "image": "registry.example/app@sha256:" + "a" * 64}]}}}
@@ -67,3 +67,30 @@ async def test_after_a_failed_back_out_the_board_has_the_version_of_the_live_obj
 def test_a_kind_is_not_gone_if_it_has_another_version_or_its_api_does_not_answer() -> None:
     cluster = Capabilities("v1.37", ("new.example.com/v2/Scrape",), silent_groups=frozenset({"slow.example.com"}))
     assert cluster.lacks([KIND, ("new.example.com", "Scrape"), ("slow.example.com", "Scrape")]) == {KIND}
+
+
+async def test_nobody_is_promised_a_way_back_to_a_workload_whose_kind_is_gone(fake: FakeWorld) -> None:
+    fake.helm._render = with_scrape
+    await fake.environment("production", PRODUCTION)
+    for version, strategy, values in (("1.0.0", "Uninstall", {"scrape": WORKLOAD}), ("1.1.0", "HelmRollback", {})):
+        release = await fake.release(version, values={"app": values})
+        await fake.change(f"chg-{version}", release, strategy)
+        promotion = await fake.promote(release, "production")
+        await fake.settle()
+        await fake.approve(f"chg-{version}")
+        if strategy == "HelmRollback":
+            fake.helm.gone.add(KIND)
+        await fake.settle()
+    assert await fake.gate(promotion, "RollbackPlan") == "NoRollbackTarget"
+    assert "no longer has the kind of Scrape/web" in str(await fake.status("ChangeRequest", "chg-1.1.0"))
+
+
+async def test_a_rollback_to_it_waits_until_the_kind_is_back(fake: FakeWorld) -> None:
+    await retire(fake, WORKLOAD)
+    await deploy(fake, "1.1.0")
+    rollback = await fake.promote("payments-1.0.0", "integration", name="back", action="Rollback")
+    await fake.settle()
+    assert await fake.gate(rollback, "RollbackPlan") == "NoRollbackTarget"
+    fake.helm.gone.clear()
+    await fake.advance(minutes=2)
+    assert await fake.phase(rollback) == "Succeeded"

@@ -38,7 +38,7 @@ from lockflight.api.common import (
     rules,
     validations,
 )
-from lockflight.api.configuration import ConfigurationRows, ReturningValuesRows
+from lockflight.api.configuration import ConfigurationRows, ReturningValues, ReturningValuesRows
 from lockflight.api.deployer import Deployer
 from lockflight.api.environment_rules import (
     Access,
@@ -899,6 +899,10 @@ class Environment(Versioned):
     def target_of(self: Self, application: str) -> TargetStatus | None:
         """What runs of ``application`` in the selected cluster."""
         return next((row for row in self.targets if row.application == application), None)
+
+    def values_returning_with(self, release: str) -> ReturningValues | None:
+        """The earlier values that a rollback to the release would bring back, if the status names any."""
+        return next((each for each in self.status.returning_values or () if each.release == release), None)
 
     def targets_of(self: Self, application: str) -> tuple[TargetStatus, ...]:
         """What runs of ``application`` in all clusters, whichever is selected. They differ while it is rolled out."""

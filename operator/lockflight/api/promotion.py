@@ -267,6 +267,11 @@ class PlanStatus(Schema):
         None, description="What it and its rollback remove of what runs, the worst first. Not part of digest."
     )
 
+    @property
+    def uses_secrets(self) -> bool:
+        """Whether a component takes values from a Secret."""
+        return any(source.startswith("Secret ") for each in self.components for source in each.values_from)
+
 
 class Execution(Schema):
     """The intended deployment, recorded before Helm starts."""

@@ -24,7 +24,7 @@ from lockflight.cli.options import DURATION, application_argument, environment_o
 from lockflight.cli.promote import ensure_promotion
 from lockflight.cli.release_builder import ReleaseRequest, build_release
 from lockflight.cli.release_options import Content, content_options
-from lockflight.cli.rollback import note_scaling, runs_there
+from lockflight.cli.rollback import current_values_option, note_scaling, runs_there
 from lockflight.operations.emergencies import (
     NOT_ASSESSED,
     Emergency,
@@ -35,10 +35,12 @@ from lockflight.operations.emergencies import (
     promote_for_tests,
 )
 from lockflight.operations.rollbacks import (
+    Retreat,
     RollbackRequest,
     choose_retreat,
     expected_reversals,
     plan_to_undo,
+    with_current_values,
 )
 from lockflight.policy.changes.asked import roles_asked
 from lockflight.policy.changes.obstacles import HEADING, describe_closed_gates
@@ -89,18 +91,23 @@ def _common(command: Callable[..., None]) -> Callable[..., None]:
 @emergency.command()
 @application_argument
 @click.option("--to", metavar="RELEASE", help="Release to roll back to. [default: the previous verified one]")
+@current_values_option
 @_common
 def rollback(app: App, *, environment: str, application: str | None, to: str | None, **given: Any) -> None:
     """Roll back to the previous release, or uninstall a first deployment.
 
     APPLICATION is optional if only one runs in the environment.
     """
-    target, action = get(app, Environment, environment), Action.ROLLBACK
+    target = get(app, Environment, environment)
     if to:
-        release = get(app, Release, to)
+        returning = target.values_returning_with(to)
+        retreat = Retreat(action=Action.ROLLBACK, release=get(app, Release, to), change=None, returning=returning)
     else:
         retreat = choose_retreat(app, target, runs_there(app, target, application), is_emergency=True)
-        release, action = retreat.release, retreat.action
+    retreat = with_current_values(retreat) if given["current_values"] else retreat
+    release, action = retreat.release, retreat.action
+    if retreat.warning:
+        output.note(f"! {retreat.warning}")
     if action is Action.REMOVE:
         output.note(f"the rollback plan of {release.metadata.name} is to uninstall it; its data stays")
     else:
@@ -120,7 +127,8 @@ def remove(app: App, *, application: str, environment: str, **given: Any) -> Non
 def _take_back(app: App, release: Release, target: Environment, action: Action, given: Mapping[str, Any]) -> None:
     drafted = plan_to_undo(app, RollbackRequest(action, release, target, steps=tuple(given["steps"])))
     plan = {"strategy": given["strategy"], "steps": list(given["steps"])} if given["strategy"] else drafted
-    _raise(app, _request(app, release, target, action, plan, given), given["timeout"])
+    request = _request(app, release, target, action, plan, given)
+    _raise(app, request, given["timeout"], current_values=given.get("current_values", False))
 
 
 @emergency.command(cls=ReportsCommand)
@@ -221,7 +229,7 @@ def _request(
     )
 
 
-def _raise(app: App, request: Emergency, timeout: timedelta) -> None:
+def _raise(app: App, request: Emergency, timeout: timedelta, *, current_values: bool = False) -> None:
     """Create the change and the promotions, and print the command that approves the change."""
     release, target, action = request.release, request.target, request.action
     way = environments_to_pass(app, request)
@@ -229,7 +237,9 @@ def _raise(app: App, request: Emergency, timeout: timedelta) -> None:
     _show(app, change, CHANGE_REQUEST.plural, result)
     name = change["metadata"]["name"]
     reason = None if action is Action.DEPLOY else request.reason
-    promotion, result = ensure_promotion(app, release.metadata.name, target.metadata.name, name, action, reason)
+    promotion, result = ensure_promotion(
+        app, release.metadata.name, target.metadata.name, name, action, reason, current_values=current_values
+    )
     _show(app, promotion, PROMOTION.plural, result)
     for test, result in promote_for_tests(app, release.metadata.name, way):
         _show(app, test, PROMOTION.plural, result)

@@ -22,10 +22,14 @@ from lockflight.cli.options import confirm, environment_option, yes_option
 from lockflight.cli.promote import ensure_promotion, note_next_step
 from lockflight.operations.objects import invalid
 from lockflight.operations.rollbacks import RollbackRequest as RollbackRequest
-from lockflight.operations.rollbacks import choose_retreat, copy_in, ensure_change
+from lockflight.operations.rollbacks import choose_retreat, copy_in, ensure_change, with_current_values
 from lockflight.operations.rollbacks import ran_before as ran_before
 from lockflight.operations.rollbacks import runs_there as runs_there
 from lockflight.policy.changes.routine import scaled_by_hand_in
+
+current_values_option = click.option(
+    "--current-values", is_flag=True, help="Keep today's values of the environment. [default: those of that time]"
+)
 
 
 def _request(action: Action, release: Release, target: Environment, fields: dict[str, Any]) -> RollbackRequest:
@@ -63,6 +67,7 @@ def _common(command: Callable[..., None]) -> Callable[..., None]:
 @click.command(cls=Command)
 @_common
 @click.option("--to", metavar="RELEASE", help="Release to roll back to. [default: the previous verified one]")
+@current_values_option
 @yes_option
 def rollback(
     app: App, *, application: str, environment: str, to: str | None, change: str | None, yes: bool, **given: Any
@@ -76,13 +81,16 @@ def rollback(
     target = get(app, Environment, environment)
     running = runs_there(app, target, application)
     retreat = choose_retreat(app, target, running, get(app, Release, to) if to else None)
-    request = _request(retreat.action, retreat.release, target, given)
+    retreat = with_current_values(retreat) if given["current_values"] else retreat
+    request = replace(_request(retreat.action, retreat.release, target, given), current_values=given["current_values"])
     origin = "" if running.release == retreat.release.metadata.name else f" from {running.release}"
     question = f"Roll {running.application} in {environment} back{origin} {retreat.describe(running)}?"
     if request.removes:
         output.note(f"the rollback plan of change {retreat.change} is to uninstall {running.release}; its data stays")
     else:
         note_scaling(target, running.application)
+    if retreat.warning:
+        output.note(f"! {retreat.warning}")
     # Scripts, which have no terminal, need no --yes: an incident is no time to find out.
     if app.terminal() and not confirm(app, question, yes=yes):
         output.note("nothing was changed")
@@ -146,7 +154,14 @@ def _create_promotion(app: App, request: RollbackRequest, change: str | None) ->
             output.show_object(app, created, CHANGE_REQUEST.plural, "created")
     release, environment = request.release.metadata.name, request.target.metadata.name
     promotion, result = ensure_promotion(
-        app, release, environment, name, request.action, request.reason, request.removal
+        app,
+        release,
+        environment,
+        name,
+        request.action,
+        request.reason,
+        request.removal,
+        current_values=request.current_values,
     )
     output.show_object(app, promotion, PROMOTION.plural, result)
     if app.as_data:

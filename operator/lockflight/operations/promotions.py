@@ -47,6 +47,8 @@ def ensure_promotion(  # noqa: PLR0913
     action: Action,
     reason: str | None = None,
     removal: RemovalOptions | None = None,
+    *,
+    current_values: bool = False,
 ) -> tuple[Manifest, str]:
     """Create the promotion if needed. Returns it with ``created`` or ``unchanged``.
 
@@ -59,6 +61,7 @@ def ensure_promotion(  # noqa: PLR0913
         "environmentRef": {"name": environment_name},
         "action": action.value,
         **({"removal": removal.dump()} if removal else {}),
+        **({"currentValues": True} if current_values else {}),
     }
     if reason := (reason or "").strip():
         spec["reason"] = reason
@@ -66,6 +69,7 @@ def ensure_promotion(  # noqa: PLR0913
         peers = list_all(app, Promotion, app.namespace)
         existing = _existing_promotion(app, peers, release, environment, action, removal, change)
         if isinstance(existing, Promotion):
+            _check_same_values(app, existing, current_values=current_values)
             _check_same_change(existing, change)
             return app.api.get(PROMOTION, app.namespace, existing.metadata.name), "unchanged"
         if existing is not None:
@@ -204,6 +208,20 @@ def _refuse_rollback_to_running(
                 f"change of values, restore them, then run {again}"
             )
             raise CliError(msg)
+
+
+def _check_same_values(app: Session, existing: Promotion, *, current_values: bool) -> None:
+    """Raise CliError if a rollback is open, or has been done, with other values than those that are asked for."""
+    name, spec = existing.metadata.name, existing.spec
+    if bool(spec.current_values) == current_values or (has_ended(existing) and not current_values):
+        return
+    values = "today's" if spec.current_values else "the earlier"
+    if has_ended(existing):
+        again = app.command(f"promote {spec.release_ref.name} --env {spec.environment_ref.name}")
+        msg = f"promotion {name} has rolled back already, with {values} values"
+        raise CliError(msg, advice=f"to deploy today's, run {again}")
+    msg = f"promotion {name} is open, and rolls back with {values} values"
+    raise CliError(msg, advice=f"run {app.command(f'abort {name}')} first")
 
 
 def _check_same_change(existing: Promotion, change: str | None) -> None:

@@ -8,6 +8,7 @@ from pydantic import ValidationError
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest, ChangeRequestSpec, Strategy
 from lockflight.api.common import ChangeType, Ref
+from lockflight.api.configuration import ReturningValues
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
@@ -53,6 +54,7 @@ class RollbackRequest:
     steps: tuple[str, ...] = ()
     security: str | None = None
     removal: RemovalOptions | None = None
+    current_values: bool = False
 
     @property
     def removes(self) -> bool:
@@ -70,6 +72,13 @@ class Retreat:
     """The change that covers it, so that nobody has to approve it."""
     restores_values: bool = False
     """Whether ``release`` keeps running, with the values that it had before."""
+    returning: ReturningValues | None = None
+    """The environment's earlier values that come back with ``release``."""
+
+    @property
+    def warning(self) -> str | None:
+        """What whoever orders it has to know about those values."""
+        return describe_returning(self.release, self.returning) if self.returning else None
 
     def describe(self, running: TargetStatus) -> str:
         """What follows "roll back", such as "to payments-1.0.0"."""
@@ -77,6 +86,26 @@ class Retreat:
         if self.action is Action.REMOVE:
             return f"by uninstalling {name} from {running.namespace}"
         return f"to the earlier values of {name}" if self.restores_values else f"to {name}"
+
+
+def describe_returning(release: Release, values: ReturningValues) -> str:
+    """The warning for a rollback to the release."""
+    warning = f"the rollback brings back the earlier values of {values}"
+    return warning if release.spec.adopts else f"{warning}: to keep today's, roll back with --current-values"
+
+
+def with_current_values(retreat: Retreat) -> Retreat:
+    """The same way back with today's values of the environment. Raises CliError if it cannot take them."""
+    name = retreat.release.metadata.name
+    if retreat.action is Action.REMOVE or retreat.restores_values:
+        plan = f"uninstalls {name}" if retreat.action is Action.REMOVE else f"only restores the values of {name}"
+        msg = f"this rollback {plan}"
+        raise CliError(msg, advice="leave out --current-values, or name an earlier release with --to")
+    if retreat.release.spec.adopts is not None:
+        msg = f"{name} was adopted, so it only returns with its own values"
+        raise CliError(msg, advice="leave out --current-values, or deploy a fix")
+    needs_own_change = retreat.returning is not None and retreat.returning.pending
+    return replace(retreat, returning=None, change=None if needs_own_change else retreat.change)
 
 
 def choose_retreat(
@@ -104,7 +133,12 @@ def choose_retreat(
         app.note(f"! change {cover} has only changed values: to restore those, without an approval, run {command}")
     release = to or ran_before(app, target, running)
     refuse_closed_way(app, target, running, release)
-    return Retreat(action=Action.ROLLBACK, release=release, change=covering_change(app, target, running, release))
+    return Retreat(
+        action=Action.ROLLBACK,
+        release=release,
+        change=covering_change(app, target, running, release),
+        returning=target.values_returning_with(release.metadata.name),
+    )
 
 
 def _is_undone_by_uninstalling(

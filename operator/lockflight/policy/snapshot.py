@@ -346,10 +346,10 @@ class Snapshot:
     """The latest promotions to the target according to the audit trail. Only the operator knows them."""
     companions: Companions | None = None
     """Before the deployment: the releases that belong together with this one."""
-    returning_values: ReturningValues | None = None
+    returning_values: ReturningValues | PlanProblem | None = None
     """Before a rollback: how the values of its revisions differ from today's. Only the operator knows."""
-    gone_objects: Mapping[str, bool] = field(default_factory=dict)
-    """Before the start: the objects of the way back whose kind is gone, and whether each is a workload."""
+    cannot_return: str | None = None
+    """Before the start: why today's cluster cannot hold the objects of the way back."""
 
     @property
     def assumptions(self) -> frozenset[str]:

@@ -76,7 +76,7 @@ from lockflight.workflow.gather.ladder import (
 from lockflight.workflow.gather.passages import current_targets_and_copies
 from lockflight.workflow.gather.rule_objects import environment_approvals, missing_calendar
 from lockflight.workflow.gather.snapshot import effective_environment
-from lockflight.workflow.live.configuration import check_configuration, next_configuration_check
+from lockflight.workflow.live.configuration import check_configuration, last_returning_values, next_configuration_check
 from lockflight.workflow.live.unauthorized import break_glass_condition
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
@@ -185,6 +185,7 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
                 "health": tuple(each for each in environment.status.health or () if each.application in known) or None,
                 "unreachable_clusters": unreachable_clusters(deps, environment, effective.spec.deployer),
                 "configuration": configuration,
+                "returning_values": last_returning_values(deps, environment),
                 "running": listed(running) or None,
                 "removed_targets": removed_targets(environment, promotions, (*rows, *copies)) or None,
                 "left_behind": tuple(left_behind[:_MAX_LEFT_BEHIND]) or None,

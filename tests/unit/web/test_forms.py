@@ -162,6 +162,21 @@ async def test_a_form_writes_what_its_command_writes_once_and_in_the_name_of_the
     assert (await browser.get(reload.address)).status == 200
 
 
+@pytest.mark.parametrize("path", [ROLLBACK, EMERGENCY])
+async def test_a_rollback_names_the_values_that_return_and_offers_todays(api: KubeApi, opened: Open, path: str) -> None:
+    returning = {"release": "payments-2.2.0", "pointers": ["/password"], "count": 1, "fromSecrets": 1}
+    api.get("Environment", "payments", "production")["status"]["returningValues"] = [returning]
+    browser, before = await opened("jo"), specs(api.objects)
+    page = await show(browser, path)
+    assert "The earlier values of /password (from a Secret) come back" in page.text
+    page = await show(browser, re.search(rf'href="{BASE}([^"]*)">Keep today', page.source)[1])
+    assert "come back" not in page.text
+    await send(browser, page, **FORMS[path])
+    assert [spec["currentValues"] for spec in written(before, api.objects).values() if "environmentRef" in spec] == [
+        True
+    ]
+
+
 async def test_a_form_says_what_is_still_missing(opened: Open) -> None:
     browser = await opened("jo")
     text = (await show(browser, PROMOTE)).text

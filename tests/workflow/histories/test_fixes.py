@@ -84,6 +84,17 @@ async def test_a_mistake_uses_up_no_version(adopted):
     assert all(each.spec.adopts for each in adopted.cluster.everything() if each.kind == "Release")
 
 
+async def test_a_release_that_would_destroy_its_way_back_cannot_promise_one(adopted):
+    fix = await adopted.build("payments", "1.4.1", type="Hotfix", basedOn={"name": BASE})
+    incident = {"id": "INC-1", "severity": "Sev1", "openedAt": "2027-01-15T00:00:00Z"}
+    await adopted.change("inc", fix, "HelmRollback", type="Emergency", incident=incident)
+    promotion = await adopted.promote(fix, "production")
+    await adopted.settle()
+
+    assert await adopted.gate(promotion, "RollbackPlan") == "NoRollbackTarget"
+    assert "uninstalls Helm release api-production" in await adopted.run("jo", f"why {promotion}", exit_code=None)
+
+
 async def test_the_operator_names_what_a_release_from_git_would_lose(adopted):
     fix = await adopted.build("payments", "1.4.1", type="Hotfix", basedOn={"name": BASE})
 

@@ -156,7 +156,10 @@ def _rollback(member: Member, environment: str) -> Item:
         return f"promotion {promotion['metadata']['name']} {result}{waits}"
 
     text = f"roll {environment} back {retreat.describe(running)}" + (f", under change {change}" if change else "")
-    topics = ("no change covers its rollback anymore, so a new one has to be approved",) if needs_change else ()
+    topics: tuple[str, ...] = (
+        ("no change covers its rollback anymore, so a new one has to be approved",) if needs_change else ()
+    )
+    topics += (retreat.warning,) if retreat.warning else ()
     return replace(item(text), act=act, topics=topics, basis=(running.promotion_uid, release.metadata.uid))
 
 

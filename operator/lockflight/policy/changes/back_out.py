@@ -16,8 +16,14 @@ from lockflight.policy.changes.strategies import Reversal
 from lockflight.policy.environments.places import copies_of
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.urgency import terms_of_promotion
-from lockflight.policy.environments.way_back import deployments_under_change, release_before, way_back
+from lockflight.policy.environments.way_back import (
+    changed_only_values,
+    deployments_under_change,
+    release_before,
+    way_back,
+)
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
+from lockflight.policy.terms.plan import PlanProblem
 from lockflight.policy.terms.progress import execution_order, failed_watch, promoted_application
 from lockflight.policy.terms.versions import version_order
 
@@ -232,6 +238,21 @@ def _why_it_does_not_undo(s: Snapshot, change: str, environment: str, deployed: 
             f"change {change} only covers a rollback to the verified release that ran in {environment} before it, "
             f"which is not {s.promotion.spec.release_ref.name}: create a change for the rollback"
         )
+    if s.promotion.spec.current_values and (problem := _why_values_are_not_covered(s, deployed)):
+        return f"change {change} does not cover today's values, because {problem}: create a change for the rollback"
+    return None
+
+
+def _why_values_are_not_covered(s: Snapshot, deployed: Collection[str]) -> str | None:
+    """Nobody approves a back-out, so it may only keep values that run already."""
+    promotions = TargetPromotions.of(s.other_promotions)
+    if any(changed_only_values(each, promotions) for each in map(promotions.by_uid.get, deployed) if each):
+        return "its plan is to restore the earlier ones"
+    for values in (each.returning_values for each in (s, *s.other_clusters)):
+        if isinstance(values, PlanProblem):
+            return f"they cannot be compared with those that run ({values.message})"
+        if values is not None and values.pending:
+            return f"not all of {values} have been deployed"
     return None
 
 

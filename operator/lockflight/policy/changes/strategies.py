@@ -43,6 +43,8 @@ class Reversal:
     """Whether other changes have deployed the application to other clusters of the environment."""
     has_verified: bool = False
     """Without Helm's history: whether the status says that something verified is in it."""
+    cannot_return: str | None = None
+    """Why today's cluster cannot hold the objects to which ``way`` leads."""
 
     @classmethod
     def of(  # noqa: PLR0913
@@ -126,8 +128,8 @@ class Reversal:
                 f"but the deployment uninstalls Helm release {', '.join(way.lost)}, without which the adopted release "
                 f"{before} cannot return"
             )
-        elif way.obstacle is not None:
-            problem = f"which would return to what was last verified here, but {way.obstacle}"
+        elif obstacle := way.obstacle or self.cannot_return:
+            problem = f"which would return to what was last verified here, but {obstacle}"
         elif self.former_name is not None:
             problem = f"but no rollback leads to the releases of application {self.former_name}, which it takes over"
         elif self.moves_from is not None and self.moves_from.release != before:
@@ -173,7 +175,7 @@ def is_target_empty(release: Release, environment: Environment) -> bool:
 def reversal_of(s: Snapshot) -> Reversal:
     """How a promotion can be taken back in the cluster of the snapshot."""
     declared = tuple(s.release.spec.irreversible()) if s.release else ()
-    return Reversal.of(
+    reversal = Reversal.of(
         TargetHistory.of(s),
         {s.promotion.metadata.uid, *deployments_under_change(s)},
         s.plan.irreversible if isinstance(s.plan, Plan) else declared,
@@ -182,6 +184,7 @@ def reversal_of(s: Snapshot) -> Reversal:
         deploys=s.release if s.promotion.spec.action is Action.DEPLOY else None,
         environment=s.environment,
     )
+    return replace(reversal, cannot_return=s.cannot_return)
 
 
 def advised_strategy(targets: Collection[Reversal]) -> Strategy:

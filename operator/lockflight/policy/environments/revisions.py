@@ -27,7 +27,15 @@ def rollback_revisions(s: Snapshot) -> Mapping[str, int]:
 
 
 def rollback_targets(s: Snapshot) -> Mapping[str, Revision | None]:
-    """For a rollback: by Helm release, the newest revision of the wanted release that was verified here."""
+    """For a rollback: by Helm release, the newest revision of the wanted release that was verified here.
+
+    With today's values, it restores none, and applies the charts again.
+    """
+    return {} if s.promotion.spec.current_values else earlier_revisions(s)
+
+
+def earlier_revisions(s: Snapshot) -> Mapping[str, Revision | None]:
+    """The same, whichever values the rollback asks for."""
     if s.promotion.spec.action is not Action.ROLLBACK or s.release is None:
         return {}
     return way_back(TargetHistory.of(s), s.release, undoing=deployments_under_change(s)).revisions

@@ -230,6 +230,11 @@ def changed_only_values(deployment: Promotion, peers: Iterable[Promotion]) -> bo
         return False
     if namespace_in(old.namespace) != namespace_in(new.namespace):
         return False
-    values = {(plan.secrets_digest, *(each.values_digest for each in plan.components)) for plan in (old, new)}
+    # A value from a Secret shows only in the objects that it ends up in.
+    values = {
+        (plan.secrets_digest, *((each.values_digest, each.manifest_digest) for each in plan.components))
+        for plan in (old, new)
+    }
+    has_unknown_secrets = new.uses_secrets and new.secrets_digest is None
     # The plan of a rollback has the values of its day, not those that it brought back.
-    return len(values) > 1 or before.spec.action is Action.ROLLBACK
+    return len(values) > 1 or has_unknown_secrets or before.spec.action is Action.ROLLBACK

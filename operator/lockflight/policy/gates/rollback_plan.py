@@ -10,14 +10,14 @@ from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.plan import Plan
-from lockflight.policy.terms.verdicts import Verdict, denied, not_applicable, passed, waiting
+from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, not_applicable, passed, waiting
 
 
 @needs_release_and_environment
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/rollbackplan.md."""
     if inputs.rollback:
-        blocked = _blocked_rollback(inputs)
+        blocked = _blocked_rollback(inputs, now)
         if blocked is not None or inputs.effective.spec.change_control is None or is_covered(inputs.snapshot, now):
             return blocked or passed("everything that was applied since then can be rolled back")
     if inputs.removal and (permission := back_out(inputs.snapshot, now)) is not None:
@@ -51,7 +51,7 @@ def _check_strategy(inputs: GateInput, plan: RollbackPlan, field: str) -> Verdic
     return refuse_strategy(plan.strategy, field, reversal_of(inputs.snapshot), others) or passed(f"{plan.strategy}")
 
 
-def _blocked_rollback(inputs: GateInput) -> Verdict | None:
+def _blocked_rollback(inputs: GateInput, now: datetime) -> Verdict | None:
     """Return a verdict if the target may not return to the release."""
     way, name = way_back(TargetHistory.of(inputs.snapshot), inputs.release), inputs.release.metadata.name
     if way.irreversible is not None:
@@ -62,4 +62,10 @@ def _blocked_rollback(inputs: GateInput) -> Verdict | None:
     if way.higher_than is not None:
         command = f"lockflight -n {inputs.snapshot.stack} promote {name} --env {inputs.effective.name}"
         return denied(reasons.NOT_A_ROLLBACK, f"{name}: {way.obstacle}; to deploy it again, run {command}")
+    if inputs.snapshot.promotion.spec.current_values and inputs.release.spec.adopts is not None:
+        message = f"{name} was adopted, so it only returns with its own values: roll back without currentValues"
+        return denied(reasons.NO_ROLLBACK_TARGET, message)
+    if obstacles := [s.cannot_return for s in (inputs.snapshot, *inputs.snapshot.other_clusters) if s.cannot_return]:
+        message = f"{name} cannot return, because {obstacles[0]}: install its CRD again, or deploy a new version"
+        return waiting(reasons.NO_ROLLBACK_TARGET, message, now + RECHECK_INTERVAL)
     return None

@@ -4,12 +4,13 @@ They do not exist today, so a rollback loses nothing by leaving them out. A work
 delete its successor, and nothing would run.
 """
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 from lockflight.api.common import Manifest
 from lockflight.policy.live.facts import has_pods
 from lockflight.policy.plans.approved_objects import identity_of
 from lockflight.policy.plans.cluster_scoped import definitions
+from lockflight.policy.plans.immutable import kind_and_name
 from lockflight.policy.terms.status_text import join_names
 
 GroupKind = tuple[str, str]
@@ -31,10 +32,11 @@ def without_kinds(objects: Iterable[Manifest], kinds: Collection[GroupKind]) -> 
     return tuple(obj for obj in objects if identity_of(obj)[:2] not in kinds)
 
 
-def why_cannot_return(gone: Mapping[str, bool], *, helm_program: bool) -> str | None:
-    """Why no rollback can do without the objects of ``Snapshot.gone_objects``; None if it leaves them out."""
-    if workloads := [name for name, is_workload in gone.items() if is_workload]:
+def why_cannot_return(gone: Sequence[Manifest], *, helm_program: bool) -> str | None:
+    """Why no rollback can do without these objects, whose kind is gone; None if it leaves them out."""
+    if workloads := [kind_and_name(obj) for obj in gone if has_pods(obj)]:
         return f"the cluster no longer has the kind of {join_names(workloads)}, without which its pods do not run"
     if gone and helm_program:
-        return f"the cluster no longer has the kind of {join_names(gone)}, which only the Helm engine can leave out"
+        names = join_names(map(kind_and_name, gone))
+        return f"the cluster no longer has the kind of {names}, which only the Helm engine can leave out"
     return None

@@ -22,7 +22,7 @@ from lockflight.policy.terms.versions import version_order
 from lockflight.web import actions, change_fields, forms
 from lockflight.web.actions import Action
 from lockflight.web.forms import Field, FieldError, Form, Line, Values
-from lockflight.web.pages.promote import ROLLBACK_FIELDS
+from lockflight.web.pages.promote import ROLLBACK_FIELDS, rollback_plan
 from lockflight.web.session import PageSession
 from lockflight.web.visit import Visit
 
@@ -43,7 +43,7 @@ async def emergency(visit: Visit) -> web.Response:
 
 async def _rollback_form(visit: Visit, values: Values) -> Form:
     stack, environment, application = _place(visit)
-    title = f"Roll back {application} in {environment}"
+    title, current_values = f"Roll back {application} in {environment}", _wants_current_values(visit)
     back = actions.pipeline_of(visit, stack, application)
 
     def prepare(app: PageSession) -> Action:
@@ -60,7 +60,15 @@ async def _rollback_form(visit: Visit, values: Values) -> Form:
         def write(app: PageSession, values: Values) -> str:
             stated = replace(request, reason=values.get("reason"), assessment=values.get("assessment"))
             name = change or rollbacks.ensure_change(app, stated)[0]
-            promotion, _ = ensure_promotion(app, release.metadata.name, environment, name, stated.action, stated.reason)
+            promotion, _ = ensure_promotion(
+                app,
+                release.metadata.name,
+                environment,
+                name,
+                stated.action,
+                stated.reason,
+                current_values=current_values,
+            )
             return str(promotion["metadata"]["name"])
 
         promotion = write(app, actions.placeholders(fields))
@@ -75,18 +83,20 @@ async def _rollback_form(visit: Visit, values: Values) -> Form:
             for write in app.api.writes
             if write.kind is CHANGE_REQUEST
         ]
-        to = f" --to {release.metadata.name}" if is_chosen else ""
+        options = f" --to {release.metadata.name}" if is_chosen else ""
+        options += " --current-values" if current_values else ""
         form = Form(
             title=title,
             back=back,
             button=f"{'Uninstall' if request.removes else 'Roll back to'} {release.spec.version}",
             fields=fields,
             happens=happens,
+            warnings=_returning_values(visit, retreat),
             missing=actions.still_missing(visit, app, objects, release, promotion, ran_before=is_direct),
             others=actions.other_releases(visit, others, "to"),
             basis=[change, actions.basis_of(app, release, target)],
             is_dangerous=True,
-            command=app.command(f"rollback {application} --env {environment}{to} --reason WHY"),
+            command=app.command(f"rollback {application} --env {environment}{options} --reason WHY"),
         )
         return Action(
             form,
@@ -100,6 +110,7 @@ async def _rollback_form(visit: Visit, values: Values) -> Form:
 async def _emergency_form(visit: Visit, values: Values) -> Form:
     stack, environment, application = _place(visit)
     fix = visit.request.query.get("deploy")
+    current_values = not fix and _wants_current_values(visit)
     title = (
         f"Emergency: deploy {fix} to {environment}" if fix else f"Emergency: roll back {application} in {environment}"
     )
@@ -112,12 +123,14 @@ async def _emergency_form(visit: Visit, values: Values) -> Form:
             release, others = _fix(app, objects, fix, running)
             action, effect = PromotionAction.DEPLOY, _replaces(release, running, environment)
             plan, command = changes.possible_draft(app, release, target).get("rollbackPlan"), f"deploy {fix}"
+            warnings = []
         else:
             retreat, others = _way_back(visit, app, target, running, is_emergency=True)
             release, action, effect = retreat.release, retreat.action, _goes_back(retreat, running, environment)
             plan = rollbacks.plan_to_undo(app, rollbacks.RollbackRequest(action, release, target))
             to = "" if action is PromotionAction.REMOVE else f" --to {release.metadata.name}"
-            command = f"rollback {application}{to}"
+            command = f"rollback {application}{to}{' --current-values' if current_values else ''}"
+            warnings = _returning_values(visit, retreat)
         fields = [*_incident_fields(visit, objects, release, target), *(() if plan else ROLLBACK_FIELDS)]
 
         def emergency(app: PageSession, values: Values) -> emergencies.Emergency:
@@ -141,7 +154,9 @@ async def _emergency_form(visit: Visit, values: Values) -> Form:
             request = emergency(app, values)
             change, _ = emergencies.ensure_emergency_change(app, request)
             name, reason = change["metadata"]["name"], None if fix else request.reason
-            promotion, _ = ensure_promotion(app, release.metadata.name, environment, name, action, reason)
+            promotion, _ = ensure_promotion(
+                app, release.metadata.name, environment, name, action, reason, current_values=current_values
+            )
             emergencies.promote_for_tests(app, release.metadata.name, way)
             return str(promotion["metadata"]["name"])
 
@@ -156,6 +171,7 @@ async def _emergency_form(visit: Visit, values: Values) -> Form:
                 *(Line(f"It is first promoted to {each}, in place of what is tested there.") for each in way),
                 effect,
             ],
+            warnings=warnings,
             missing=actions.still_missing(visit, app, objects, release, promotion),
             others=actions.other_releases(visit, others, "deploy" if fix else "to"),
             basis=actions.basis_of(app, release, target),
@@ -180,8 +196,21 @@ def _way_back(
     name = visit.request.query.get("to")
     to = _of_application(app, name, running) if name else None
     retreat = rollbacks.choose_retreat(app, target, running, to, is_emergency=is_emergency)
+    retreat = rollbacks.with_current_values(retreat) if _wants_current_values(visit) else retreat
     earlier = rollbacks.earlier_releases(app, target, running)
     return retreat, [other for other in earlier if other.metadata.name != retreat.release.metadata.name][:_MAX_OTHERS]
+
+
+def _wants_current_values(visit: Visit) -> bool:
+    return visit.request.query.get("values") == "current"
+
+
+def _returning_values(visit: Visit, retreat: rollbacks.Retreat) -> list[Line]:
+    if retreat.returning is None:
+        return []
+    warning = Line(f"The earlier values of {retreat.returning} come back.")
+    link = str(visit.request.rel_url.update_query(values="current"))
+    return [warning] if retreat.release.spec.adopts else [warning, Line("Keep today's values instead.", link)]
 
 
 def _fix(app: PageSession, objects: StackObjects, name: str, running: TargetStatus) -> tuple[Release, list[Release]]:

@@ -82,6 +82,7 @@ from lockflight.workflow.gather.snapshot import (
 )
 from lockflight.workflow.plans.added_fields import find_removed_fields
 from lockflight.workflow.plans.generated import find_fates
+from lockflight.workflow.plans.gone_kinds import check_revisions
 from lockflight.workflow.plans.immutable import find_immutable_changes
 from lockflight.workflow.plans.kept_digest import with_kept_digest
 from lockflight.workflow.plans.planning import plan_for, planned_removal, rules_of, with_starting_commit_of
@@ -312,6 +313,8 @@ async def _assess_target(  # noqa: PLR0913
             deploys=release if action is Action.DEPLOY else None,
             environment=environment,
         )
+        earlier_revisions = reversal.way.revisions.values() if action is Action.DEPLOY else ()
+        reversal = replace(reversal, cannot_return=await check_revisions(deps, namespace, earlier_revisions))
     summary = (
         _removal_summary(planned.plan, removal or UNINSTALL)
         if removes
@@ -446,6 +449,8 @@ def _summary(
     if (row := environment.moving_from(release.spec.application)) is not None:
         yield f"moves to {plan.namespace}, and leaves {row.version} running in {row.namespace}, with its data"
     yield difference if isinstance(difference, str) else difference.summary
+    if (returning := environment.values_returning_with(release.metadata.name)) is not None:
+        yield f"a rollback without currentValues also brings back the earlier values of {returning}"
     for each in plan.components:
         yield f"{each.helm_release}: chart {each.chart_digest[7:19]}, {', '.join(each.images) or 'no images'}"
     releases = deps.store.siblings(release.metadata.namespace, release.spec.application)
@@ -645,7 +650,7 @@ def _used_no_secrets(deps: Deps, revision: Revision) -> bool:
     """Whether the promotion that deployed it still exists and used no values from Secrets."""
     promotion = deps.store.promotion(revision.promotion_uid)
     plan = promotion.status.plan if promotion is not None else None
-    return plan is not None and not any(name.startswith("Secret ") for c in plan.components for name in c.values_from)
+    return plan is not None and not plan.uses_secrets
 
 
 def _public_values(planned: Planned) -> Iterator[str]:

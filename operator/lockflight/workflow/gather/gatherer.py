@@ -29,6 +29,7 @@ from lockflight.policy.approvals.lasting import rejection_subject
 from lockflight.policy.changes.adverse import was_deployed_since, with_voiding_events
 from lockflight.policy.changes.risk import running_digest
 from lockflight.policy.environments.handovers import is_unwatched
+from lockflight.policy.environments.revisions import rollback_targets
 from lockflight.policy.environments.settings import drift_mode
 from lockflight.policy.environments.starting_point import lost_starting_point
 from lockflight.policy.environments.waves import (
@@ -75,10 +76,12 @@ from lockflight.workflow.gather.snapshot import (
 )
 from lockflight.workflow.gather.tool_settings import judge_before_start
 from lockflight.workflow.gather.tools import find_tool_problem
+from lockflight.workflow.plans.gone_kinds import check_way_back
 from lockflight.workflow.plans.immutable import find_immutable_changes
 from lockflight.workflow.plans.kept_digest import with_kept_digest
 from lockflight.workflow.plans.planning import CHART_UNAVAILABLE, plan_for, plan_from_history, planned_removal
 from lockflight.workflow.plans.removals import find_removals
+from lockflight.workflow.plans.returning_values import find_returning_values
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, Key
@@ -485,7 +488,9 @@ async def _read_bound_target(
     snapshot = replace(snapshot, drift=drift)
     if plan is None:
         plan = planned_removal(deps, release, environment, effective, revisions, snapshot.promotion.spec.removal)
-    elif isinstance(plan, PlanProblem) and plan.reason in CHART_UNAVAILABLE and _is_rollback(snapshot.promotion):
+    elif (
+        isinstance(plan, PlanProblem) and plan.reason in CHART_UNAVAILABLE and any(rollback_targets(snapshot).values())
+    ):
         plan = await _plan_from_helm_history(deps, snapshot, release, environment, effective) or plan
     if isinstance(plan, Planned) and not environment.cluster:
         stored = stored_for_promotion(snapshot.promotion, snapshot.change)
@@ -512,6 +517,11 @@ async def _with_facts_for_applying(
 ) -> Snapshot:
     if snapshot.promotion.status.execution is None:
         snapshot = await _with_obstacles(deps, snapshot, release, plan, snapshot.revisions, fresh=read_again)
+        snapshot = replace(
+            snapshot,
+            cannot_return=await check_way_back(deps, snapshot, plan),
+            returning_values=await find_returning_values(deps, snapshot, release, effective, plan.plan.namespace),
+        )
     elif is_between_clusters(snapshot.promotion):
         snapshot = replace(snapshot, tool_problem=await find_tool_problem(deps, snapshot, plan))
     tool_settings = await judge_before_start(deps, snapshot, plan, fresh=read_again)

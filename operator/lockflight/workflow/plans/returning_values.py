@@ -2,14 +2,16 @@
 
 from collections.abc import Mapping, Sequence
 
+from lockflight.api import reasons
+from lockflight.api.configuration import ReturningValues
 from lockflight.api.release import Release
-from lockflight.policy.environments.configuration import Values, ValuesOverTime
-from lockflight.policy.environments.revisions import newest_revision
-from lockflight.policy.plans.values import merge_layers
-from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.plan import Footprint, Revision
-from lockflight.ports.errors import GoneError
-from lockflight.workflow.plans.rendering import Source
+from lockflight.policy.environments.configuration import Values, ValuesOverTime, returning_values
+from lockflight.policy.environments.revisions import earlier_revisions, newest_revision
+from lockflight.policy.plans.values import ValuesSourceError, merge_layers
+from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.terms.plan import Footprint, PlanProblem, Revision
+from lockflight.ports.errors import GoneError, PortError
+from lockflight.workflow.plans.rendering import Source, read_sources
 from lockflight.workflow.runtime.deps import Deps
 
 ByComponent = Mapping[str, Values]
@@ -56,6 +58,22 @@ async def read_values_over_time(
         )
         for name, each in targets.items()
     ]
+
+
+async def find_returning_values(
+    deps: Deps, s: Snapshot, release: Release, effective: EffectiveEnvironment, namespace: str
+) -> ReturningValues | PlanProblem | None:
+    """``Snapshot.returning_values`` of a promotion that has a plan, and so may read the environment's Secrets."""
+    targets = by_component(release, effective.name, earlier_revisions(s))
+    if not targets:
+        return None
+    try:
+        current = current_values(release, effective, await read_sources(deps, s.stack, effective))
+        return returning_values(release, await read_values_over_time(deps, namespace, targets, s.revisions, current))
+    except ValuesSourceError as error:
+        return error.problem
+    except PortError as error:
+        return PlanProblem(reasons.CANNOT_EVALUATE, str(error))
 
 
 def by_component(release: Release, environment: str, targets: Mapping[str, Revision | None]) -> Mapping[str, Revision]:

@@ -9,6 +9,7 @@ from lockflight.api.ballots import (
     MAX_ROLES,
 )
 from lockflight.api.common import Condition, condition, merge
+from lockflight.api.configuration import ReturningValues
 from lockflight.api.promotion import (
     Action,
     ComponentStatus,
@@ -183,6 +184,10 @@ def status_with_gates(
     if snapshot.release is not None:
         is_adoption = snapshot.release.spec.adopts is not None and snapshot.promotion.spec.action is Action.DEPLOY
         status = status.with_fields(adoption=is_adoption or None)
+    if status.execution is None and not snapshot.promotion.spec.current_values:
+        found = (each.returning_values for each in (snapshot, *snapshot.other_clusters))
+        returning = next((each for each in found if isinstance(each, ReturningValues)), None)
+        status = status.with_fields(returning_values=returning)
     gates = tuple(
         GateStatus(
             name=v.gate,
