@@ -24,6 +24,14 @@ PATIENCE = 400
 """Seconds for a deployment with real pods."""
 
 
+def client_pod(name: str, image: str, url: str) -> dict[str, Any]:
+    """It sends five requests a second, and logs each answer, or "failed". The image needs Python."""
+    command = ["python", "-c", (CHART / "app.py").read_text(), "request_forever", url]
+    container = {"name": "client", "image": image, "command": command, "securityContext": RESTRICTED}
+    spec = {"containers": [container], "terminationGracePeriodSeconds": 1}
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec}
+
+
 @dataclass
 class Ledger(Stack):
     """Call ``install``, then ``version`` and ``deploy``."""
@@ -82,10 +90,7 @@ class Ledger(Stack):
 
     def count_requests(self, environment: str) -> None:
         """Start a pod outside of the stack that sends five requests a second."""
-        command = ["python", "-c", (CHART / "app.py").read_text(), "request_forever", self._url(environment)]
-        container = {"name": "client", "image": self.image, "command": command, "securityContext": RESTRICTED}
-        spec = {"containers": [container], "terminationGracePeriodSeconds": 1}
-        pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": self.name}, "spec": spec}
+        pod = client_pod(self.name, self.image, self._url(environment))
         self.kubectl("apply", "-f", "-", stdin=json.dumps(pod), namespace="default")
         self.kubectl("wait", "--for=condition=Ready", f"pod/{self.name}", "--timeout=3m", namespace="default")
         eventually(self.answers, "the first request")

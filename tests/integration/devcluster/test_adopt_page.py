@@ -6,7 +6,6 @@ import re
 import shlex
 import shutil
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
@@ -14,6 +13,7 @@ import yaml
 
 from lockflight.api.release import WITHHELD
 from lockflight.assets import asset
+from tests.adopters import NAMESPACES, PROCESS, REHEARSE, Adopter
 from tests.newcomer import Newcomer, commands_of
 
 pytestmark = pytest.mark.cluster(own=True)
@@ -25,68 +25,13 @@ kind: Secret
 metadata: {name: "{{ .Release.Name }}-login"}
 data: {login: {{ .Values.login | default "none" | b64enc }}}
 """
-VERSIONS = {"pay-int": "1.3.0", "pay-test": "1.2.0", "pay-uat": "1.1.0", "pay-prod": "1.0.0"}
+VERSIONS = dict(zip(NAMESPACES, ("1.3.0", "1.2.0", "1.1.0", "1.0.0"), strict=True))
 ENVIRONMENTS = ("integration", "system-test", "uat", "production")
-PROCESS = commands_of("docs/process.md").splitlines()
-SHORTHANDS = "\n".join(line for line in PROCESS if re.match(r"\w+\(\)", line))
-REHEARSE = """
-as admin process rehearse process | kubectl apply -f -
-for person in alice bob; do lockflight dev as $person lockflight -n lockflight-system process approve --yes; done
-"""
-
-
-@dataclass
-class Company:
-    """Its administrator's shell."""
-
-    newcomer: Newcomer
-    folder: Path
-    registry: str = ""
-
-    def run(self, script: str) -> str:
-        login = "export KUBECONFIG=$(lockflight dev as admin printenv KUBECONFIG)"
-        tools = f"PATH=$PWD/.tools/bin:$PATH; cd {shlex.quote(str(self.folder))}"
-        return self.newcomer.run_script("\n".join((tools, login, SHORTHANDS, script)))
-
-    def publish(self, chart: Path, version: str) -> str:
-        """Returns the chart's address without its version."""
-        address = re.findall(r"(oci://[^/]+/[^:@]+)", self.newcomer.dev("push", str(chart), "--version", version))[-1]
-        self.registry = address.rpartition("/")[0]
-        return address
-
-    def install(self, chart: Path, services: Mapping[str, str]) -> None:
-        """With plain Helm, in a different version in each environment. ``services`` have further options."""
-        for namespace, version in VERSIONS.items():
-            options = (
-                f"{self.publish(chart, version)} --version {version} --plain-http -n {namespace} --create-namespace"
-            )
-            commands = (f"helm install {name} {options} {own} --wait" for name, own in services.items())
-            self.run("\n".join((f"suffix={namespace.removeprefix('pay-')}", *commands)))
-
-    def pods(self) -> set[str]:
-        return set(self.run("kubectl get pods -A -o jsonpath='{.items[*].metadata.uid}'").split())
-
-    def follow(self, commands: list[str]) -> None:
-        """Each as the person whose job it is."""
-        for command in commands:
-            if "cab approve" in command:
-                self.run("kubectl -n payments wait lfchg --all --for=jsonpath={.status.planDigest} --timeout=10m")
-            if "process approve" in command:
-                self.run("kubectl -n payments wait lfenv uat production --for=jsonpath={.status.howToApprove}")
-            if " approve" in command:
-                self.run(f"for person in alice bob; do lockflight dev as $person {command} --yes; done")
-            elif "adopted/releases" in command:
-                self.run(f"lockflight dev as jo {command}")
-            else:
-                self.run(command.replace("oci://registry.example/charts", f"{self.registry} --plain-http"))
-
-    def files(self) -> str:
-        return " ".join(file.read_text() for file in self.folder.rglob("*") if file.is_file())
 
 
 @pytest.fixture
-def company(tmp_path: Path) -> Iterator[Company]:
-    company = Company(Newcomer(f"adopt-{os.getpid()}"), tmp_path)
+def company(tmp_path: Path) -> Iterator[Adopter]:
+    company = Adopter(Newcomer(f"adopt-{os.getpid()}"), tmp_path)
     chart = shutil.copytree(asset("charts/sample-app"), tmp_path / "chart")
     (chart / "templates/login.yaml").write_text(LOGIN)
     (chart / "values.schema.json").unlink()
@@ -97,7 +42,17 @@ def company(tmp_path: Path) -> Iterator[Company]:
         company.newcomer.dev("down", "--purge")
 
 
-def adopt_as_documented(company: Company) -> None:
+def install(company: Adopter, chart: Path, services: Mapping[str, str]) -> None:
+    """With plain Helm, in a different version in each environment. ``services`` have further options."""
+    for namespace, version in VERSIONS.items():
+        options = (
+            f"{company.publish(chart, version)} --version {version} --plain-http -n {namespace} --create-namespace"
+        )
+        commands = (f"helm install {name} {options} {own} --wait" for name, own in services.items())
+        company.run("\n".join((f"suffix={namespace.removeprefix('pay-')}", *commands)))
+
+
+def adopt_as_documented(company: Adopter) -> None:
     company.run(f"{PROCESS[1]}\nkubectl apply -f process\n{REHEARSE}")
     pods, commands = company.pods(), commands_of("docs/adopt.md").replace("\\\n", "").splitlines()
     assert len(commands) <= 10
@@ -116,7 +71,7 @@ def adopt_as_documented(company: Company) -> None:
     assert "helm upgrade" not in company.run("lockflight process check process")
 
 
-def take_a_train_and_roll_back(company: Company) -> None:
+def take_a_train_and_roll_back(company: Adopter) -> None:
     for file in (company.folder / "adopted/values/payments").iterdir():
         file.write_text(file.read_text().replace(WITHHELD, "rotated"))
     values = " ".join(f"--env-values {name}=adopted/values/payments/{name}.yaml" for name in ENVIRONMENTS)
@@ -143,7 +98,7 @@ def take_a_train_and_roll_back(company: Company) -> None:
     assert company.run("kubectl -n payments get lfchg -o jsonpath='{..spec.unauthorized}'") == ""
 
 
-def leave(company: Company) -> None:
+def leave(company: Adopter) -> None:
     """With the commands of docs/leaving.md. A handover has a high risk, so a third member of the CAB agrees."""
     pods, page = company.pods(), commands_of("docs/leaving.md")
     names = {
@@ -162,8 +117,8 @@ def leave(company: Company) -> None:
     assert company.pods() <= pods
 
 
-def test_a_team_is_adopted_without_a_restart_and_goes_on_from_there(company: Company) -> None:
-    company.install(company.folder / "chart", dict.fromkeys(("payments-$suffix", "web"), f"--set login={PASSWORD}"))
+def test_a_team_is_adopted_without_a_restart_and_goes_on_from_there(company: Adopter) -> None:
+    install(company, company.folder / "chart", dict.fromkeys(("payments-$suffix", "web"), f"--set login={PASSWORD}"))
     adopt_as_documented(company)
     take_a_train_and_roll_back(company)
     leave(company)
@@ -204,7 +159,7 @@ status:
 """
 
 
-def test_the_steps_for_argo_cd_and_flux_build_one_stack_and_write_no_secret(company: Company) -> None:
+def test_the_steps_for_argo_cd_and_flux_build_one_stack_and_write_no_secret(company: Adopter) -> None:
     """No tool runs here, only its objects exist. tests/gitops_tools and tests/helm_controller have the real ones."""
     chart = f"{company.publish(company.folder / 'chart', '1.0.0')} --plain-http --set login={PASSWORD}"
     objects = TOOL_OBJECTS.replace("REGISTRY", company.registry).replace(

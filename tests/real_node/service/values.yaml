@@ -1,0 +1,3 @@
+image: {repository: "", tag: ""}
+# Right for no environment.
+database: localhost
