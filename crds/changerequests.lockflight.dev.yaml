@@ -1014,6 +1014,36 @@ spec:
                   description: 'The releases that a deployment brings to one environment: the new one, and all since the
                     running one.'
                   properties:
+                    absence:
+                      description: 'If none was running: how the application had left.'
+                      properties:
+                        application:
+                          description: Name of the application.
+                          maxLength: 253
+                          type: string
+                        handedOver:
+                          description: 'true: it kept running.'
+                          enum:
+                          - true
+                          type: boolean
+                        leftAt:
+                          description: When the removal or the handover began.
+                          format: date-time
+                          pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                          type: string
+                        promotionUID:
+                          description: UID of its Promotion.
+                          maxLength: 64
+                          type: string
+                        version:
+                          description: The version that ran last, if that is known.
+                          maxLength: 253
+                          type: string
+                      required:
+                      - application
+                      - leftAt
+                      - promotionUID
+                      type: object
                     authors:
                       description: Creators and authors of all these releases. They cannot decide.
                       items:

@@ -179,6 +179,25 @@ async def removal(people: People) -> Done:
     return done
 
 
+@action
+async def removal_before_the_train(people: People) -> Done:
+    """A release is approved for the train, and then the removal."""
+    service, removals = people.service, []
+    if service.runs is None:
+        return await removal(people)
+
+    async def retire(_):
+        removals.append(await removal(people))
+
+    try:
+        await train(people, retire)
+    except RefusedError:
+        if not removals:
+            raise
+    assert service.production() == {}, "the train has brought it back"
+    return removals[0]
+
+
 async def lead_time(service: Service) -> None:
     """Three business days."""
     await service.advance(days=3 if service.clock.now().weekday() <= _TUESDAY else 5, minutes=5)
@@ -232,7 +251,7 @@ async def _stopped_train(people: People, stop: Callable[[str], Awaitable[None]],
 
     async def stop_and_resume(day):
         before = service.production()
-        await stop(service.application)
+        await stop(service.known_as or service.application)
         await service.until(str(day))
         assert service.production() == before, "it was not stopped"
         said = await people.why(people.newest("Promotion"))

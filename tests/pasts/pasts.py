@@ -21,6 +21,7 @@ _NEED_A_DEPLOYMENT = (
     "rollback",
     "revert_of_drift",
     "removal",
+    "removal_before_the_train",
 )
 _PRODUCTION = {"stack": "payments", "environment": "production", "tier": "Production"}
 
@@ -131,6 +132,14 @@ async def removed(people):
     await actions.removal(people)
 
 
+@past("installed")
+async def removed_and_returned(people):
+    earlier = people.service.runs
+    await actions.removal(people)
+    await actions.train(people)
+    people.service.ran_before = earlier
+
+
 @past("patched")
 async def removal_failed(people):
     people.service.helm.fail(people.service.helm_release, "pre-delete hooks failed", at="hook")
@@ -149,6 +158,11 @@ async def renamed(people):
     await _hand_over(people, ENVIRONMENTS)
     service.application = "invoices"
     await actions.train(people)
+
+
+@past("renamed", refuses=("rollback",))
+async def known_by_its_old_name(people):
+    people.service.known_as = "payments"
 
 
 @past("installed", refuses=("rollback",))

@@ -77,6 +77,8 @@ class Service(Company):
         super().__init__(folder, "2027-01-04T09:00", "--first-release", str(FIRST_TRAIN))
         self.helm._render, self.cluster.lives = _render, self._live
         self.application, self.helm_release = "payments", "payments-app"
+        self.known_as = ""
+        """The name with which people stop it, if that is not today's."""
         self.places = ["payments-production"]
         """The addresses of production's namespaces."""
         self.runs: Deployed | None = None

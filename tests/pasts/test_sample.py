@@ -19,6 +19,8 @@ SAMPLE = (
     ("removal_failed", "failed_deployment", "yaml"),
     ("removal_failed", "revert_of_drift", "yaml"),
     ("renamed", "hold", "command"),
+    ("known_by_its_old_name", "freeze", "command"),
+    ("removed_and_returned", "removal_before_the_train", "yaml"),
     ("moved", "removal", "command"),
     ("left_and_returned", "revert_of_drift", "command"),
     ("in_two_clusters", "emergency", "yaml"),

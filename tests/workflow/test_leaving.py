@@ -122,7 +122,7 @@ async def test_only_a_deployment_that_somebody_asks_for_touches_it_again(fake: F
     release = await fake.release("1.1.0")
     for action in ("Remove", "Rollback"):
         assert await promoted(fake, "payments-1.0.0", action.lower(), action=action) == "Rejected"
-    assert await fake.gate(f"{release}-integration", "Binding") == "NoLongerManaged"
+        assert await fake.gate(action.lower(), "Binding") == "NoLongerManaged"
     assert await fake.running("integration") == {"app": "1.0.0"}
     assert await promoted(fake, release, "back") == "Succeeded"
     assert await promoted(fake, release, "gone", action="Remove") == "Succeeded"
@@ -194,7 +194,7 @@ async def test_it_does_not_come_back_by_itself_when_the_target_moves(fake: FakeW
     await fake.edit("Environment", "integration", target={"namespace": "live-integration"}, autoPromote=True)
     await fake.release("1.1.0")
     await fake.settle()
-    assert await fake.gate("payments-1.1.0-integration", "Binding") == "NoLongerManaged"
+    assert await targets(fake) == []
 
 
 async def test_its_time_away_needs_no_records_after_the_handover_was_archived(fake: FakeWorld) -> None:

@@ -5,6 +5,7 @@ from typing import Annotated
 from pydantic import Field
 
 from lockflight.api.common import ObjectName, Schema
+from lockflight.api.services import Departure
 
 MAX_AUTHORS = 1024
 MAX_VERSIONS = 1024
@@ -53,6 +54,7 @@ class Coverage(Schema):
     since: Annotated[tuple[ObjectName, ...], Field(max_length=32)] = Field(
         (), description="Versions that were running. Empty if none was, so that all earlier releases count."
     )
+    absence: Departure | None = Field(None, description="If none was running: how the application had left.")
     versions: Annotated[tuple[ObjectName, ...], Field(max_length=MAX_LISTED)] = Field(
         (), description="Versions of the releases, highest first, including those that were deleted."
     )

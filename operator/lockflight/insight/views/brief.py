@@ -20,6 +20,7 @@ from lockflight.policy.changes.story import Concern, Story, story_of
 from lockflight.policy.custody.line import describe_custody
 from lockflight.policy.environments.fates import Fate, Fates
 from lockflight.policy.scans.summary import scan_rows
+from lockflight.policy.terms.services import describe_absence
 from lockflight.policy.terms.status_text import join_names
 
 MAX_LINES: Final = 6
@@ -92,11 +93,12 @@ def _versions(covers: Coverage | None) -> Iterator[str]:
     between = len(covers.versions) + covers.more_versions - 1
     noun = "releases" if between > 1 else "release"
     skipped = f", with {between} {noun} in between" if between else ""
-    yield (
-        f"Version {', '.join(covers.since)} → {covers.versions[0]}{skipped}"
-        if covers.since
-        else (f"First installation: {covers.versions[0]}")
-    )
+    if covers.since:
+        yield f"Version {', '.join(covers.since)} → {covers.versions[0]}{skipped}"
+    elif covers.absence is not None:
+        yield f"Returns with {covers.versions[0]} after {describe_absence(covers.absence)}"
+    else:
+        yield f"First installation: {covers.versions[0]}"
 
 
 def _is_label(change: FieldChange) -> bool:

@@ -14,6 +14,7 @@ from lockflight.api.environment_rules import DriftStatus
 from lockflight.api.history import ChangeHistory
 from lockflight.api.promotion import GateStatus, Outcome, Phase, PlanStatus, Promotion
 from lockflight.api.release import Release
+from lockflight.api.services import Departure
 from lockflight.insight.ratifications import decision_words
 from lockflight.insight.views.drift import drift_in, drift_lines
 from lockflight.insight.views.immutable import describe_immutable
@@ -42,6 +43,7 @@ from lockflight.policy.scans.summary import scan_rows
 from lockflight.policy.terms.git_links import without_login
 from lockflight.policy.terms.persons import BUILT_IN, Persons, persons_of
 from lockflight.policy.terms.rights import AssumedRights
+from lockflight.policy.terms.services import describe_absence, service_of
 from lockflight.policy.terms.status_text import describe_versions
 
 
@@ -64,6 +66,8 @@ class EnvironmentDiff:
     """What runs in each cluster, if they differ. ``running`` is then the release that came last."""
     is_elsewhere: bool = field(default=False, kw_only=True)
     """Whether ``running`` is in another place than the one that the change is about."""
+    absence: Departure | None = field(default=None, kw_only=True)
+    """How the application has left, if it has."""
 
     @property
     def secrets(self) -> str | None:
@@ -125,6 +129,7 @@ def change_diff(
                 drift_in(environment, application) if environment else (),
                 by_cluster=_differing_clusters(environment, application) if environment else {},
                 is_elsewhere=bool(change.spec.left_in or (environment and running and environment.has_moved(running))),
+                absence=service_of(environment, release or application).absence if environment else None,
             )
         )
     gates = _evidence_gates(release, promotions) if release else {}
@@ -414,6 +419,8 @@ def runs_there(row: EnvironmentDiff, change: ChangeRequest) -> str:
         return ", ".join(f"{version} runs in {cluster}" for cluster, version in versions.items())
     if row.running and row.is_elsewhere:
         return f"{row.running.version} runs in {row.running.namespace} ({row.running.release})"
+    if row.running is None and row.absence is not None:
+        return describe_absence(row.absence)
     return f"{row.running.version} runs there ({row.running.release})" if row.running else "nothing runs there"
 
 

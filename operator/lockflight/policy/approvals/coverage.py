@@ -21,11 +21,13 @@ from lockflight.api.coverage import (
     WorkItem,
 )
 from lockflight.api.release import Release, ReleaseType
+from lockflight.api.services import Departure
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.git_links import comparison_url, is_same_repository
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.persons import BUILT_IN, fold
 from lockflight.policy.terms.plan import Plan, Revision
+from lockflight.policy.terms.services import service_of
 from lockflight.policy.terms.status_text import describe_versions as describe_versions
 from lockflight.policy.terms.versions import is_version, version_order
 
@@ -44,13 +46,15 @@ def running_versions(*targets: Iterable[Revision]) -> tuple[str, ...]:
     return tuple(sorted(versions, key=_order))
 
 
-def coverage(
+def coverage(  # noqa: PLR0913
     environment: str,
     release: Release,
     releases: Mapping[str, Release],
     running: Sequence[str],
     previous: Coverage | None = None,
     limit: int = MAX_LISTED,
+    *,
+    absence: Departure | None = None,
 ) -> Coverage:
     """What ``release`` brings where the versions ``running`` run. ``releases`` are those of its application.
 
@@ -74,6 +78,7 @@ def coverage(
     return Coverage(
         environment=environment,
         since=tuple(running[:_MAX_RUNNING]),
+        absence=None if running else absence,
         versions=tuple(versions[:limit]),
         more_versions=len(versions[limit:]),
         authors=authors[:MAX_AUTHORS],
@@ -111,7 +116,8 @@ def coverage_of_target(s: Snapshot, change: ChangeRequest) -> Coverage | None:
             return previous
         running = tuple(sorted({*others, *previous.since}, key=_order))
     limit = listed_per_environment(stacks * len(change.spec.environments))
-    return coverage(name, release, s.releases_by_name, running, previous, limit)
+    absence = service_of(s.environment, release).absence if s.environment else None
+    return coverage(name, release, s.releases_by_name, running, previous, limit, absence=absence)
 
 
 def with_coverage(change: ChangeRequest, covers: Coverage | None) -> ChangeRequest:

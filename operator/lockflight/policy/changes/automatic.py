@@ -12,6 +12,7 @@ from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.risk import Risk
 from lockflight.policy.changes.strategies import Reversal, advised_strategy
+from lockflight.policy.environments.absence import why_it_stays_away
 from lockflight.policy.environments.settings import hold_in_force
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.versions import version_order
@@ -60,6 +61,7 @@ def automatic_promotions(
             and (retry is not None or (not of_release and not was_deployed_to(release, name, uids)))
             and higher_version(release, name, uids, into_environment, releases) is None
             and upstream_passed(release, effective, environments, uids)
+            and why_it_stays_away(release, effective, environments.values()) is None
         ):
             yield retry or AutomaticPromotion(promotion_name(release.metadata.name, name), name)
 
@@ -198,6 +200,7 @@ def environments_to_draft_for(
             and upstream_passed(release, effective, environments, uids)
             and not was_deployed_to(release, environment, uids)
             and not higher_version_promoted(release, into_environment, releases)
+            and why_it_stays_away(release, effective, environments.values()) is None
         )
         if has_open_promotion or may_enter_next:
             yield environment

@@ -56,9 +56,11 @@ from lockflight.policy.changes.review import owes_security_impact, reviewing_rol
 from lockflight.policy.changes.risk import change_base, declared_risk, effective_risk, highest_risk
 from lockflight.policy.changes.route import asks_to_skip_lead_time, replacement_approvals
 from lockflight.policy.changes.strategies import Reversal
+from lockflight.policy.environments.absence import why_change_has_ended
 from lockflight.policy.environments.effective import normal_change_approvals
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.rights import Rights
+from lockflight.policy.terms.services import service_of
 from lockflight.policy.terms.verdicts import Verdict
 
 _ONE_LINE: Final = 256
@@ -129,6 +131,9 @@ def change_status(  # noqa: PLR0913
         zone_name=next((calendar.spec.time_zone for calendar in calendars), None),
         reversals=reversals,
     )
+    if not (verdict.phase.ended or used_by) and (left := _why_service_is_gone(change, release, effective_environments)):
+        message = f"{left}: to bring it back, create another change"
+        verdict = ChangeState(ChangePhase.CANCELED, reasons.NO_LONGER_MANAGED, message, approved=False)
     generation = change.metadata.generation
     conditions = merge(
         change.status.conditions,
@@ -341,6 +346,19 @@ def with_impossible_rollback(
     return _needs_edit(status, "spec.rollbackPlan", problem).with_fields(
         waits_for=f"{problem}; {status.waits_for}"[:512]
     )
+
+
+def _why_service_is_gone(
+    change: ChangeRequest, release: Release | None, environments: Mapping[str, EffectiveEnvironment]
+) -> str | None:
+    """Only if it has left all environments of the change. In each of them, gate ChangeControl refuses it."""
+    answers = []
+    for name in change.spec.environments:
+        environment = environments[name].environment if name in environments else None
+        answers.append(
+            why_change_has_ended(change, service_of(environment, release) if environment and release else None, name)
+        )
+    return answers[0] if answers and all(answers) else None
 
 
 def with_overtaken_release(change: ChangeRequest, status: ChangeRequestStatus) -> ChangeRequestStatus:

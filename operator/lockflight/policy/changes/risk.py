@@ -33,6 +33,7 @@ from lockflight.policy.terms.gate_traits import gates_where
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import DIGEST_VERSION, Plan, PlanProblem, Revision
 from lockflight.policy.terms.progress import failed_watch
+from lockflight.policy.terms.services import service_of
 from lockflight.policy.terms.status_text import join_names
 from lockflight.policy.terms.verdicts import Verdict
 
@@ -218,7 +219,7 @@ def _delta_factors(difference: PlanDifference) -> Iterator[tuple[int, str]]:
     # Tests are no part of what runs. The permissions that they get count, as do their images and access to nodes.
     objects = [change for change in difference.objects if not change.is_test or change.kind in RIGHTS]
     if difference.first:
-        yield 2, "first deployment"
+        yield 2, "return after an absence" if difference.version.absence else "first deployment"
     else:
         yield from _version_factors(difference)
         size = len(objects)
@@ -276,6 +277,7 @@ def target_difference(inputs: GateInput) -> PlanDifference | str:
         before=running_version(inputs.snapshot.revisions),
         after=inputs.release.spec.version,
         takeovers=describe_takeovers(inputs.environment, inputs.release),
+        absence=service_of(inputs.environment, inputs.release).absence,
     )
 
 

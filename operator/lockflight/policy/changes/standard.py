@@ -14,6 +14,7 @@ from lockflight.api.standardchange import Pattern, StandardChange, StandardUse
 from lockflight.policy.approvals.required import Count, merge_role_counts
 from lockflight.policy.calendar.times import YEARS
 from lockflight.policy.plans.difference import PlanDifference, VersionStep
+from lockflight.policy.terms.services import describe_absence
 from lockflight.policy.terms.status_text import join_names
 from lockflight.policy.terms.verdicts import Verdict, passed, waiting
 
@@ -127,10 +128,12 @@ def check_pattern(  # noqa: PLR0913
     if isinstance(changes, str):
         return waiting(reasons.CANNOT_EVALUATE, f"it is not known what would change in {target.environment}: {changes}")
     if changes.first:
+        problem = f"nothing runs in {target.environment} yet, and a standard change cannot permit a first deployment"
+        if (absence := changes.version.absence) is not None:
+            problem = f"{describe_absence(absence, target.environment)}, and a standard change cannot bring it back"
         return waiting(
             reasons.NO_RUNNING_RELEASE,
-            f"nothing runs in {target.environment} yet, and a standard change cannot permit a first deployment: create "
-            "a normal change",
+            f"{problem}: create a normal change",
         )
     excess = exceeding(standard.spec.pattern, target)
     if excess:

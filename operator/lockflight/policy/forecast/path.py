@@ -29,6 +29,7 @@ from lockflight.policy.changes.override import target_in
 from lockflight.policy.changes.replacement import with_place
 from lockflight.policy.changes.route import route_of
 from lockflight.policy.changes.route_advice import change_command
+from lockflight.policy.environments.absence import why_it_stays_away
 from lockflight.policy.environments.pause import time_between_clusters
 from lockflight.policy.environments.queue import ExpectedDuration, expected_duration
 from lockflight.policy.environments.waves import (
@@ -361,6 +362,8 @@ def _is_automatic(inputs: GateInput, now: datetime) -> bool:
     if not effective.spec.auto_promote or find_passage(s, effective.name) is not None:
         return False
     if any(find_passage(s, name) is None for name in expected_path(inputs, now).skipped):
+        return False
+    if why_it_stays_away(inputs.release, effective, s.upstream.values()):
         return False
     releases = tuple(s.releases_by_name.values())
     return higher_version(inputs.release, effective.name, s.upstream_uids, s.other_promotions, releases) is None

@@ -8,7 +8,8 @@ from lockflight.api.address import cluster_of, namespace_in
 from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, TIER_LABEL, Tier
 from lockflight.api.deployer import tool_in
 from lockflight.policy.changes.removals import deleted_data, describe_refusal
-from lockflight.policy.environments.handovers import handed_over_at, may_take_back
+from lockflight.policy.environments.absence import is_from_before, service_in
+from lockflight.policy.environments.handovers import handed_over_at, is_automatic, may_take_back
 from lockflight.policy.environments.outage import CLUSTER_PROBLEMS
 from lockflight.policy.environments.places import how_to_regain_access, is_move_over
 from lockflight.policy.environments.revisions import is_deployed, newest_revision
@@ -18,7 +19,7 @@ from lockflight.policy.plans.immutable import describe_obstacle, describe_outcom
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.commands import promote_command
 from lockflight.policy.terms.plan import HelmStatus, Plan, PlanProblem, Revision, deployer_user
-from lockflight.policy.terms.services import service_of
+from lockflight.policy.terms.services import describe_absence, service_of
 from lockflight.policy.terms.status_text import join_names
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, passed, waiting
 
@@ -34,6 +35,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         return denied(s.plan.reason, s.plan.message)
     closed = (
         _check_place(inputs, target, recheck_at)
+        or _check_absence(inputs)
         or _check_namespace(inputs, target, recheck_at)
         or _check_permissions(inputs, target, recheck_at)
     )
@@ -182,6 +184,23 @@ def _check_place(inputs: GateInput, target: str, recheck_at: datetime) -> Verdic
         f"{given_away[0]} was handed over in {name}: to take it back, stop its other deployer, and run "
         f"{promote_command(s.stack, inputs.release.metadata.name, name)}",
     )
+
+
+def _check_absence(inputs: GateInput) -> Verdict | None:
+    """A removal ends the promotions that waited, and the operator's own do not bring the service back."""
+    s, name, service = inputs.snapshot, inputs.effective.name, service_in(inputs.snapshot)
+    left = service.retirement if service is not None and not inputs.removal else None
+    if left is None:
+        return None
+    meta = s.promotion.metadata
+    # Where nothing stamps creators, people look like the operator, which rarely gets here.
+    is_by_operator = meta.creator is not None and is_automatic(s)
+    is_back = bool(inputs.environment.targets_of(inputs.release.spec.application))
+    if not is_from_before(meta, left) and (is_back or not is_by_operator):
+        return None
+    command = promote_command(s.stack, inputs.release.metadata.name, name)
+    message = f"{describe_absence(left, name)}, and nobody has asked for it since: to bring it back, run {command}"
+    return denied(reasons.NO_LONGER_MANAGED, message)
 
 
 def _check_existing_objects(inputs: GateInput, target: str, recheck_at: datetime) -> Verdict:

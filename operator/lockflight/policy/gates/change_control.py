@@ -25,6 +25,7 @@ from lockflight.policy.changes.route import replacement_approvals
 from lockflight.policy.changes.route_advice import change_command
 from lockflight.policy.changes.strategies import advised_strategy, reversal_of
 from lockflight.policy.changes.tickets import why_ticket_falls_short
+from lockflight.policy.environments.absence import service_in, why_change_has_ended
 from lockflight.policy.environments.effective import DEFAULT_ATTEMPTS, accepted_change_types, normal_change_approvals
 from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
 from lockflight.policy.snapshot import GateInput, Snapshot, needs_release_and_environment
@@ -45,6 +46,10 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     if len(changes) > 1:
         return _ambiguous(changes)
     change = changes[0]
+    if not inputs.removal and (
+        left := why_change_has_ended(change, service_in(inputs.snapshot), inputs.effective.name)
+    ):
+        return denied(reasons.CHANGE_ENDED, f"{left}: to bring it back, create another change")
     rollback = back_out(inputs.snapshot, now)
     if rollback is not None and rollback.covered:
         return passed(rollback.message, reasons.BACK_OUT, rollback.until)

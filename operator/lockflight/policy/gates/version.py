@@ -5,6 +5,7 @@ from datetime import datetime
 from lockflight.api import reasons
 from lockflight.api.common import Tier
 from lockflight.api.release import Release, ReleaseType
+from lockflight.api.services import Departure
 from lockflight.policy.changes.base_release import is_behind_production
 from lockflight.policy.changes.hotfix import contains_hotfix, hotfix_origin, wrong_base
 from lockflight.policy.changes.route import route_of
@@ -15,13 +16,17 @@ from lockflight.policy.changes.route_advice import (
     ways_past_a_higher_version,
 )
 from lockflight.policy.changes.two_lines import later_migrations, right_to_displace
+from lockflight.policy.environments.absence import service_in
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.commands import create_release_command, promote_command
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import short_digest, version_label
+from lockflight.policy.terms.services import describe_absence
 from lockflight.policy.terms.verdicts import Verdict, denied, passed, waiting
-from lockflight.policy.terms.versions import version_order
+from lockflight.policy.terms.versions import is_version, version_order
+
+_NEW = "Lockflight has not deployed this application here yet"
 
 
 @needs_release_and_environment
@@ -42,8 +47,12 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         if highest in running:
             return _downgrade(inputs, highest, now)
         return _crosses_irreversible(inputs, highest, is_certain=irreversible[highest])
+    service = service_in(inputs.snapshot)
+    absence = service.absence if service is not None else None
+    if absence is not None and (verdict := _below_last_version(inputs, absence, now)) is not None:
+        return verdict
     if not running:
-        return passed("Lockflight has not deployed this application here yet")
+        return passed(describe_absence(absence) if absence else _NEW)
     return _missing_hotfix(inputs) or _passed(inputs, f"{max(running, key=version_order)} runs here")
 
 
@@ -77,6 +86,24 @@ def _downgrade(inputs: GateInput, highest: str, now: datetime) -> Verdict:
         reasons.DOWNGRADE,
         f"version {release.spec.version} is lower than {highest}, which runs in {environment}: {advice}",
     )
+
+
+def _below_last_version(inputs: GateInput, absence: Departure, now: datetime) -> Verdict | None:
+    """The data of a service outlasts its absence, so it returns with no lower version than it has left with."""
+    recorded = [each for each in inputs.snapshot.recorded_promotions if each.left_changes]
+    before = [each for each in recorded if each.started_at <= absence.left_at]
+    last = absence.version or max(((each.started_at, each.version) for each in before), default=(None, None))[1]
+    irreversible = {each.version for each in recorded if each.reversible is False}
+    highest = max(filter(is_version, filter(None, (last, *irreversible))), key=version_order, default=None)
+    version = inputs.release.spec.version
+    if highest is None or version_order(version) >= version_order(highest):
+        return None
+    if (verdict := _displaces(inputs, highest, now)) is not None:
+        return verdict
+    if highest != last:
+        return _crosses_irreversible(inputs, highest, is_certain=True)
+    left = describe_absence(absence.with_fields(version=last), inputs.effective.name)
+    return denied(reasons.DOWNGRADE, f"{left}, and version {version} is lower: bring it back with {last} or higher")
 
 
 def _crosses_irreversible(inputs: GateInput, started: str, *, is_certain: bool) -> Verdict:

@@ -11,6 +11,7 @@ import semver
 
 from lockflight.api.changerequest import FieldChange
 from lockflight.api.deployer import describe_deployer
+from lockflight.api.services import Departure
 from lockflight.api.standardchange import VersionBump
 from lockflight.policy.plans.footprint import VERSION_LABELS, hooks_of
 from lockflight.policy.plans.hooks import is_hook, name_of, names_when_rendered_again, renamed_hooks, with_name
@@ -20,6 +21,7 @@ from lockflight.policy.terms.digests import child_path, shorten_path
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.placement import qualified_name
 from lockflight.policy.terms.plan import Footprint, Plan, Revision
+from lockflight.policy.terms.services import describe_absence
 from lockflight.policy.terms.status_text import join_names as join_names
 from lockflight.policy.terms.versions import is_same_chart_version, is_version, parse_chart_version, parse_version
 
@@ -51,8 +53,12 @@ class VersionChange:
     before: str
     after: str
     step: VersionStep
+    absence: Departure | None = None
+    """How the application has left, if it returns."""
 
     def __str__(self) -> str:
+        if self.before == _NONE and self.absence is not None:
+            return f"returns with version {self.after} after {describe_absence(self.absence)}"
         if self.before == _NONE:
             return f"first installation, version {self.after}"
         subject = f"chart of {self.chart_of}" if self.chart_of else "version"
@@ -141,11 +147,17 @@ class PlanDifference:
 
 
 def compare_with_plan(
-    running: Sequence[Footprint], plan: Plan, *, before: str, after: str, takeovers: Iterable[str] = ()
+    running: Sequence[Footprint],
+    plan: Plan,
+    *,
+    before: str,
+    after: str,
+    takeovers: Iterable[str] = (),
+    absence: Departure | None = None,
 ) -> PlanDifference:
     """Compare what is running with ``plan``. ``before`` (may be empty) and ``after`` are application versions.
 
-    ``takeovers`` say whose it is so far, if it is not the running application.
+    ``takeovers`` say whose it is so far, if it is not the running application. ``absence`` says how it has left.
     """
     if plan.hands_over:
         running = ()
@@ -189,7 +201,7 @@ def compare_with_plan(
         images=tuple(sorted({i for p in new.values() for i in p.images} - {i for p in old.values() for i in p.images})),
         host_access=tuple(_host_access(old, new)),
         version=VersionChange(
-            "", before or _NONE, after, version_step(before, after) if before else VersionStep.UNKNOWN
+            "", before or _NONE, after, version_step(before, after) if before else VersionStep.UNKNOWN, absence
         ),
         charts=tuple(charts),
         replaced=tuple(replaced),

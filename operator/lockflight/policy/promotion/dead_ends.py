@@ -13,6 +13,7 @@ from lockflight.api.release import Passage, Release, ReleaseType
 from lockflight.policy.changes.automatic import higher_version, is_retried, was_deployed_to
 from lockflight.policy.changes.emergency import is_emergency
 from lockflight.policy.changes.expected_route import is_built_for_a_route
+from lockflight.policy.environments.absence import why_it_stays_away
 from lockflight.policy.environments.settings import hold_in_force
 from lockflight.policy.gates import source
 from lockflight.policy.plans.values import missing_overlay
@@ -172,6 +173,8 @@ def _not_automatic(way: Way, name: str, promote: str) -> DeadEnd | None:
         # The command would time out long before a train.
         command = promote if effective.spec.calendar_ref is not None else f"{promote} --wait"
         return DeadEnd(name, reasons.NOT_AUTOMATIC, f"{name} takes no release automatically: run {command}")
+    if left := why_it_stays_away(release, effective, way.effective_environments.values()):
+        return DeadEnd(name, reasons.NOT_AUTOMATIC, f"{left}, so it does not return by itself: run {promote} --wait")
     if release.hold is not None:
         command = f"lockflight -n {way.stack} unhold {release.metadata.name}"
         message = f"it is on hold ({release.hold.reason}): run {command}"

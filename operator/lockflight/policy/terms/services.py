@@ -31,6 +31,8 @@ class Service:
     """Those of them that are."""
     absence: Departure | None
     """How it has left under any of its names, unless it has been verified here since."""
+    retirement: Departure | None
+    """The same, unless it was handed over to be renamed. It ends what waited here, and only people bring it back."""
 
 
 def service_of(environment: Environment, subject: Release | str) -> Service:
@@ -42,13 +44,15 @@ def service_of(environment: Environment, subject: Release | str) -> Service:
         *(Rename.model_construct(former_name=name, application=application, renamed_at=_STILL) for name in takes_over),
     )
     names = _connected(application, _without_reused(environment, renames))
+    absence = _absence(environment, names)
     return Service(
         names=names,
         all_names=_connected(application, renames),
         ran_as=_earlier_names(application, renames),
         takes_over=takes_over,
         handed_over_by=handed_over_by,
-        absence=_absence(environment, names),
+        absence=absence,
+        retirement=None if absence is None or _is_for_rename(absence, application, renames) else absence,
     )
 
 
@@ -58,10 +62,12 @@ def names_in_stack(environments: Iterable[Environment], release: Release) -> tup
     return tuple(dict.fromkeys((release.spec.application, *names)))
 
 
-def describe_absence(absence: Departure) -> str:
-    """Such as "payments 1.1.0 was removed on 2027-02-22"."""
+def describe_absence(absence: Departure, environment: str = "") -> str:
+    """Such as "payments 1.1.0 was removed from production on 2027-02-22"."""
     what = " ".join(filter(None, (absence.application, absence.version)))
-    return f"{what} was {'handed over' if absence.handed_over else 'removed'} on {absence.left_at:%Y-%m-%d}"
+    how, preposition = ("handed over", "in") if absence.handed_over else ("removed", "from")
+    where = f" {preposition} {environment}" if environment else ""
+    return f"{what} was {how}{where} on {absence.left_at:%Y-%m-%d}"
 
 
 def _previous_owners(environment: Environment, release: Release) -> tuple[tuple[str, ...], tuple[str, ...]]:
@@ -124,3 +130,13 @@ def _absence(environment: Environment, names: Sequence[str]) -> Departure | None
         # While it runs under another name, only its own can have left.
         departures = [each for each in departures if each.application == names[0] and names[0] not in running]
     return max(departures, key=lambda each: each.left_at, default=None)
+
+
+def _is_for_rename(departure: Departure, application: str, renames: Iterable[Rename]) -> bool:
+    """What has waited under a name that the service has given up must not take it back by itself."""
+    is_other_name = departure.application != application
+    return (
+        bool(departure.handed_over)
+        and is_other_name
+        and application not in _earlier_names(departure.application, renames)
+    )

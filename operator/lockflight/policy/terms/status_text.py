@@ -7,6 +7,7 @@ from lockflight.api.analysis import Analysis
 from lockflight.api.canaries import CanaryState, CanaryStatus
 from lockflight.api.coverage import Coverage
 from lockflight.api.running import RunningComponent
+from lockflight.policy.terms.services import describe_absence
 
 _WITHOUT_REFERENCE: Final = {
     "First": " (a first deployment has nothing to compare with)",
@@ -41,7 +42,8 @@ def describe_versions(covers: Coverage) -> str:
     shown, more = covers.versions[:10], len(covers.versions[10:]) + covers.more_versions
     # A version that runs in one place is still brought to another that is further behind.
     bases = [version for version in covers.since if version not in covers.versions] or covers.since
-    since = f"since {', '.join(bases)}" if bases else "nothing ran there before"
+    before = describe_absence(covers.absence) if covers.absence else "nothing ran there before"
+    since = f"since {', '.join(bases)}" if bases else before
     return f"{', '.join(shown)}{f' and {more} more' if more else ''} ({since})"
 
 

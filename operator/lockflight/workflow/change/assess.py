@@ -62,6 +62,7 @@ from lockflight.policy.terms import former_digests
 from lockflight.policy.terms.former_digests import VERSION_1, StoredDigest, stored_in_change, with_version
 from lockflight.policy.terms.helm_history import replaced_revisions, running_revisions
 from lockflight.policy.terms.plan import Plan, PlannedComponent, PlanProblem, Revision
+from lockflight.policy.terms.services import service_of
 from lockflight.policy.terms.verdicts import Verdict
 from lockflight.ports.errors import PortError
 from lockflight.ports.helm import HelmJob, RenderError
@@ -418,7 +419,12 @@ async def _compare_with_running(
     if isinstance(running, PlanProblem):
         return running.message
     return compare_with_plan(
-        running, plan, before=before, after=after, takeovers=describe_takeovers(environment, release)
+        running,
+        plan,
+        before=before,
+        after=after,
+        takeovers=describe_takeovers(environment, release),
+        absence=service_of(environment, release).absence,
     )
 
 

@@ -4,9 +4,11 @@ from collections.abc import Mapping
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.coverage import Coverage
+from lockflight.api.environment import Environment
 from lockflight.policy.approvals.coverage import coverage, listed_per_environment, running_versions
 from lockflight.policy.changes.risk import used_environments
 from lockflight.policy.terms.plan import PlanProblem
+from lockflight.policy.terms.services import service_of
 from lockflight.workflow.change.assess import Assessment
 from lockflight.workflow.runtime.deps import Deps
 
@@ -29,7 +31,9 @@ def covered_releases(
             release, clusters = assessment.release, assessment.by_cluster.values() or (assessment,)
             releases = assessment.releases or deps.store.siblings(release.metadata.namespace, assessment.application)
             running = running_versions(*(each.replaced for each in clusters))
-            covers[name] = coverage(name, release, releases, running, covers.get(name), limit)
+            environment = deps.store.get(Environment, release.metadata.namespace, assessment.environment)
+            absence = service_of(environment, release).absence if environment else None
+            covers[name] = coverage(name, release, releases, running, covers.get(name), limit, absence=absence)
     return tuple(covers[name] for name in dict.fromkeys((*change.spec.environments, *sorted(used))) if name in covers)
 
 

@@ -1,0 +1,64 @@
+"""A service that was removed or handed over stays away until somebody asks for it again. See ADR 0328."""
+
+from collections.abc import Iterable
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import Meta, Tier
+from lockflight.api.environment import Environment
+from lockflight.api.release import Release
+from lockflight.api.services import Departure
+from lockflight.policy.environments.service_pasts import is_departure, with_service_pasts
+from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.terms.services import Service, describe_absence, service_of
+
+
+def service_in(s: Snapshot) -> Service | None:
+    """The service of a promotion, with a removal that has only just ended, which the environment does not show yet."""
+    if s.environment is None or s.release is None:
+        return None
+    environment, application = s.environment, s.release.spec.application
+    removals = [each for each in s.other_promotions if is_departure(each)]
+    if not removals:
+        return service_of(environment, s.release)
+    names = service_of(environment, application).names
+    rows = environment.status.targets
+    noted = with_service_pasts(environment, (), removals, rows, s.releases_by_name).status
+    left_at = {each.application: each.left_at for each in noted.departures or () if each.application in names}
+    shown = {each.promotion_uid for each in environment.status.departures or ()}
+    gone = {each.application for each in noted.departures or () if each.promotion_uid not in shown} & left_at.keys()
+    remaining = tuple(row for row in rows if row.application not in gone or row.deployed_at > left_at[row.application])
+    return service_of(environment.with_fields(status=noted.with_fields(targets=remaining)), s.release)
+
+
+def is_from_before(meta: Meta, departure: Departure) -> bool:
+    """Whether an object was created before it. One that is only imagined was not."""
+    return bool(meta.resource_version and meta.creation_timestamp and meta.creation_timestamp < departure.left_at)
+
+
+def why_change_has_ended(change: ChangeRequest, service: Service | None, environment: str) -> str | None:
+    """Why a change no longer permits a deployment there: people have decided on a service that has left since."""
+    left = service.retirement if service is not None else None
+    if left is None or change.spec.removes or change.spec.activity or not is_from_before(change.metadata, left):
+        return None
+    return f"{describe_absence(left, environment)}, after change {change.metadata.name} was created"
+
+
+def why_it_stays_away(
+    release: Release, effective: EffectiveEnvironment, stack: Iterable[EffectiveEnvironment]
+) -> str | None:
+    """Why nothing automatic takes the release to an environment of its stack; None if its service's past allows it."""
+    here, application = effective.environment, release.spec.application
+    if here is None or here.targets_of(application):
+        return None
+    if (left := service_of(here, release).retirement) is not None:
+        return describe_absence(left, effective.name)
+    others = [each.environment for each in stack if each.environment and each.spec.tier is not Tier.LOCAL]
+    if any(each.targets_of(application) for each in others if each.metadata.name in effective.promotes_from):
+        return None
+    return next(filter(None, (_left_since(release, each) for each in others)), None)
+
+
+def _left_since(release: Release, environment: Environment) -> str | None:
+    left = service_of(environment, release).retirement
+    is_older = left is not None and is_from_before(release.metadata, left)
+    return describe_absence(left, environment.metadata.name) if left is not None and is_older else None
