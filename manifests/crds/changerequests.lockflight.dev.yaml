@@ -1509,6 +1509,7 @@ spec:
                           - SignOffDeferred
                           - SignOffWithdrawn
                           - SignedOff
+                          - Unreadable
                           type: string
                       required:
                       - type

@@ -13,8 +13,10 @@ from lockflight.api import legacy
 from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.kinds import BY_NAME
 from lockflight.cli.audit import pack
+from lockflight.policy.audit import facts
 from lockflight.policy.audit.archive import read_record, record_line
 from lockflight.policy.audit.chain import hash_of, verify_records
+from lockflight.policy.audit.release_records import ReleaseRecords
 from lockflight.policy.terms import plan
 from lockflight.workflow.audit.archive import Archiver, Retention
 from lockflight.workflow.audit.trail import AuditTrail
@@ -481,3 +483,24 @@ async def test_a_generated_password_is_not_replaced_without_consent(format_: str
     promotion = await world.promote(release, "integration")
     await world.settle()
     assert await world.gate(promotion, "Binding") == "DeletesData"
+
+
+@pytest.mark.parametrize("version", FORMATS)
+def test_gates_can_read_every_record(version: str) -> None:
+    on_demand = {
+        AuditAction.APPLIED: facts.PlanFacts,
+        AuditAction.EVIDENCE_FAILED: facts.FailureFacts,
+        AuditAction.PUT_ON_HOLD: facts.HoldFacts,
+        AuditAction.RELEASE_REJECTED: facts.RejectionFacts,
+        AuditAction.SCANNED: facts.ScanFacts,
+        AuditAction.WAIVED: facts.WaiverFacts,
+    }
+    promotions = 0
+    for stored in (each for each in EVERYTHING if each.format == version):
+        specs = [AuditRecord.model_validate(raw).spec for raw in stored["objects"] if raw["kind"] == "AuditRecord"]
+        records = ReleaseRecords(sorted(specs, key=lambda spec: spec.sequence))
+        assert not records.problems, stored
+        promotions += len(records.promotions("payments", "production"))
+        for spec in (each for each in specs if each.action in on_demand):
+            facts.read_facts(on_demand[spec.action], spec)
+    assert promotions

@@ -30,6 +30,7 @@ class EventType(StrEnum):
     SIGN_OFF_DEFERRED = "SignOffDeferred"
     SIGN_OFF_WITHDRAWN = "SignOffWithdrawn"
     SIGNED_OFF = "SignedOff"
+    UNREADABLE = "Unreadable"
 
 
 class HistoryEvent(Schema):

@@ -1,9 +1,15 @@
 """What stays on record about a release digest in an environment, whichever objects are deleted. See ADR 0270."""
 
+from typing import Final
+
 from pydantic import Field
 
 from lockflight.api.common import Digest, ObjectName, Schema, Time, Uid
 from lockflight.api.history import HistoryEvent
+
+UNKNOWN: Final = "?"
+"""In place of a name that an unreadable record does not tell. The record may then concern any."""
+UNKNOWN_DIGEST: Final = f"sha256:{'0' * 64}"
 
 
 class RecordedPromotion(Schema):
@@ -31,6 +37,8 @@ class RecordedPromotion(Schema):
     """Whether it ended as Failed or RolledBack, or failed its watch period."""
     left_changes: bool = True
     """False if it has ended, and its target is as it was before."""
+    unreadable: str | None = None
+    """Why its first record cannot be read. It then proves nothing, and its other fields may be ``UNKNOWN``."""
 
 
 class AdverseEvent(Schema):

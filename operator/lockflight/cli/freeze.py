@@ -28,6 +28,7 @@ from lockflight.operations.freezes import (
     wall_clock,
 )
 from lockflight.operations.manifests import Manifest
+from lockflight.policy.terms.services import service_of
 
 
 @click.group(cls=Group)
@@ -282,7 +283,7 @@ def _place(app: App, environment: str, application: str | None, reason: dict[str
     if before == reason:
         output.show_object(app, manifest, ENVIRONMENT.plural, "unchanged")
         if reason is None:
-            _note_approved_hold(app, manifest, application)
+            _note_remaining_holds(app, manifest, application)
         return
     change: dict[str, object] = {"hold": reason}
     if application:
@@ -293,7 +294,7 @@ def _place(app: App, environment: str, application: str | None, reason: dict[str
     result = "held" if reason else "still held" if _is_held(edited, application) else "no longer held"
     output.show_object(app, edited, ENVIRONMENT.plural, result)
     if reason is None:
-        _note_approved_hold(app, edited, application)
+        _note_remaining_holds(app, edited, application)
 
 
 def _is_held(manifest: Manifest, application: str | None) -> bool:
@@ -303,7 +304,12 @@ def _is_held(manifest: Manifest, application: str | None) -> bool:
     return settings is not None and settings.hold is not None
 
 
-def _note_approved_hold(app: App, manifest: Manifest, application: str | None) -> None:
+def _note_remaining_holds(app: App, manifest: Manifest, application: str | None) -> None:
     if _is_held(manifest, application):
         command = app.command(f"rule approve lfenv/{manifest['metadata']['name']}")
         output.note(f"the hold was approved, so its end needs approval, too. Others run: {command}")
+    environment = parse(Environment, manifest)
+    for name in service_of(environment, application).names[1:] if application else ():
+        if _is_held(manifest, name):
+            command = app.command(f"unhold --env {environment.metadata.name} --application {name}")
+            output.note(f"it is still on hold under its other name {name}: {command}")

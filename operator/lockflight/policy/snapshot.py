@@ -236,7 +236,7 @@ class Snapshot:
     environment: Environment | None = None
     effective: EffectiveEnvironment | None = None
     unreadable: Mapping[str, str] = field(default_factory=dict)
-    """By kind (Release, Environment): why the object exists but cannot be read."""
+    """By kind (Release, Environment, AuditRecord with scans): why the object exists but cannot be read."""
     upstream: Mapping[str, EffectiveEnvironment] = field(default_factory=dict)
     """The upstream environments that exist, by name; for a hotfix or an emergency, all that lead here."""
     sign_offs_owed: frozenset[str] = frozenset()

@@ -163,7 +163,8 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
     admission = _admission_condition(deps, environment)
     break_glass = break_glass_condition(deps, environment, environment.status.conditions)
     held_up = upstream_withdrawn_condition(deps, environment, effective, rows)
-    trail = trail_condition(deps, environment, environment.status.conditions)
+    records = await deps.audit.release_records(stack)
+    trail = trail_condition(deps, environment, environment.status.conditions, records.problems.values())
     stage = tuple(deps.store.list(Environment, stack))
     needs = (
         ()

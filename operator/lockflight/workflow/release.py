@@ -1,6 +1,7 @@
 """Reconcile a Release: pin its charts, record which environments it passed, and create automatic promotions."""
 
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from datetime import datetime, timedelta
 from itertools import chain
 from typing import Final
@@ -32,6 +33,7 @@ from lockflight.policy.approvals.lasting import (
     recorded_hold,
     with_earlier_failures,
 )
+from lockflight.policy.audit.facts import UPGRADE_ADVICE, UnreadableRecordError
 from lockflight.policy.changes.adverse import standard_objection
 from lockflight.policy.changes.automatic import (
     automatic_promotions,
@@ -224,7 +226,12 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
         await deps.audit.seal(stack, held)
     status, retry_at = await _resolve_charts(deps, release)
     if release.status.digest is None and status.digest is not None:
-        status = await _with_record(deps, release.with_fields(status=status))
+        try:
+            status = await _with_record(deps, release.with_fields(status=status))
+        except UnreadableRecordError as error:
+            message = f"this content has failed before, but {error}: {UPGRADE_ADVICE}, or else release other content"
+            problem = ChartError(reasons.RECORD_UNREADABLE, message, final=True)
+            status, retry_at = _not_ready(deps, release, status.with_fields(digest=None), problem)
     promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, release.metadata.name)
     environments = {e.metadata.name: e for e in deps.store.list(Environment, stack)}
     effective_environments = {name: effective_environment(deps, e) for name, e in environments.items()}
@@ -290,8 +297,12 @@ async def _with_record(deps: Deps, release: Release) -> ReleaseStatus:
 
 
 async def _record_failures(deps: Deps, release: Release) -> None:
-    if evidence_failures(release) and (entry := failures_entry(release, await _last_record_of_digest(deps, release))):
-        await deps.audit.seal(release.metadata.namespace, entry)
+    if not evidence_failures(release):
+        return
+    # An unreadable record stays the last one, so that no other release of this content becomes ready.
+    with suppress(UnreadableRecordError):
+        if entry := failures_entry(release, await _last_record_of_digest(deps, release)):
+            await deps.audit.seal(release.metadata.namespace, entry)
 
 
 async def _last_record_of_digest(deps: Deps, release: Release, application: str = "") -> AuditRecordSpec | None:

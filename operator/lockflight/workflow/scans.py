@@ -6,6 +6,7 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.release import Release
 from lockflight.api.scans import Scan, Severity
+from lockflight.policy.audit.facts import UPGRADE_ADVICE, UnreadableRecordError
 from lockflight.policy.scans.judgment import scan_rule
 from lockflight.policy.scans.keeping import (
     fitted,
@@ -64,7 +65,13 @@ async def _record(deps: Deps, release: Release, scan: Scan, lowest: Severity) ->
     for _ in range(_ATTEMPTS):
         record = await deps.audit.rule(subject.kind, subject.namespace, subject.name)
         last = record.spec if record is not None else None
-        if (entry := scan_entry(release, scan, last, lowest)) is None:
+        try:
+            entry = scan_entry(release, scan, last, lowest)
+        except UnreadableRecordError as error:
+            # A new record would take its place, and drop the findings of other scanners.
+            msg = f"the scan of {scan.image} cannot be recorded, because {error}: {UPGRADE_ADVICE}"
+            raise UnreachableError(msg) from error
+        if entry is None:
             return recorded_scans(last)
         # If another release of the same image was first, this has no effect, so the record is read again.
         await deps.audit.seal(subject.namespace, entry)

@@ -1635,6 +1635,7 @@ spec:
                           - SignOffDeferred
                           - SignOffWithdrawn
                           - SignedOff
+                          - Unreadable
                           type: string
                       required:
                       - type

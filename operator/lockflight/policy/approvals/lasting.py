@@ -7,7 +7,7 @@ the status, because the operator may not change a spec. What is reported and del
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
-from lockflight.api.auditrecord import AuditAction, AuditRecordSpec, AuditSubject
+from lockflight.api.auditrecord import AuditAction, AuditRecordSpec, AuditSubject, record_name
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Reason
 from lockflight.api.environment import Environment
@@ -16,6 +16,14 @@ from lockflight.api.release import EarlierPassage, Release
 from lockflight.api.release_record import RecordedPromotion
 from lockflight.policy.approvals.failures import evidence_failures
 from lockflight.policy.audit.chain import AuditEntry
+from lockflight.policy.audit.facts import (
+    FailureFacts,
+    HoldFacts,
+    PlanFacts,
+    RejectionFacts,
+    UnreadableRecordError,
+    read_facts,
+)
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import short_digest
 
@@ -56,9 +64,17 @@ def rejection_entry(release: Release, environment: str, change: ChangeRequest) -
     return AuditEntry(AuditAction.RELEASE_REJECTED, rejection_subject(release, environment), facts=facts)
 
 
+def rejected_change(record: AuditRecordSpec) -> str:
+    """The change that a record ReleaseRejected names. The rejection stands even if that cannot be read."""
+    try:
+        return read_facts(RejectionFacts, record).change_name
+    except UnreadableRecordError:
+        return f"of audit record {record_name(record.stack, record.sequence)}"
+
+
 def recorded_failures(last: AuditRecordSpec | None) -> tuple[EvidenceFailure, ...]:
-    """The failures in the last record of a release digest."""
-    return tuple(map(EvidenceFailure.model_validate, last.facts.get("failures", ()))) if last is not None else ()
+    """The failures in the last record of a release digest. Raises UnreadableRecordError."""
+    return read_facts(FailureFacts, last).failures if last is not None else ()
 
 
 def failures_entry(release: Release, last: AuditRecordSpec | None) -> AuditEntry | None:
@@ -94,8 +110,7 @@ def earlier_passage(
     promotion: RecordedPromotion, environment: Environment, start: AuditRecordSpec | None
 ) -> EarlierPassage:
     """The proof of a verified promotion. ``start`` is the record with its plan, if that is still in the cluster."""
-    components = start.facts.get("plan", {}).get("components", ()) if start is not None else ()
-    images = sorted({image for component in components for image in component.get("images", ())})
+    images = sorted(_images(start)) if start is not None else []
     return EarlierPassage(
         name=promotion.environment,
         environment_uid=environment.metadata.uid,
@@ -105,6 +120,14 @@ def earlier_passage(
         promotion_uid=promotion.promotion_uid,
         images=tuple(images[:_MAX_IMAGES]),
     )
+
+
+def _images(start: AuditRecordSpec) -> set[str]:
+    """Images that cannot be read count as unknown, like those of an archived record."""
+    try:
+        return {image for each in read_facts(PlanFacts, start).plan.components for image in each.images}
+    except UnreadableRecordError:
+        return set()
 
 
 def names_with_hold(release: Release, applications: Iterable[str] = ()) -> tuple[str, ...]:
@@ -120,4 +143,7 @@ def recorded_hold(last: AuditRecordSpec | None) -> Reason | None:
     """The hold that stands after this record of a release."""
     if last is None or last.action is not AuditAction.PUT_ON_HOLD:
         return None
-    return Reason(reason=last.facts.get("comment") or "on hold according to the audit trail")
+    try:
+        return Reason(reason=read_facts(HoldFacts, last).comment or "on hold according to the audit trail")
+    except UnreadableRecordError as error:
+        return Reason(reason=str(error))

@@ -2,18 +2,36 @@
 
 Deployments need no records of their own: those of their promotions say everything. What speaks against a release has
 the record AdverseEvent. Before records leave the cluster, the record Archived takes over what they have said.
+
+A record that cannot be read counts as the worst that it may have said, for whatever it may be about.
 """
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
-from contextlib import suppress
-from typing import Any, Final
+from dataclasses import dataclass, replace
+from datetime import datetime
+from itertools import product
+from typing import Any, Final, TypeVar
+
+from pydantic import BaseModel
 
 from lockflight.api.address import cluster_of
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
-from lockflight.api.history import EventType
+from lockflight.api.history import EventType, HistoryEvent
 from lockflight.api.promotion import Action, Phase
-from lockflight.api.release_record import AdverseEvent, RecordedPromotion
+from lockflight.api.release_record import UNKNOWN, UNKNOWN_DIGEST, AdverseEvent, RecordedPromotion
+from lockflight.policy.audit.facts import (
+    ActionFacts,
+    EventFacts,
+    LinkFacts,
+    RestoreFacts,
+    ResultFacts,
+    StartFacts,
+    UnreadableRecordError,
+    raw_event,
+    read_part,
+    salvage,
+)
 
 MAX_PROMOTIONS: Final = 32
 """How many are kept for each application and environment. Helm keeps ten revisions."""
@@ -22,6 +40,48 @@ MAX_LINKED: Final = 300
 _MAX_LINKED_COMMENT: Final = 128
 _FAILED: Final = (Phase.FAILED, Phase.ROLLED_BACK)
 _ROUTINE: Final = (EventType.FAILED, EventType.BACKED_OUT, EventType.ROLLED_BACK)
+_M = TypeVar("_M", bound=BaseModel)
+
+
+@dataclass(frozen=True, slots=True)
+class _Unreadable:
+    """A record, or an entry of one, that cannot be read. What it still tells narrows what it concerns."""
+
+    id: str
+    sequence: int
+    at: datetime
+    problem: str
+    part: object
+
+    def as_event(self, subject_uid: str = UNKNOWN) -> AdverseEvent:
+        def told(name: str) -> Any:
+            return salvage(self.part, name, AdverseEvent)
+
+        at = told("at") or self.at
+        return AdverseEvent(
+            id=self.id,
+            application=told("application") or UNKNOWN,
+            release_digest=told("release_digest") or UNKNOWN_DIGEST,
+            environments=(UNKNOWN,),
+            in_production=True,
+            source_uid=subject_uid,
+            event=HistoryEvent(type=EventType.UNREADABLE, at=at, comment=self.problem),
+            at=at,
+        )
+
+    def as_promotion(self, uid: str = "") -> RecordedPromotion:
+        def told(name: str) -> Any:
+            return salvage(self.part, name, RecordedPromotion)
+
+        return RecordedPromotion(
+            promotion_uid=uid or told("promotion_uid") or self.id,
+            **{name: told(name) or UNKNOWN for name in ("application", "environment", "release", "version")},
+            release_digest=told("release_digest") or UNKNOWN_DIGEST,
+            started_at=told("started_at") or self.at,
+            sequence=self.sequence,
+            clusters=(),
+            unreadable=self.problem,
+        )
 
 
 class ReleaseRecords:
@@ -36,31 +96,48 @@ class ReleaseRecords:
         """By application, and then by ID."""
         self._recorded_in: dict[tuple[str, str], int] = {}
         """By application and ID: the number of the last record of an event."""
+        self.problems: dict[int, str] = {}
+        """By number, the records that cannot be read, and why."""
         for spec in records:
             self.add(spec)
 
     def promotions(self, application: str, environment: str) -> tuple[RecordedPromotion, ...]:
         """The latest promotions that have started on a target."""
-        return tuple(self._promotions.get((application, environment), {}).values())
+        targets = dict.fromkeys(product((UNKNOWN, application), (UNKNOWN, environment)))
+        return tuple(each for target in targets for each in self._promotions.get(target, {}).values())
 
     def adverse_events(self, application: str) -> Mapping[str, AdverseEvent]:
         """The events of all releases of the application, by ID."""
-        return self._events.get(application, {})
+        own = self._events.get(application, {})
+        return self._events[UNKNOWN] | own if self._events.get(UNKNOWN) else own
 
     def add(self, spec: AuditRecordSpec) -> None:
-        """Take in a record. One that lacks facts proves nothing, and must not stop the chain."""
-        with suppress(KeyError, TypeError, ValueError):
-            match spec.action:
-                case AuditAction.ADVERSE_EVENT:
-                    self._add_event(AdverseEvent.model_validate(spec.facts["adverseEvent"]), spec.sequence)
-                case AuditAction.APPLIED:
-                    self._add_start(spec)
-                case AuditAction.VERIFIED | AuditAction.FINISHED | AuditAction.MEASURED:
-                    self._add_result(spec)
-                case AuditAction.ARCHIVED | AuditAction.IMPORTED:
-                    self._add_linked(spec.facts.get("releases", {}), spec.sequence)
-                case AuditAction.RESTORED:
-                    self._distrust_after(int(spec.facts["signedUpTo"]))
+        """Take in a record. One that cannot be read must not stop the chain."""
+        match spec.action:
+            case AuditAction.ADVERSE_EVENT:
+                self._add_adverse_event(spec)
+            case AuditAction.APPLIED:
+                self._add_start(spec)
+            case AuditAction.VERIFIED | AuditAction.FINISHED | AuditAction.MEASURED:
+                self._add_result(spec)
+            case AuditAction.ARCHIVED | AuditAction.IMPORTED:
+                self._add_linked(spec)
+            case AuditAction.RESTORED:
+                facts = self._read(RestoreFacts, spec.facts, spec)
+                self._distrust_after(0 if isinstance(facts, _Unreadable) else facts.signed_up_to)
+
+    def add_unreadable(self, sequence: int, at: datetime, problem: str) -> None:
+        """Take in a record of which not even the action is known. It was written ``at`` that time, or before."""
+        unreadable = _Unreadable(f"unreadable-{sequence}", sequence, at, problem, None)
+        self._add_event(unreadable.as_event(), sequence)
+        self._add_promotion(unreadable.as_promotion())
+
+    def _read(self, model: type[_M], part: object, spec: AuditRecordSpec, index: int = 0) -> "_M | _Unreadable":
+        try:
+            return read_part(model, part, spec)
+        except UnreadableRecordError as error:
+            self.problems.setdefault(spec.sequence, str(error))
+            return _Unreadable(f"unreadable-{spec.sequence}-{index}", spec.sequence, spec.instant, str(error), part)
 
     def _distrust_after(self, sequence: int) -> None:
         """Keep only what restricts of the records after this one. No backup has signed them, so they prove nothing."""
@@ -80,7 +157,7 @@ class ReleaseRecords:
         """What only the records up to this number say, which leave the cluster. Of too much, what restricts most."""
         promotions = sorted(
             (each for each in self._all_promotions() if each.sequence <= up_to),
-            key=lambda each: (each.reversible is False, each.started_at),
+            key=lambda each: (each.reversible is False or each.unreadable is not None, each.started_at),
         )
         leaving = (key for key, recorded_in in self._recorded_in.items() if recorded_in <= up_to)
         events = sorted((self._events[application][event_id] for application, event_id in leaving), key=_importance)
@@ -97,52 +174,80 @@ class ReleaseRecords:
         self._events[event.application][event.id] = event
         self._recorded_in[event.application, event.id] = sequence
 
+    def _add_adverse_event(self, spec: AuditRecordSpec) -> None:
+        facts = self._read(EventFacts, spec.facts, spec)
+        if isinstance(facts, _Unreadable):
+            event = replace(facts, part=raw_event(spec)).as_event(spec.subject.uid)
+        else:
+            event = facts.adverse_event
+        self._add_event(event, spec.sequence)
+
     def _add_start(self, spec: AuditRecordSpec) -> None:
-        uid, facts = spec.subject.uid, spec.facts
-        cluster = cluster_of(facts["namespace"])
-        if uid in self._targets:
-            self._update(uid, clusters=(*self._promotions[self._targets[uid]][uid].clusters, cluster))
-        elif facts["action"] != Action.REMOVE:
+        uid, kind = spec.subject.uid, self._read(ActionFacts, spec.facts, spec)
+        if not isinstance(kind, _Unreadable) and kind.action is Action.REMOVE:
+            return
+        facts = kind if isinstance(kind, _Unreadable) else self._read(StartFacts, spec.facts, spec)
+        if isinstance(facts, _Unreadable):
+            if uid not in self._targets:
+                self._add_promotion(facts.as_promotion(uid))
+        elif uid in self._targets:
+            self._update(uid, clusters=(*self._promotion(uid).clusters, cluster_of(facts.namespace)))
+        else:
             promotion = RecordedPromotion(
                 promotion_uid=uid,
-                application=facts["application"],
-                environment=facts["environment"],
-                release=facts["release"],
-                version=facts["version"],
-                release_digest=facts["releaseDigest"],
+                application=facts.application,
+                environment=facts.environment,
+                release=facts.release,
+                version=facts.version,
+                release_digest=facts.release_digest,
                 started_at=spec.instant,
                 sequence=spec.sequence,
-                clusters=(cluster,),
-                is_rollback=facts["action"] == Action.ROLLBACK,
-                is_adoption=facts.get("adoption"),
-                reversible=facts.get("reversible"),
+                clusters=(cluster_of(facts.namespace),),
+                is_rollback=facts.action is Action.ROLLBACK,
+                is_adoption=facts.adoption,
+                reversible=facts.reversible,
             )
             self._add_promotion(promotion)
 
     def _add_result(self, spec: AuditRecordSpec) -> None:
-        uid, facts = spec.subject.uid, spec.facts
+        uid = spec.subject.uid
         if uid not in self._targets:
             return
+        facts, promotion = self._read(ResultFacts, spec.facts, spec), self._promotion(uid)
+        if isinstance(facts, _Unreadable):
+            self._update(uid, failed=True)
+            return
         is_verified_everywhere = spec.action is AuditAction.VERIFIED and not spec.key
-        has_failed_watch = (facts.get("period"), facts.get("state")) == ("Watch", "Failed")
-        if is_verified_everywhere or facts.get("phase") == Phase.SUCCEEDED:
+        has_failed_watch = (facts.period, facts.state) == ("Watch", "Failed")
+        if (is_verified_everywhere or facts.phase is Phase.SUCCEEDED) and promotion.unreadable is None:
             self._update(uid, verified_at=spec.instant, verified_in=spec.sequence)
         # Version 0.2.0 did not count deleted failures for the risk, and a higher risk would void approvals.
-        is_from_0_2_0 = self._promotions[self._targets[uid]][uid].reversible is None
-        if (has_failed_watch or facts.get("phase") in _FAILED) and not is_from_0_2_0:
+        is_from_0_2_0 = promotion.reversible is None and promotion.unreadable is None
+        if (has_failed_watch or facts.phase in _FAILED) and not is_from_0_2_0:
             self._update(uid, failed=True)
-        if facts.get("leftChanges") is False:
+        if facts.left_changes is False:
             self._update(uid, left_changes=False)
 
-    def _add_linked(self, linked: Mapping[str, Any], sequence: int) -> None:
-        """From now on, the record with this number stands for those that have left."""
-        for promotion in map(RecordedPromotion.model_validate, linked.get("promotions", ())):
+    def _add_linked(self, spec: AuditRecordSpec) -> None:
+        """From now on, this record stands for those that have left."""
+        sequence, facts = spec.sequence, self._read(LinkFacts, spec.facts, spec)
+        if isinstance(facts, _Unreadable):
+            self.add_unreadable(sequence, facts.at, facts.problem)
+            return
+        for index, entry in enumerate(facts.releases.promotions):
+            read = self._read(RecordedPromotion, entry, spec, index)
+            promotion = read.as_promotion() if isinstance(read, _Unreadable) else read
             self._add_promotion(promotion.with_fields(sequence=sequence, verified_in=sequence))
-        for event in map(AdverseEvent.model_validate, linked.get("events", ())):
+        for index, entry in enumerate(facts.releases.events):
+            event = self._read(AdverseEvent, entry, spec, index)
+            event = event.as_event() if isinstance(event, _Unreadable) else event
             known = self._events[event.application].get(event.id)
             # It may have been lifted, or have returned, while the link was worked out.
             if known is None or known.revision <= event.revision:
                 self._add_event(event, sequence)
+
+    def _promotion(self, uid: str) -> RecordedPromotion:
+        return self._promotions[self._targets[uid]][uid]
 
     def _add_promotion(self, promotion: RecordedPromotion) -> None:
         target = self._targets[promotion.promotion_uid] = promotion.application, promotion.environment
@@ -152,6 +257,7 @@ class ReleaseRecords:
             in_order = sorted(promotions.values(), key=lambda each: each.started_at)
             # No rollback may cross the last irreversible one, however long ago that was.
             barrier = [each for each in in_order if each.reversible is False and each.left_changes][-1:]
+            barrier += [each for each in in_order if each.unreadable and each.left_changes][-1:]
             oldest = next(each for each in in_order if each not in barrier)
             del promotions[oldest.promotion_uid], self._targets[oldest.promotion_uid]
 

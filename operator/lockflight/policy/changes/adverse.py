@@ -14,7 +14,7 @@ from lockflight.api.failures import MAX_KNOWN_FAILURES, EarlierEvents
 from lockflight.api.history import EventType, HistoryEvent
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
-from lockflight.api.release_record import AdverseEvent
+from lockflight.api.release_record import UNKNOWN, UNKNOWN_DIGEST, AdverseEvent
 from lockflight.policy.approvals.conditions import enforced_conditions
 from lockflight.policy.approvals.lasting import digest_subject
 from lockflight.policy.audit.chain import AuditEntry
@@ -39,6 +39,7 @@ _DESCRIPTIONS: Final = {
     EventType.BACKED_OUT: "that failed in {environment}",
     EventType.ABORTED: "whose deployment was aborted in {environment}",
     EventType.ROLLED_BACK: "that was rolled back in {environment}",
+    EventType.UNREADABLE: "about which {comment}",
 }
 
 
@@ -132,11 +133,24 @@ def _is_met(change: ChangeRequest, index: int) -> bool | None:
 
 
 def standing_events(
-    release: Release, recorded: Mapping[str, AdverseEvent], shown: Iterable[AdverseEvent]
+    release: Release, recorded: Mapping[str, AdverseEvent], shown: Iterable[AdverseEvent], names: Sequence[str] = ("",)
 ) -> tuple[AdverseEvent, ...]:
-    """The events of the release's digest that are not lifted. ``recorded`` are those of its application, by ID."""
+    """The events of the release's digest that are not lifted.
+
+    ``recorded`` are those under all ``names`` of its application, by ID.
+    """
     events = {**recorded, **{each.id: each for each in _news(recorded, shown)}}
-    return tuple(each for each in events.values() if each.release_digest == release.status.digest and not each.lifted)
+    return tuple(each for each in events.values() if not each.lifted and _may_be_about(each, release, names))
+
+
+def _may_be_about(event: AdverseEvent, release: Release, names: Sequence[str]) -> bool:
+    """An unreadable record may not tell its digest. Then its subject does, or else what existed at its time."""
+    if event.release_digest != UNKNOWN_DIGEST:
+        return event.release_digest == release.status.digest
+    if event.source_uid != UNKNOWN:
+        return any(digest_subject(release, name).uid == event.source_uid for name in names)
+    created_at = release.metadata.creation_timestamp
+    return created_at is None or event.at is None or created_at <= event.at
 
 
 def _news(recorded: Mapping[str, AdverseEvent], shown: Iterable[AdverseEvent]) -> Iterator[AdverseEvent]:
@@ -179,7 +193,8 @@ def standard_objection(
         # It has no approvals that an event could void.
         is_left_to_change = change is not None and _is_own(each, change) and not _voids(each, change)
         if not (is_routine or is_left_to_change or was_deployed_since(release, environment, each.at)):
-            return f"a release {_DESCRIPTIONS[kind].format(change=each.event.change, environment=each.environments[0])}"
+            details = {"change": each.event.change, "environment": each.environments[0], "comment": each.event.comment}
+            return f"a release {_DESCRIPTIONS[kind].format(**details)}"
     return ""
 
 

@@ -29,6 +29,7 @@ _TITLES: Final = {
     EventType.SIGN_OFF_REJECTED: "Sign-off rejected",
     EventType.SIGN_OFF_DEFERRED: '"Not yet"',
     EventType.SIGN_OFF_WITHDRAWN: "Sign-off withdrawn",
+    EventType.UNREADABLE: "Something may speak against it",
 }
 _OUTCOMES: Final = {"WithIssues": "with issues", "BackedOut": "as backed out", "Failed": "as failed"}
 _STRATEGIES: Final = {

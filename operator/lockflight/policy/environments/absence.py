@@ -7,7 +7,7 @@ from lockflight.api.common import Meta, Tier
 from lockflight.api.environment import Environment
 from lockflight.api.release import Release
 from lockflight.api.services import Departure
-from lockflight.policy.environments.service_pasts import is_departure, with_service_pasts
+from lockflight.policy.environments.service_pasts import after_removals
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.services import Service, describe_absence, service_of
 
@@ -16,18 +16,7 @@ def service_in(s: Snapshot) -> Service | None:
     """The service of a promotion, with a removal that has only just ended, which the environment does not show yet."""
     if s.environment is None or s.release is None:
         return None
-    environment, application = s.environment, s.release.spec.application
-    removals = [each for each in s.other_promotions if is_departure(each)]
-    if not removals:
-        return service_of(environment, s.release)
-    names = service_of(environment, application).names
-    rows = environment.status.targets
-    noted = with_service_pasts(environment, (), removals, rows, s.releases_by_name).status
-    left_at = {each.application: each.left_at for each in noted.departures or () if each.application in names}
-    shown = {each.promotion_uid for each in environment.status.departures or ()}
-    gone = {each.application for each in noted.departures or () if each.promotion_uid not in shown} & left_at.keys()
-    remaining = tuple(row for row in rows if row.application not in gone or row.deployed_at > left_at[row.application])
-    return service_of(environment.with_fields(status=noted.with_fields(targets=remaining)), s.release)
+    return service_of(after_removals(s.environment, s.other_promotions, s.releases_by_name, s.release), s.release)
 
 
 def is_from_before(meta: Meta, departure: Departure) -> bool:

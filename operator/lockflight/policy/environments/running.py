@@ -8,7 +8,7 @@ from itertools import islice
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Passage, Release
-from lockflight.api.release_record import RecordedPromotion
+from lockflight.api.release_record import UNKNOWN, RecordedPromotion
 from lockflight.api.running import MAX_RUNNING, RunningComponent
 from lockflight.policy.snapshot import ApplicationReleases, Snapshot, TargetPromotions
 from lockflight.policy.terms.helm_history import is_complete, revisions_since_complete, running_revisions
@@ -224,6 +224,17 @@ class TargetHistory:
             if each.reversible is False and is_later and digest not in digests:
                 yield each.release
 
+    def unreadable_since(self, since: datetime | None, *, is_in_helm: bool) -> Iterator[str]:
+        """Why records cannot be read that may be all that is left of an irreversible deployment after that time.
+
+        ``is_in_helm``: Helm's history reaches back that far, which answers for records that may be about anything.
+        """
+        for each in self.recorded:
+            is_later = since is not None and each.left_changes and each.started_at > since
+            has_release = short_digest(each.release_digest) in self.releases.by_digest
+            if each.unreadable and is_later and not has_release and not (is_in_helm and each.application == UNKNOWN):
+                yield each.unreadable
+
     def applied_after(self, revisions: Iterable[Revision], digests: Collection[str]) -> Iterator[Release | None]:
         """The releases in Helm's history after ``revisions``, except ``digests``; None for each that was deleted.
 
@@ -244,7 +255,9 @@ def only_on_record(
 ) -> tuple[RecordedPromotion, ...]:
     """Those that have reached the selected cluster, and are not among ``promotions``, which know more."""
     deleted = (each for each in recorded if each.promotion_uid not in promotions.by_uid)
-    return tuple(each for each in deleted if not environment.cluster or environment.cluster in each.clusters)
+    return tuple(
+        each for each in deleted if not environment.cluster or environment.cluster in each.clusters or each.unreadable
+    )
 
 
 def is_mixed(components: Iterable[RunningComponent]) -> bool:

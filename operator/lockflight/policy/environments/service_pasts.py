@@ -9,6 +9,7 @@ from lockflight.api.release import Release
 from lockflight.api.services import MAX_REMEMBERED, Departure, Rename
 from lockflight.policy.environments.waves import last_removals
 from lockflight.policy.terms.progress import execution_order, execution_start, promoted_application
+from lockflight.policy.terms.services import service_of
 from lockflight.policy.terms.versions import is_version, version_order
 
 
@@ -35,6 +36,23 @@ def with_service_pasts(
         renames=tuple(renames[-MAX_REMEMBERED:]) or None, departures=tuple(departures[-MAX_REMEMBERED:]) or None
     )
     return environment.with_fields(status=status)
+
+
+def after_removals(
+    environment: Environment, promotions: Iterable[Promotion], releases: Mapping[str, Release], release: Release
+) -> Environment:
+    """The environment as its status is about to be, if the release's service has only just left."""
+    removals = [each for each in promotions if is_departure(each)]
+    if not removals:
+        return environment
+    shown, rows = environment.status.departures or (), environment.status.targets
+    names = service_of(environment, release.spec.application).names
+    noted = with_service_pasts(environment, (), removals, rows, releases).status
+    left_at = {each.application: each.left_at for each in noted.departures or () if each not in shown}
+    gone = [
+        row for row in rows if row.application in left_at.keys() & names and row.deployed_at <= left_at[row.application]
+    ]
+    return environment.with_fields(status=noted.with_fields(targets=tuple(row for row in rows if row not in gone)))
 
 
 def is_departure(promotion: Promotion) -> bool:

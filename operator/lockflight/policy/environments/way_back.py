@@ -43,12 +43,16 @@ class WayBack:
     """The Helm releases without which an adopted release cannot return, because its chart is never applied."""
     release: Release | None = None
     """Where it leads; None if nowhere, or to a release that was deleted."""
+    unreadable: str | None = None
+    """Why a record cannot be read that may be that of an irreversible deployment since."""
 
     @property
     def obstacle(self) -> str | None:
         """Why the target may not return there; None if it may."""
         if self.irreversible is not None:
             return f"{self.irreversible} was applied here since then and cannot be rolled back (reversible: false)"
+        if self.unreadable is not None:
+            return f"{self.unreadable}, so it is not known whether what was applied here since then can be rolled back"
         if self.has_gap:
             return (
                 "a release that was applied here since then has been deleted, so it is not known whether it can be "
@@ -103,6 +107,7 @@ def way_back(
         higher_than=_lower_version(history, to, is_direct=is_direct) if to is not None else None,
         lost=() if release is None or installed is None else _lost(release, revisions, installed),
         release=release,
+        unreadable=next(history.unreadable_since(since, is_in_helm=bool(targets)), None),
     )
 
 

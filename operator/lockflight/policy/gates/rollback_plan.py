@@ -4,6 +4,7 @@ from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import RollbackPlan, Strategy
+from lockflight.policy.audit.facts import UPGRADE_ADVICE
 from lockflight.policy.changes.back_out import back_out, is_covered
 from lockflight.policy.changes.strategies import refuse_strategy, reversal_of
 from lockflight.policy.environments.running import TargetHistory
@@ -56,6 +57,8 @@ def _blocked_rollback(inputs: GateInput, now: datetime) -> Verdict | None:
     way, name = way_back(TargetHistory.of(inputs.snapshot), inputs.release), inputs.release.metadata.name
     if way.irreversible is not None:
         return denied(reasons.IRREVERSIBLE, f"{way.obstacle}: deploy a new version instead")
+    if way.unreadable is not None:
+        return waiting(reasons.RECORD_UNREADABLE, f"{way.obstacle}: {UPGRADE_ADVICE}, or else deploy a new version")
     if way.has_gap:
         advice = "create it again as it was, or deploy a new version instead"
         return waiting(reasons.CANNOT_EVALUATE, f"{way.obstacle}: {advice}")

@@ -8,6 +8,7 @@ from lockflight.api import reasons
 from lockflight.api.common import listed, parse_duration
 from lockflight.api.promotion import Outcome, WaitingFor
 from lockflight.api.scans import IMAGE_SCAN, MAX_NAMED_FINDINGS, ScanRule
+from lockflight.policy.audit.facts import UPGRADE_ADVICE
 from lockflight.policy.scans.findings import describe_findings
 from lockflight.policy.scans.judgment import Judgment, ScannedImage, judge, scan_rule, started_at
 from lockflight.policy.scans.summary import describe_waiver
@@ -30,7 +31,11 @@ def with_scans(evidence: Verdict, inputs: GateInput, now: datetime) -> Verdict:
     if evidence.open != scans.open:
         return scans if evidence.open else evidence
     # An emergency goes by the reason. It may skip what is missing, but no findings.
-    first, second = (scans, evidence) if scans.reason == reasons.FINDINGS_NOT_WAIVED else (evidence, scans)
+    first, second = (
+        (scans, evidence)
+        if scans.reason in (reasons.FINDINGS_NOT_WAIVED, reasons.RECORD_UNREADABLE)
+        else (evidence, scans)
+    )
     return replace(
         first,
         message=f"{first.message}; {second.message}",
@@ -44,6 +49,11 @@ def _evaluate(rule: ScanRule, inputs: GateInput, now: datetime) -> Verdict:
     images = s.plan.images if isinstance(s.plan, Plan) else s.owed_images
     if images is None:
         return waiting(reasons.PLAN_MISSING, "it is not known yet which images need a scan: see gate Binding")
+    if problem := s.unreadable.get("AuditRecord"):
+        message = (
+            f"the findings of an image are unknown, because {problem}: {UPGRADE_ADVICE}, or else build a new image"
+        )
+        return waiting(reasons.RECORD_UNREADABLE, message)
     judgment = judge(rule, images, release, s.releases_by_name, s.rights, now, started_at(s.promotion))
     command = f"lockflight -n {s.stack} attest {release.metadata.name}"
     if judgment.blocking:

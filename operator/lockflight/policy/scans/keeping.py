@@ -9,10 +9,11 @@ from datetime import datetime
 from typing import Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec, AuditSubject
-from lockflight.api.evidence import MOST_WORDS, EvidenceWord
+from lockflight.api.evidence import MOST_WORDS
 from lockflight.api.release import Release
 from lockflight.api.scans import MAX_LISTED_FINDINGS, MAX_SCANS, Scan, ScanReport, Severity
 from lockflight.policy.audit.chain import IMAGE_DIGEST_KIND, AuditEntry
+from lockflight.policy.audit.facts import ScanFacts, WaiverFacts, read_facts
 from lockflight.policy.scans.findings import Tally, with_findings
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import short_digest
@@ -60,8 +61,8 @@ def image_subject(stack: str, image: str) -> AuditSubject:
 
 
 def recorded_scans(last: AuditRecordSpec | None) -> tuple[Scan, ...]:
-    """The scans in the last record of an image."""
-    return tuple(map(Scan.model_validate, last.facts["scans"])) if last is not None else ()
+    """The scans in the last record of an image. Raises UnreadableRecordError."""
+    return read_facts(ScanFacts, last).scans if last is not None else ()
 
 
 def scan_entry(release: Release, scan: Scan, last: AuditRecordSpec | None, lowest: Severity) -> AuditEntry | None:
@@ -113,7 +114,7 @@ def after_restore(release: Release, later: Iterable[AuditRecordSpec]) -> Release
         if spec.action is AuditAction.SCANNED:
             recorded += recorded_scans(spec)
         elif spec.action is AuditAction.WAIVED and spec.subject.name == meta.name:
-            entry = EvidenceWord.model_validate({**spec.facts["entry"], "by": spec.by, "groups": spec.groups})
+            entry = read_facts(WaiverFacts, spec).entry.with_fields(by=spec.by, groups=spec.groups)
             if entry.result == "Withdrawn":
                 evidence.append(entry)
     scans = with_recorded(release.status.scans or (), recorded) or None

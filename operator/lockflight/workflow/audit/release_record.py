@@ -19,8 +19,9 @@ async def adverse_events(deps: Deps, release: Release, change: ChangeRequest | N
     """What stands against the release, for a decision on ``change``. The objects may be ahead of the audit trail."""
     records = await deps.audit.release_records(release.metadata.namespace)
     shown = shown_events(deps, release, besides=change)
-    recorded = {key: each for name in names_of(deps, release) for key, each in records.adverse_events(name).items()}
-    return standing_events(release, recorded, shown)
+    names = names_of(deps, release)
+    recorded = {key: each for name in names for key, each in records.adverse_events(name).items()}
+    return standing_events(release, recorded, shown, names)
 
 
 def names_of(deps: Deps, release: Release) -> tuple[str, ...]:

@@ -52,6 +52,7 @@ from lockflight.policy.audit.chain import (
     rule_deleted,
 )
 from lockflight.policy.audit.deliveries import DeliveryRecords
+from lockflight.policy.audit.facts import describe_unreadable
 from lockflight.policy.audit.release_records import ReleaseRecords
 from lockflight.policy.record_comparison import FirstDeployments, count_findings
 from lockflight.policy.records import (
@@ -201,7 +202,9 @@ class AuditTrail:
 
     async def pruned(self, stack: str, first: int) -> None:
         """Note that the records before number ``first`` were deleted from the cluster. Raises PortError."""
-        (await self._chain(stack)).first = first
+        chain = await self._chain(stack)
+        chain.first = first
+        chain.releases.problems = {number: each for number, each in chain.releases.problems.items() if number >= first}
 
     async def resume(self, stack: str, head: Head, entry: AuditEntry) -> bool:
         """Continue after a head that is only in the archive, with ``entry``. Returns False if the chain is already
@@ -312,8 +315,19 @@ class AuditTrail:
         ):
             if spec.stack not in chains:
                 chains[spec.stack] = _Chain(genesis(spec.stack))
+            await self._note_unreadable_before(spec, chains[spec.stack])
             chains[spec.stack].add(spec)
         return chains
+
+    async def _note_unreadable_before(self, spec: AuditRecordSpec, chain: _Chain) -> None:
+        """A list leaves out what it cannot parse. Records that were archived are missing, too, but do not exist."""
+        for sequence in range(spec.sequence - 1, chain.head.sequence, -1):
+            try:
+                if await self._hub.get("AuditRecord", self._root, record_name(spec.stack, sequence)) is None:
+                    return
+            except ValueError:
+                problem = describe_unreadable(spec.stack, sequence, "see lockflight audit verify")
+                chain.releases.add_unreadable(sequence, spec.instant, problem)
 
     async def _taken(self, stack: str, sequence: int) -> AuditRecordSpec:
         """The record that another process created at that position."""

@@ -1,9 +1,11 @@
 """Gathers what the approvers of a change see of scans."""
 
 from collections.abc import Mapping
+from contextlib import suppress
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.scans import MAX_SUMMARIES, ScanSummary
+from lockflight.policy.audit.facts import UnreadableRecordError
 from lockflight.policy.scans.judgment import judge, questions, scan_rule, scanned_images
 from lockflight.policy.scans.summary import running_images, summarize
 from lockflight.policy.snapshot import EffectiveEnvironment
@@ -39,7 +41,9 @@ async def summarize_scans(
         siblings = deps.store.siblings(release.metadata.namespace, release.spec.application)
         rights = await ask_rights(deps, questions(release, siblings), fresh=False)
         images = {image for each in clusters for image in each.plan.images}
-        release = await with_recorded_scans(deps, release, images, siblings)
+        # The summary then shows the image as not scanned, and gate Evidence names the record.
+        with suppress(UnreadableRecordError):
+            release = await with_recorded_scans(deps, release, images, siblings)
         judgment = judge(rule, images, release, siblings, rights, deps.clock.now())
         running = running_images(effective.name, (r for each in clusters for r in each.revisions), siblings)
         # A release only keeps the images of its last cluster.

@@ -25,7 +25,8 @@ from lockflight.policy.access.selftest import AdmissionStatus
 from lockflight.policy.approvals.context import context_digest, known_failures
 from lockflight.policy.approvals.decisions import questions
 from lockflight.policy.approvals.evidence import attestations_to_verify
-from lockflight.policy.approvals.lasting import rejection_subject
+from lockflight.policy.approvals.lasting import rejected_change, rejection_subject
+from lockflight.policy.audit.facts import UnreadableRecordError
 from lockflight.policy.changes.adverse import was_deployed_since, with_voiding_events
 from lockflight.policy.changes.risk import running_digest
 from lockflight.policy.environments.handovers import is_unwatched
@@ -353,7 +354,7 @@ async def _recorded_rejections(deps: Deps, s: Snapshot, release: Release) -> tup
         subject = rejection_subject(release, environment, name)
         record = await deps.audit.rule(subject.kind, subject.namespace, subject.name)
         if record is not None and not was_deployed_since(release, environment, record.spec.instant):
-            return (record.spec.facts["changeName"],)
+            return (rejected_change(record.spec),)
     return ()
 
 
@@ -545,7 +546,10 @@ async def _with_recorded_scans(deps: Deps, s: Snapshot, plan: Plan, effective: E
     is_judged = applies(reasons.EVIDENCE, s.promotion.spec.action, effective.spec.tier)
     if s.release is None or not is_judged or scan_rule(effective.spec) is None:
         return s
-    return replace(s, release=await with_recorded_scans(deps, s.release, plan.images, s.releases_by_name))
+    try:
+        return replace(s, release=await with_recorded_scans(deps, s.release, plan.images, s.releases_by_name))
+    except UnreadableRecordError as error:
+        return replace(s, unreadable={**s.unreadable, "AuditRecord": str(error)})
 
 
 async def _with_obstacles(

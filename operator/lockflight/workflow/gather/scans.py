@@ -11,7 +11,10 @@ from lockflight.workflow.runtime.deps import Deps
 async def with_recorded_scans(
     deps: Deps, release: Release, images: Iterable[str], siblings: Mapping[str, Release]
 ) -> Release:
-    """A copy to judge. Without it, an emergency would skip known findings as a missing scan. Raises PortError."""
+    """A copy to judge. Without it, an emergency would skip known findings as a missing scan.
+
+    Raises PortError and UnreadableRecordError.
+    """
     scans = list(release.status.scans or ())
     for digest in digests_without_scans(images, release, siblings):
         subject = image_subject(release.metadata.namespace, digest)

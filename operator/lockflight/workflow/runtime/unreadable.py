@@ -1,6 +1,6 @@
 """Shows in status that an object or an audit record cannot be read, so that nobody trusts what status said before."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import Final
@@ -10,6 +10,7 @@ from lockflight.api.common import Condition, condition, find
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import AUDIT_RECORD, CHANGE_REQUEST, DELEGATION, PROMOTION, Living
 from lockflight.api.unreadable import stack_of_record
+from lockflight.policy.audit.facts import UPGRADE_ADVICE
 from lockflight.ports.errors import ConflictError
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Key
@@ -58,22 +59,25 @@ async def unmark(deps: Deps, obj: Living) -> Living:
     return await write_status(deps, obj, obj.status.with_fields(conditions=conditions), guarded=True)
 
 
-def trail_condition(deps: Deps, environment: Environment, before: Sequence[Condition]) -> Condition | None:
+def trail_condition(
+    deps: Deps, environment: Environment, before: Sequence[Condition], unreadable_facts: Iterable[str] = ()
+) -> Condition | None:
     """Whether the operator can read all audit records of the environment's stack; None if it always could."""
     stack = environment.metadata.namespace
     records = deps.store.unreadable((AUDIT_RECORD.name,), deps.options.root_namespace)
     problems = sorted(
-        f"audit record {key.name} cannot be read: {problem}"
+        f"audit record {key.name} cannot be read: {problem}; lockflight -n {stack} audit verify lists all"
         for key, problem in records.items()
         if stack_of_record(key.name) == stack
     )
+    problems += (f"{each}, so gates assume the worst of it: {UPGRADE_ADVICE}" for each in unreadable_facts)
     if not problems and find(before, reasons.AUDIT_TRAIL_READABLE) is None:
         return None
     return condition(
         reasons.AUDIT_TRAIL_READABLE,
         not problems,
         reasons.RECORD_UNREADABLE if problems else reasons.VALID,
-        f"{problems[0]}; lockflight -n {stack} audit verify lists all" if problems else "all records can be read",
+        problems[0] if problems else "all records can be read",
         generation=environment.metadata.generation,
         now=deps.clock.now(),
     )

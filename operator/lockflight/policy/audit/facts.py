@@ -1,0 +1,162 @@
+"""The facts of the audit records on which gates rely, and their one reader. See ADR 0329.
+
+A model names only what is read, so a record may have further facts. Within those that are named, nothing is ignored.
+"""
+
+from collections.abc import Mapping
+from typing import Any, Final, TypeVar
+
+from pydantic import BaseModel, ConfigDict, TypeAdapter, ValidationError
+
+from lockflight.api.auditrecord import AuditRecordSpec, record_name
+from lockflight.api.common import Digest, ObjectName, Schema
+from lockflight.api.evidence import EvidenceWord
+from lockflight.api.failures import EvidenceFailure
+from lockflight.api.promotion import Action, Phase
+from lockflight.api.release_record import AdverseEvent
+from lockflight.api.scans import Scan
+
+_M = TypeVar("_M", bound=BaseModel)
+_MAX_PATH: Final = 48
+UPGRADE_ADVICE: Final = "if a newer version of Lockflight wrote it, upgrade the operator"
+
+
+class UnreadableRecordError(ValueError):
+    """The facts of a record are not what this version expects."""
+
+
+class _Facts(Schema):
+    model_config = ConfigDict(extra="ignore")
+
+
+class ActionFacts(_Facts):
+    """Of a record Applied, whatever its promotion does."""
+
+    action: Action
+
+
+class StartFacts(ActionFacts):
+    """Of the record Applied of a deployment or a rollback."""
+
+    application: str
+    environment: ObjectName
+    namespace: str
+    release: ObjectName
+    version: str
+    release_digest: Digest
+    adoption: bool | None = None
+    reversible: bool | None = None
+
+
+class _Component(_Facts):
+    images: tuple[str, ...] = ()
+
+
+class _Plan(_Facts):
+    components: tuple[_Component, ...] = ()
+
+
+class PlanFacts(_Facts):
+    """Of a record Applied: what it has deployed."""
+
+    plan: _Plan = _Plan()
+
+
+class ResultFacts(_Facts):
+    """Of a promotion's records Verified, Measured, and Finished."""
+
+    phase: Phase | None = None
+    period: str | None = None
+    state: str | None = None
+    left_changes: bool | None = None
+
+
+class EventFacts(_Facts):
+    """Of a record AdverseEvent."""
+
+    adverse_event: AdverseEvent
+
+
+class _Summary(Schema):
+    """Its entries are read one by one, so that a bad one affects no other."""
+
+    promotions: tuple[Any, ...] = ()
+    events: tuple[Any, ...] = ()
+
+
+class LinkFacts(_Facts):
+    """Of a record Archived or Imported."""
+
+    releases: _Summary = _Summary()
+
+
+class RestoreFacts(_Facts):
+    """Of a record Restored."""
+
+    signed_up_to: int
+
+
+class RejectionFacts(_Facts):
+    """Of a record ReleaseRejected."""
+
+    change_name: str
+
+
+class FailureFacts(_Facts):
+    """Of a record EvidenceFailed."""
+
+    failures: tuple[EvidenceFailure, ...]
+
+
+class HoldFacts(_Facts):
+    """Of a record PutOnHold."""
+
+    comment: str | None = None
+
+
+class ScanFacts(_Facts):
+    """Of a record Scanned."""
+
+    scans: tuple[Scan, ...]
+
+
+class WaiverFacts(_Facts):
+    """Of a record Waived. Who has waived is in the record itself."""
+
+    entry: EvidenceWord
+
+
+def read_facts(model: type[_M], spec: AuditRecordSpec) -> _M:
+    """The facts of a record. Raises UnreadableRecordError, which no caller may treat as if there were no record."""
+    return read_part(model, spec.facts, spec)
+
+
+def read_part(model: type[_M], part: object, spec: AuditRecordSpec) -> _M:
+    """The same for one entry of its facts."""
+    try:
+        return model.model_validate(part)
+    except ValidationError as error:
+        first = error.errors()[0]
+        path = ".".join(map(str, first["loc"]))[:_MAX_PATH] or "an entry"
+        fault = {"missing": "missing", "extra_forbidden": "unknown"}.get(first["type"], "invalid")
+        raise UnreadableRecordError(describe_unreadable(spec.stack, spec.sequence, f"{path} is {fault}")) from error
+
+
+def describe_unreadable(stack: str, sequence: int, cause: str) -> str:
+    """Short enough to be kept when the record is archived."""
+    return f"audit record {record_name(stack, sequence)} cannot be read ({cause})"
+
+
+def salvage(part: object, name: str, model: type[BaseModel]) -> Any:
+    """One field of what cannot be read as ``model``, to tell what it concerns; None if that is damaged, too."""
+    field = model.model_fields[name]
+    value = part.get(field.alias or name) if isinstance(part, Mapping) else None
+    try:
+        return TypeAdapter(field.rebuild_annotation()).validate_python(value)
+    except ValidationError:
+        return None
+
+
+def raw_event(spec: AuditRecordSpec) -> object:
+    """The event of an unreadable record AdverseEvent, to salvage from."""
+    return spec.facts.get("adverseEvent")

@@ -1,0 +1,66 @@
+"""Nothing goes around ``service_of``, or around the reader of audit records. Ruff can only ban imports."""
+
+import ast
+from functools import cache
+from pathlib import Path
+
+import lockflight
+
+SOURCE = Path(lockflight.__file__).parent
+
+
+@cache
+def _texts() -> dict[str, str]:
+    return {path.relative_to(SOURCE).as_posix(): path.read_text() for path in SOURCE.rglob("*.py")}
+
+
+def _files_with(word: str, is_use) -> set[str]:
+    candidates = {name: text for name, text in _texts().items() if word in text}
+    return {name for name, text in candidates.items() if any(map(is_use, ast.walk(ast.parse(text))))}
+
+
+def _readers_of(attribute: str) -> set[str]:
+    return _files_with(f".{attribute}", lambda node: isinstance(node, ast.Attribute) and node.attr == attribute)
+
+
+def test_only_service_of_interprets_renames_and_departures():
+    keep_them = {"policy/environments/service_pasts.py", "workflow/runtime/keys.py"}
+    assert _readers_of("renames") | _readers_of("departures") == {"policy/terms/services.py", *keep_them}
+
+
+def test_the_target_of_a_freeze_gets_all_names_of_its_service():
+    def names_an_application(node: ast.AST) -> bool:
+        is_target = isinstance(node, ast.Call) and getattr(node.func, "id", "") == "Target"
+        return is_target and len(node.args) == 3 and not isinstance(node.args[2], ast.Constant)
+
+    # These ask about a freeze as it is written, or have no Environment. All others call Target.of.
+    assert _files_with("calendar.windows import", names_an_application) <= {
+        "policy/calendar/freezes.py",
+        "policy/calendar/held_releases.py",
+        "web/pages/freeze.py",
+    }
+
+
+def test_whoever_looks_up_the_settings_of_an_application_is_known():
+    """One that restricts has to go through all names, as ``hold_in_force`` does. Values stay with their name."""
+
+    def looks_up(node: ast.AST) -> bool:
+        return isinstance(node, ast.Attribute) and node.attr == "get" and ".applications or {}" in ast.unparse(node)
+
+    read_values = {"policy/plans/values.py", "insight/values.py", "cli/stack_values.py"}
+    assert _files_with(".applications or {}", looks_up) <= {*read_values, "cli/freeze.py"}
+
+
+def test_what_gates_rely_on_reads_no_facts_by_hand():
+    def is_of_record(expression: str) -> bool:
+        return expression.rpartition(".")[2] == "facts" and expression != "entry.facts"
+
+    def picks_a_fact(node: ast.AST) -> bool:
+        is_lookup = isinstance(node, ast.Subscript) or (isinstance(node, ast.Attribute) and node.attr == "get")
+        return is_lookup and is_of_record(ast.unparse(node.value))
+
+    deciding = ("policy/gates/", "policy/approvals/", "policy/changes/", "policy/environments/", "policy/fixes/")
+    deciding += ("policy/scans/keeping", "policy/audit/release_records", "workflow/gather/", "workflow/release")
+    # It only tells the history, on which no gate relies.
+    exempt = {"policy/changes/past.py"}
+    assert {name for name in _files_with("facts", picks_a_fact) if name.startswith(deciding)} <= exempt
