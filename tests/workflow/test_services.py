@@ -8,6 +8,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.policy.terms.services import service_of
 from lockflight.workflow import environment as environment_workflow
+from tests.unit.cli.fakes import FakeApi, run
 from tests.workflow.test_leaving import KEEP, TARGET, hand_over, promoted, renamed, targets
 from tests.workflow.test_standard import CONTROLLED, PATTERN, approve
 from tests.workflow.world import INTEGRATION, FakeWorld
@@ -85,6 +86,13 @@ async def test_a_stop_of_the_old_name_stops_the_new_one(fake, gate, reason, is_d
     assert await fake.gate("next", gate) == reason
 
 
+async def test_ending_a_hold_of_one_name_says_that_another_is_still_held(fake):
+    await rename(fake)
+    await stop(fake, "Hold", "payments")
+    said = run(FakeApi(*fake.cluster.all_raw()), "unhold", "--env", "integration", "--application", "shop")
+    assert "unhold --env integration --application payments" in said.stderr
+
+
 async def test_a_stop_of_the_new_name_holds_where_the_old_one_still_runs(fake):
     await fake.environment("second", {**INTEGRATION, "promotesFrom": []})
     assert await promoted(fake, "payments-1.0.0", "second", "second") == "Succeeded"
@@ -114,7 +122,8 @@ async def test_all_names_count_after_a_second_rename_except_one_that_another_ser
     assert (await names(fake, "store"), await names(fake, "payments")) == (("store", "shop"), ("payments",))
 
 
-async def test_a_rename_and_a_removal_under_an_earlier_version_are_noted_at_the_upgrade(monkeypatch):
+@pytest.mark.parametrize("is_pruned", [False, True])
+async def test_a_rename_and_a_removal_under_an_earlier_version_are_noted_at_the_upgrade(monkeypatch, is_pruned):
     world = FakeWorld()
     await world.environment("integration", {**INTEGRATION, "target": {"namespace": TARGET}})
     with monkeypatch.context() as earlier:
@@ -123,10 +132,14 @@ async def test_a_rename_and_a_removal_under_an_earlier_version_are_noted_at_the_
         await rename(world)
         await promoted(world, await world.release("2.0.0", name="web", application="web"), "web")
         await remove(world, "web")
+        if is_pruned:
+            await prune_promotions(world)
     await world.restart()
     status = await world.status("Environment", "integration")
     assert await names(world, "shop") == ("shop", "payments")
-    assert [(each["application"], each["version"]) for each in status["departures"]] == [("web", "2.0.0")]
+    assert [each["application"] for each in status["departures"]] == ["web"]
+    assert await promoted(world, await world.release("1.0.0", name="lower", application="web"), "lower") == "Rejected"
+    assert "web 2.0.0 was removed" in await world.succeeded_message("lower")
 
 
 async def test_failed_evidence_and_the_hold_of_a_version_pass_to_the_new_name(fake):

@@ -119,7 +119,9 @@ async def test_content_whose_failures_cannot_be_read_does_not_become_ready_again
     status = await fake.status("Release", release)
     assert "digest" not in status
     assert record in next(each["message"] for each in status["conditions"] if each["type"] == "Ready")
-    assert "digest" in await fake.status("Release", await fake.release("1.0.1"))
+    other = await fake.release("1.0.1")
+    await fake.settle()
+    assert "digest" in await fake.status("Release", other)
 
 
 async def test_not_even_an_emergency_skips_findings_that_cannot_be_read(fake):

@@ -17,7 +17,7 @@ from lockflight.api.common import (
     listed,
     merge,
 )
-from lockflight.api.environment import Environment, TargetStatus
+from lockflight.api.environment import Environment, RemovedTarget, TargetStatus
 from lockflight.api.environment_rules import AccessLevel, Program, SubjectAccess
 from lockflight.api.identities import NO_IDENTITIES
 from lockflight.api.in_force import as_written, has_edit
@@ -172,7 +172,7 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
         else environment_dependents(environment, stage, promotions, lambda e: upstream_environments(e, stage))
     )
     approvals, approved = await environment_approvals(deps, environment, effective)
-    status = _with_pasts(deps, environment, stage, promotions, rows).status.with_fields(
+    status = _with_pasts(deps, environment, stage, promotions, rows, records.removals(name)).status.with_fields(
         **(
             {
                 "observed_generation": generation,
@@ -211,6 +211,7 @@ def _with_pasts(
     stack: Sequence[Environment],
     promotions: Sequence[Promotion],
     running: Sequence[TargetStatus],
+    recorded: Sequence[RemovedTarget],
 ) -> Environment:
     names = {each.spec.release_ref.name for each in promotions if is_departure(each)}
     # Only the version is used, which is immutable.
@@ -218,7 +219,7 @@ def _with_pasts(
         releases = {
             name: each for name in names if (each := deps.store.get(Release, environment.metadata.namespace, name))
         }
-    return with_service_pasts(environment, stack, promotions, running, releases)
+    return with_service_pasts(environment, stack, promotions, running, releases, recorded)
 
 
 async def _is_still_bound(deps: Deps, environment: Environment, copy: TargetStatus) -> bool:

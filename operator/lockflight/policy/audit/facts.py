@@ -49,6 +49,7 @@ class StartFacts(ActionFacts):
 
 
 class _Component(_Facts):
+    helm_release: ObjectName = ""
     images: tuple[str, ...] = ()
 
 
@@ -60,6 +61,26 @@ class PlanFacts(_Facts):
     """Of a record Applied: what it has deployed."""
 
     plan: _Plan = _Plan()
+
+
+class _Removal(_Facts):
+    keep_running: bool = False
+    left_in: str | None = None
+
+
+class _Authorization(_Facts):
+    undoes_installation: bool = False
+
+
+class RemovalFacts(_Facts):
+    """Of the record Applied of a removal. It has no application if its release was deleted."""
+
+    application: ObjectName | None = None
+    environment: ObjectName
+    namespace: ObjectName
+    components: tuple[_Component, ...] = ()
+    removal: _Removal = _Removal()
+    authorization: _Authorization = _Authorization()
 
 
 class ResultFacts(_Facts):

@@ -17,6 +17,7 @@ from pydantic import BaseModel
 
 from lockflight.api.address import cluster_of
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
+from lockflight.api.environment import HelmRevision, RemovedTarget
 from lockflight.api.history import EventType, HistoryEvent
 from lockflight.api.promotion import Action, Phase
 from lockflight.api.release_record import UNKNOWN, UNKNOWN_DIGEST, AdverseEvent, RecordedPromotion
@@ -24,6 +25,7 @@ from lockflight.policy.audit.facts import (
     ActionFacts,
     EventFacts,
     LinkFacts,
+    RemovalFacts,
     RestoreFacts,
     ResultFacts,
     StartFacts,
@@ -96,6 +98,10 @@ class ReleaseRecords:
         """By application, and then by ID."""
         self._recorded_in: dict[tuple[str, str], int] = {}
         """By application and ID: the number of the last record of an event."""
+        self._removing = defaultdict[str, list[tuple[str, RemovedTarget]]](list)
+        """By UID, the removals that have not ended: the environment, and each place."""
+        self._removals = defaultdict[str, dict[tuple[str, str], RemovedTarget]](dict)
+        """By environment, and then by application and namespace."""
         self.problems: dict[int, str] = {}
         """By number, the records that cannot be read, and why."""
         for spec in records:
@@ -105,6 +111,10 @@ class ReleaseRecords:
         """The latest promotions that have started on a target."""
         targets = dict.fromkeys(product((UNKNOWN, application), (UNKNOWN, environment)))
         return tuple(each for target in targets for each in self._promotions.get(target, {}).values())
+
+    def removals(self, environment: str) -> tuple[RemovedTarget, ...]:
+        """The last removal or handover of each application from each of its places, without revision numbers."""
+        return tuple(self._removals.get(environment, {}).values())
 
     def adverse_events(self, application: str) -> Mapping[str, AdverseEvent]:
         """The events of all releases of the application, by ID."""
@@ -185,6 +195,7 @@ class ReleaseRecords:
     def _add_start(self, spec: AuditRecordSpec) -> None:
         uid, kind = spec.subject.uid, self._read(ActionFacts, spec.facts, spec)
         if not isinstance(kind, _Unreadable) and kind.action is Action.REMOVE:
+            self._add_removal(spec)
             return
         facts = kind if isinstance(kind, _Unreadable) else self._read(StartFacts, spec.facts, spec)
         if isinstance(facts, _Unreadable):
@@ -209,8 +220,31 @@ class ReleaseRecords:
             )
             self._add_promotion(promotion)
 
+    def _add_removal(self, spec: AuditRecordSpec) -> None:
+        facts = self._read(RemovalFacts, spec.facts, spec)
+        if isinstance(facts, _Unreadable) or facts.application is None:
+            return
+        if not (facts.removal.left_in or facts.authorization.undoes_installation):
+            kept = tuple(HelmRevision(helm_release=each.helm_release, revision=0) for each in facts.components)
+            removal = RemovedTarget(
+                application=facts.application,
+                namespace=facts.namespace,
+                removed_at=spec.instant,
+                promotion_uid=spec.subject.uid,
+                kept_running=kept if facts.removal.keep_running else None,
+            )
+            self._removing[spec.subject.uid].append((facts.environment, removal))
+
+    def _end_removal(self, spec: AuditRecordSpec) -> None:
+        facts, begun = self._read(ResultFacts, spec.facts, spec), self._removing.pop(spec.subject.uid)
+        if isinstance(facts, _Unreadable) or facts.phase is Phase.SUCCEEDED:
+            for environment, removal in begun:
+                self._removals[environment][removal.application, removal.namespace] = removal
+
     def _add_result(self, spec: AuditRecordSpec) -> None:
         uid = spec.subject.uid
+        if uid in self._removing and spec.action is AuditAction.FINISHED:
+            self._end_removal(spec)
         if uid not in self._targets:
             return
         facts, promotion = self._read(ResultFacts, spec.facts, spec), self._promotion(uid)

@@ -19,16 +19,24 @@ def with_service_pasts(
     promotions: Sequence[Promotion],
     running: Sequence[TargetStatus],
     releases: Mapping[str, Release],
+    recorded: Iterable[RemovedTarget] = (),
 ) -> Environment:
     """The environment with what its promotions and the other environments have shown since its status was written.
 
-    ``running`` is what runs now. Of ``releases``, only those of the removals are needed.
+    ``running`` is what runs now. Of ``releases``, only those of the removals are needed. ``recorded`` are
+    the removals in the audit trail: earlier versions noted none of this, and their promotions may be gone.
     """
-    renames = _renames(environment, stack, promotions, running)
+    created_at, existing = environment.metadata.creation_timestamp, {each.metadata.uid for each in promotions}
+    pruned = [
+        each
+        for each in recorded
+        if each.promotion_uid not in existing and each.removed_at >= (created_at or each.removed_at)
+    ]
+    renames = _renames(environment, stack, last_removals(pruned, promotions).values(), running)
     renamed_at = {each.former_name: each.renamed_at for each in renames if each.renamed_at}
     departures = [
         each
-        for each in _departures(environment, promotions, releases)
+        for each in _departures(environment, promotions, releases, pruned)
         # It has not left, but goes on under another name.
         if not (each.application in renamed_at and renamed_at[each.application] >= each.left_at)
     ]
@@ -65,15 +73,14 @@ def is_departure(promotion: Promotion) -> bool:
 def _renames(
     environment: Environment,
     stack: Iterable[Environment],
-    promotions: Sequence[Promotion],
+    removals: Iterable[RemovedTarget],
     running: Sequence[TargetStatus],
 ) -> list[Rename]:
     """Those of other environments, and then its own, oldest first. What developers try in tier Local stays there."""
     others = (each for each in stack if each.spec.tier is not Tier.LOCAL)
     elsewhere = (each.with_fields(renamed_at=None) for other in others for each in other.status.renames or ())
     known = environment.status.renames or ()
-    # Earlier versions noted no renames, but the promotions of their handovers tell.
-    unnoted = (each for each in last_removals((), promotions).values() if not _is_noted(each, known))
+    unnoted = (each for each in removals if not _is_noted(each, known))
     new = _takeovers((*(environment.status.removed_targets or ()), *unnoted), running)
     renames = {(each.former_name, each.application): each for each in (*elsewhere, *known, *new)}
     return [each for _, each in sorted(renames.items(), key=lambda item: (_timestamp(item[1]), item[0]))]
@@ -99,7 +106,10 @@ def _takeovers(handovers: Iterable[RemovedTarget], running: Sequence[TargetStatu
 
 
 def _departures(
-    environment: Environment, promotions: Sequence[Promotion], releases: Mapping[str, Release]
+    environment: Environment,
+    promotions: Sequence[Promotion],
+    releases: Mapping[str, Release],
+    pruned: Iterable[RemovedTarget],
 ) -> list[Departure]:
     """The last of each application, oldest first. It stays after a return, which may be rolled back."""
     last = {each.application: each for each in environment.status.departures or ()}
@@ -114,9 +124,9 @@ def _departures(
                 promotion_uid=promotion.metadata.uid,
                 handed_over=promotion.spec.hands_over or None,
             )
-    # Earlier versions noted no departures, and their promotions may be gone.
     existing = {each.metadata.uid for each in promotions}
-    for removal in reversed(environment.status.removed_targets or ()):
+    removals = (*pruned, *(environment.status.removed_targets or ()))
+    for removal in sorted(removals, key=lambda each: each.removed_at, reverse=True):
         is_back = bool(environment.targets_of(removal.application))
         if not (removal.application in last or removal.promotion_uid in existing or removal.rollback or is_back):
             last[removal.application] = Departure(
