@@ -814,6 +814,13 @@ spec:
                 items:
                   description: One person's decision on a change or a rule.
                   properties:
+                    acceptsLossOf:
+                      description: 'With Approved, on a change: the fixes in status.undoes that production may lose.'
+                      items:
+                        maxLength: 317
+                        type: string
+                      maxItems: 32
+                      type: array
                     by:
                       description: User who decided. Stamped by the API server.
                       maxLength: 253
@@ -1526,6 +1533,10 @@ spec:
                     type: integer
                 type: object
                 x-kubernetes-map-type: atomic
+              howToAcceptLoss:
+                description: The command that accepts the losses in undoes for which the change waits.
+                maxLength: 4096
+                type: string
               howToApprove:
                 description: The command that approves this change.
                 maxLength: 2048
@@ -2900,6 +2911,59 @@ spec:
                   - message
                   type: object
                 maxItems: 64
+                type: array
+              undoes:
+                description: The fixes that production would lose. Kept once the change was carried out there.
+                items:
+                  description: A fix that production would lose.
+                  properties:
+                    acceptedBy:
+                      description: Person who has accepted the loss.
+                      maxLength: 253
+                      type: string
+                    environment:
+                      description: Name of the environment; in a bulk change, as STACK/ENVIRONMENT.
+                      maxLength: 317
+                      type: string
+                    fix:
+                      description: The Release of the fix, by which an approver accepts its loss.
+                      maxLength: 317
+                      type: string
+                    message:
+                      description: What would be lost.
+                      maxLength: 1024
+                      type: string
+                    refused:
+                      description: 'true: it is a hotfix, whose loss nobody can accept.'
+                      enum:
+                      - true
+                      type: boolean
+                    roles:
+                      description: 'While the release waits for it: the roles in which one approver can accept the loss.'
+                      items:
+                        maxLength: 40
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                        type: string
+                      maxItems: 32
+                      type: array
+                    route:
+                      description: A route to production. Values is that of new values for what production runs.
+                      enum:
+                      - Train
+                      - Standard
+                      - Hotfix
+                      - Emergency
+                      - Rollback
+                      - Values
+                      type: string
+                  required:
+                  - environment
+                  - fix
+                  - route
+                  - message
+                  type: object
+                maxItems: 256
                 type: array
               unmetConditions:
                 description: Conditions of approvals that nobody has confirmed yet. Nothing starts until then.

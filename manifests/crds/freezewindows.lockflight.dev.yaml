@@ -342,6 +342,13 @@ spec:
                 items:
                   description: One person's decision on a change or a rule.
                   properties:
+                    acceptsLossOf:
+                      description: 'With Approved, on a change: the fixes in status.undoes that production may lose.'
+                      items:
+                        maxLength: 317
+                        type: string
+                      maxItems: 32
+                      type: array
                     by:
                       description: User who decided. Stamped by the API server.
                       maxLength: 253

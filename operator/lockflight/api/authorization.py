@@ -11,6 +11,7 @@ from pydantic import Field
 from lockflight.api.approval_conditions import ApprovalConditions
 from lockflight.api.change_records import Incident
 from lockflight.api.common import ChangeType, Comment, Label, ObjectName, Schema
+from lockflight.api.fixes import UndoneFixes
 from lockflight.api.tickets import TicketKey
 
 ApprovalIndexes = Annotated[tuple[int, ...], Field(max_length=32)]
@@ -66,3 +67,4 @@ class Authorization(Schema):
     may_skip_metrics: Literal[True] | None = Field(
         None, description="true: an approved emergency whose rules let it continue if metrics have no value."
     )
+    undoes: UndoneFixes | None = Field(None, description="The fixes that it undoes, and who has accepted that.")

@@ -54,6 +54,7 @@ from lockflight.api.coverage import Coverage
 from lockflight.api.custody import CustodySummary
 from lockflight.api.environment_rules import AcceptedDrift, Debt, DriftRevertRequest, TemporaryAccess
 from lockflight.api.failures import MAX_KNOWN_FAILURES, MAX_REPLACED_FAILURES, EarlierEvents, ReplacedFailure
+from lockflight.api.fixes import FixName, UndoneFixes
 from lockflight.api.history import ChangeHistory, ChangeTrain
 from lockflight.api.obstacles import MAX_OBSTACLES, ClosedGate
 from lockflight.api.removals import RemovalOptions, Removals, WithRemovalOptions
@@ -435,6 +436,9 @@ class Approval(Decision):
         None,
         description="With Approved, on a change: the indexes of earlier approvals in this role whose condition is met.",
     )
+    accepts_loss_of: Annotated[tuple[FixName, ...], Field(max_length=32)] | None = Field(
+        None, description="With Approved, on a change: the fixes in status.undoes that production may lose."
+    )
 
 
 class Observed(Schema):
@@ -702,6 +706,12 @@ class ChangeRequestStatus(Schema):
     )
     how_to_confirm: Annotated[str, Field(max_length=2048)] | None = Field(
         None, description="The command that confirms the first of unmetConditions."
+    )
+    undoes: UndoneFixes | None = Field(
+        None, description="The fixes that production would lose. Kept once the change was carried out there."
+    )
+    how_to_accept_loss: Annotated[str, Field(max_length=4096)] | None = Field(
+        None, description="The command that accepts the losses in undoes for which the change waits."
     )
     missing_statements: Annotated[tuple[MissingStatement, ...], Field(max_length=16)] | None = Field(
         None, description="What the requester has to add first. Nobody is asked to approve until then."

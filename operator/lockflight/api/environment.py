@@ -53,6 +53,7 @@ from lockflight.api.environment_rules import (
     SubjectAccess,
     Trust,
 )
+from lockflight.api.fixes import ApplicationFixes
 from lockflight.api.governance import MAX_EARLIER_GOVERNANCE, Governance, RuleStatus
 from lockflight.api.health import TargetHealth
 from lockflight.api.identities import Identities
@@ -689,6 +690,9 @@ class EnvironmentStatus(RuleStatus):
     )
     left_behind: Annotated[tuple[TargetStatus, ...], Field(max_length=256)] | None = Field(
         None, description="Copies that are still installed in a namespace or cluster from which their target has moved."
+    )
+    fixes: Annotated[tuple[ApplicationFixes, ...], Field(max_length=512)] | None = Field(
+        None, description="In tier Production: the fixes that each application has, which no release may undo unseen."
     )
     unreachable_clusters: Annotated[tuple[UnreachableCluster, ...], Field(max_length=64)] = Field(
         (), description="Its clusters that cannot be used now, for people who may not read the Cluster objects."

@@ -146,7 +146,8 @@ class NotifierSpec(Schema):
     )
     news: Annotated[tuple[News, ...], Field(max_length=6, json_schema_extra=SET)] = Field(
         (),
-        description="What is reported here: Deployed, Failed (also rolled back, and a cluster "
+        description="What is reported here: Deployed, Failed (also rolled back, a candidate that would undo a fix, "
+        "and a cluster "
         "that is down), Decided (changes approved, rejected "
         "or expired, and sign-offs), Freeze, Unauthorized (also tampered policies and temporary access) and Meeting "
         "(of the change board, a day before).",

@@ -201,6 +201,8 @@ ROUTE_NOT_PERMITTED = "RouteNotPermitted"
 MIGRATION_IGNORED = "MigrationIgnored"
 BASE_NOT_RUNNING = "BaseNotRunning"
 HOTFIX_NOT_INCLUDED = "HotfixNotIncluded"
+FIX_NOT_INCLUDED = "FixNotIncluded"
+FIX_UNDONE = "FixUndone"
 
 REQUIREMENT_MISSING = "RequirementMissing"
 REQUIREMENT_NOT_MET = "RequirementNotMet"

@@ -4,8 +4,9 @@ from typing import Final
 
 from pydantic import Field
 
-from lockflight.api.common import Digest, ObjectName, Schema, Time, Uid
+from lockflight.api.common import ChangeType, Digest, ObjectName, Schema, Time, Uid
 from lockflight.api.history import HistoryEvent
+from lockflight.api.release import ReleaseType
 
 UNKNOWN: Final = "?"
 """In place of a name that an unreadable record does not tell. The record may then concern any."""
@@ -39,6 +40,9 @@ class RecordedPromotion(Schema):
     """False if it has ended, and its target is as it was before."""
     unreadable: str | None = None
     """Why its first record cannot be read. It then proves nothing, and its other fields may be ``UNKNOWN``."""
+    change_type: ChangeType | None = None
+    release_type: ReleaseType | None = None
+    release_created_at: Time | None = None
 
 
 class AdverseEvent(Schema):

@@ -51,6 +51,7 @@ from lockflight.policy.approvals.conditions import list_conditions
 from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.environments.health_text import health_of_promotion
 from lockflight.policy.environments.upstream import declared_upstream
+from lockflight.policy.terms.undone_text import accept_command, awaiting_acceptance
 
 F = TypeVar("F", bound=Callable[..., Any])
 Decision = Choice
@@ -72,6 +73,8 @@ class DecisionOptions:
     """The digest of the plan that was decided on, if that was earlier or elsewhere."""
     confirms: Sequence[int] = ()
     """The indexes of the approvals whose condition is confirmed."""
+    accepts_loss_of: Sequence[str] = ()
+    """The fixes that production may lose."""
 
     @property
     def text(self) -> str | None:
@@ -81,7 +84,9 @@ class DecisionOptions:
     def vote(self, decision: Decision) -> Vote:
         """The decision with these options."""
         comment, condition = self.comment or "", self.condition or ""
-        return Vote(decision, self.role or "", comment, condition, self.confirms, self.on_behalf_of)
+        return Vote(
+            decision, self.role or "", comment, condition, self.confirms, self.on_behalf_of, self.accepts_loss_of
+        )
 
 
 own_role_option = click.option(
@@ -92,6 +97,13 @@ _reason_option = click.option(
 )
 condition_option = click.option(
     "--condition", metavar="TEXT", help="Approve under this condition. Nothing starts until it is confirmed."
+)
+_accept_loss_option = click.option(
+    "--accept-loss",
+    "accepts_loss_of",
+    metavar="FIX",
+    multiple=True,
+    help="Accept that production loses this fix, which the change names. Can be repeated.",
 )
 _plan_option = click.option(
     "--plan",
@@ -209,7 +221,16 @@ def decide_on_changes(app: App, changes: Sequence[str], decision: Decision, opti
 def _decide_on_change(app: App, subject: Subject, decision: Decision, options: DecisionOptions) -> Manifest | None:
     if decision == APPROVED and subject.matter is not None and subject.matter.is_ratification:
         return decide(app, subject, decision, options, question=f"Ratify {subject.name}", result="ratified")
-    return decide(app, subject, decision, options, question=f"{VERBS[decision].capitalize()} {subject.name}")
+    if fixes := ", ".join(options.accepts_loss_of):
+        question, result = f"Accept the loss of {fixes}, and approve {subject.name}", f"approved without {fixes}"
+        return decide(app, subject, decision, options, question=question, result=result)
+    written = decide(app, subject, decision, options, question=f"{VERBS[decision].capitalize()} {subject.name}")
+    change = change_of(subject.matter) if written and decision == APPROVED and subject.matter else None
+    if change is not None and (waiting := awaiting_acceptance(change)):
+        output.note(
+            f"! this does not accept the loss of a fix, for which it still waits: {accept_command(change, waiting)}"
+        )
+    return written
 
 
 def _subject(decider: Decider, matter: Matter, show: Callable[[], None]) -> Subject:
@@ -242,6 +263,7 @@ def _on_changes(name: str, decision: Decision, text: str) -> click.Command:
     @own_role_option
     @(_reason_option if decision == REJECTED else comment_option)
     @(condition_option if decision == "Approved" else _unchanged)
+    @(_accept_loss_option if decision == "Approved" else _unchanged)
     @behalf_option
     @_plan_option
     @yes_option

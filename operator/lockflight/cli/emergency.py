@@ -45,6 +45,7 @@ from lockflight.operations.rollbacks import (
 from lockflight.policy.changes.asked import roles_asked
 from lockflight.policy.changes.obstacles import HEADING, describe_closed_gates
 from lockflight.policy.changes.strategies import refuse_strategy
+from lockflight.policy.terms.undone_text import undone_rows
 
 _DESCRIBE_ROLLBACK = "describe it with --strategy RollForward|Restore|Manual and --step"
 
@@ -279,6 +280,8 @@ def _tell(app: App, change: ChangeRequest, target: Environment) -> None:
     control = target.spec.change_control
     if control is not None and control.emergency is not None:
         roles = [need.role for need in control.emergency.approvals]
+    for _, text in undone_rows(change):
+        output.note(f"! {text}")
     if status.waits_for:
         output.line(f"waiting for: {status.waits_for}")
     # An edit would void the approval, so what is missing comes first.

@@ -19,6 +19,7 @@ from lockflight.policy.changes.story import describe_strategy, story_of
 from lockflight.policy.custody.line import custody_rows
 from lockflight.policy.plans.whole_difference import WholeChange
 from lockflight.policy.scans.summary import findings_to_discuss, scan_rows, scan_topics
+from lockflight.policy.terms.undone_text import undone_rows
 from lockflight.policy.terms.verdicts import format_utc
 from lockflight.ports.tickets import Attachment, Draft
 from lockflight.writers import html
@@ -120,6 +121,7 @@ def _facts(change: ChangeRequest, history: Iterable[str]) -> Iterator[str]:
         ("Removes" if spec.removes and not spec.removal else "Subject", status.subject),
         *(("Action", line) for line in (removal_effects(spec.release, spec.removal) if spec.removal else ())),
         *data_losses(change),
+        *undone_rows(change),
         *(("History", line) for line in history),
         ("Activity", spec.activity and spec.activity.description),
         ("Environments", ", ".join(spec.environments)),

@@ -26,13 +26,14 @@ def comment_with_condition(condition: str | None, comment: str | None) -> str | 
     return REMARK.join(filter(None, [CONDITION + condition.replace(REMARK, REMARK.lower()), comment]))
 
 
-def decision_fields(
+def decision_fields(  # noqa: PLR0913
     role: str,
     choice: str,
     plan_digest: str,
     comment: str | None,
     on_behalf_of: str | None = None,
     confirms: Sequence[int] = (),
+    accepts_loss_of: Sequence[str] = (),
 ) -> dict[str, Any]:
     """An entry for approvals or sign-offs, still unsigned. A deferral withdraws the person's own approval, if any."""
     return {
@@ -43,6 +44,7 @@ def decision_fields(
         "onBehalfOf": on_behalf_of,
         "planDigest": plan_digest,
         **({"confirms": list(confirms)} if confirms else {}),
+        **({"acceptsLossOf": list(dict.fromkeys(accepts_loss_of))} if accepts_loss_of else {}),
     }
 
 

@@ -19,6 +19,7 @@ from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.stack_objects import StackObjects
+from lockflight.insight.upgrade_fixes import waiting_releases
 from lockflight.insight.upgrade_tickets import ticket_concerns
 from lockflight.policy.analysis.reach import LONG_RANGE
 from lockflight.policy.analysis.rules import SHORTEN_RANGE, waits_for_ranges
@@ -29,6 +30,7 @@ from lockflight.policy.plans.stand_ins import scalars
 from lockflight.policy.plans.values import ValuesSourceError, parse_values
 from lockflight.policy.terms.former_digests import stored_in_change
 from lockflight.policy.terms.persons import BUILT_IN, Persons
+from lockflight.policy.terms.undone_text import describe_ways_on
 from lockflight.policy.terms.versions import parse_chart_version
 from lockflight.policy.tools.objects import Site
 from lockflight.policy.tools.settings.judgment import Effect, Judgment, unreadable
@@ -112,6 +114,7 @@ def findings(installation: Installation, version: str, now: datetime) -> list[Fi
         # Without their baselines, valid environments would look invalid.
         if ("Environment", root) not in installation.refused:
             found += _invalid_environments(StackObjects(namespace, root, rules, now))
+            found += _undone_fixes(namespace, root, [*objects, *shared], now) if namespace != root else ()
         found += _older_stack_chart(namespace, objects, root, version)
         found += _standing_failures(objects)
         for obj in objects:
@@ -184,6 +187,16 @@ def _invalid_environments(stack: StackObjects) -> Iterator[Finding]:
             if problem.startswith("spec.changeControl.standard is"):
                 fix = f"add changeControl.standard to the baseline in {stack.options.root_namespace}, or {fix}"
             yield _about(environment, Level.ATTENTION, reasons.ENVIRONMENT_INVALID, problem, fix)
+
+
+def _undone_fixes(stack: str, root: str, objects: Sequence[AnyObject], now: datetime) -> Iterator[Finding]:
+    for change, release, undone in waiting_releases(stack, root, objects, now):
+        is_refused = any(each.refused for each in undone)
+        outcome = "be rejected" if is_refused else "wait"
+        message = f"it will {outcome} under change {change.metadata.name}: {'; '.join(each.message for each in undone)}"
+        reason = reasons.HOTFIX_NOT_INCLUDED if is_refused else reasons.FIX_NOT_INCLUDED
+        ways = describe_ways_on(release, undone, change)
+        yield _about(release, Level.ATTENTION, reason, message, ways if is_refused else f"after the upgrade, {ways}")
 
 
 def _deciders(obj: AnyObject, persons: Persons) -> Iterator[Finding]:

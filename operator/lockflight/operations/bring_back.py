@@ -3,6 +3,8 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
+from lockflight.api.common import Tier
+from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
 from lockflight.insight.displaced import Displaced
@@ -11,7 +13,7 @@ from lockflight.operations.objects import list_all
 from lockflight.operations.promotions import ensure_promotion
 from lockflight.operations.reading import read_displaced
 from lockflight.operations.session import Session
-from lockflight.policy.changes.hotfix import contains_hotfix, hotfix_origin
+from lockflight.policy.changes.fixes.record import losses_shown
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,15 +50,23 @@ def _promote(app: Session, displaced: Displaced, *, interrupts: bool) -> Comebac
 
 
 def missing_hotfixes(app: Session, comebacks: Sequence[Comeback]) -> Iterator[str]:
-    """Warnings about releases that come back, but cannot follow the hotfix to production."""
+    """Warnings about releases that come back, but cannot follow the fix to production."""
     releases = {each.metadata.name: each for each in list_all(app, Release, app.namespace)}
+    environments = [each for each in list_all(app, Environment, app.namespace) if each.spec.tier is Tier.PRODUCTION]
     pairs = {(each.displaced.release.metadata.name, each.displaced.fix.metadata.name): each for each in comebacks}
     for (name, _), comeback in pairs.items():
-        hotfix = hotfix_origin(comeback.displaced.fix, releases)
-        if hotfix is None or (hotfix.status.back_merge is not None and hotfix.status.back_merge.backed_out):
-            continue
-        if not contains_hotfix(comeback.displaced.release, hotfix.metadata.name, releases):
-            yield (
-                f"{name} lacks hotfix {hotfix.metadata.name}, so it cannot follow that to production: create a version "
-                f"with --includes {hotfix.metadata.name}; after the cut-off, raise its change with --replaces {name}"
-            )
+        release, fix = comeback.displaced.release, comeback.displaced.fix
+        own = {key: each for key, each in releases.items() if each.spec.application == release.spec.application}
+        losses = (loss for each in environments for loss in losses_shown(release, own, each, each.spec, coming=fix))
+        for lacked, loss in {loss.fix.release: loss for loss in losses if not loss.is_rollback}.items():
+            late = f"after the cut-off, raise its change with --replaces {name}"
+            if loss.is_undeclared_hotfix:
+                yield (
+                    f"{name} lacks hotfix {lacked}, so it cannot follow that to production: create a version with "
+                    f"--includes {lacked}; {late}"
+                )
+            else:
+                yield (
+                    f"{name} would undo {lacked} in production: have the loss accepted, or create a version that "
+                    f"contains it; {late}"
+                )

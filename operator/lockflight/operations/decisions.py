@@ -51,6 +51,7 @@ from lockflight.policy.changes.review import owes_security_impact
 from lockflight.policy.terms.persons import BUILT_IN, persons_of
 from lockflight.policy.terms.persons import Kind as NameKind
 from lockflight.policy.terms.rights import APPROVAL_ROLES, DEPUTIZE, RELAY
+from lockflight.policy.terms.undone_text import accept_command, awaiting_acceptance, describe_undone
 
 MAX_COMMENT: Final = 1024
 DRIFT_CHANGED: Final = "what runs there has changed since you read it: look again"
@@ -68,6 +69,8 @@ class Vote:
     confirms: Sequence[int] = ()
     """The indexes of the approvals whose condition is confirmed."""
     on_behalf_of: str | None = None
+    accepts_loss_of: Sequence[str] = ()
+    """The fixes that production may lose."""
 
     @property
     def text(self) -> str:
@@ -94,7 +97,9 @@ class Vote:
 
     def fields(self, digest: str) -> dict[str, Any]:
         """The entry for the plan or rule with this digest, still unsigned."""
-        return decision_fields(self.role, self.choice, digest, self.text, self.on_behalf_of, self.confirms)
+        return decision_fields(
+            self.role, self.choice, digest, self.text, self.on_behalf_of, self.confirms, self.accepts_loss_of
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -188,6 +193,9 @@ class Decider:
             msg = f"nothing was recorded, because your deferral still stands: {own.comment}"
             raise CliError(msg)
         vote = replace(vote, role=self._role(matter, vote))
+        if vote.accepts_loss_of and vote.role not in (roles := _roles_to_accept(matter, vote.accepts_loss_of)):
+            msg = f"the role {vote.role} cannot accept the loss of a fix"
+            raise ForbiddenError(msg, advice=f"ask somebody with the role {' or '.join(roles)}")
         for index in vote.confirms:
             conditions_to_confirm(matter, vote.role, index)
         return vote
@@ -319,7 +327,26 @@ def _candidates(matter: Matter, vote: Vote, user: str) -> list[list[str]]:
         raise CliError(msg)
     if vote.confirms:
         return [[each.role for each in conditions_to_confirm(matter) if each.index in vote.confirms]]
+    if vote.accepts_loss_of:
+        return [_roles_to_accept(matter, vote.accepts_loss_of)]
     return [matter.asked_roles, matter.other_roles]
+
+
+def _roles_to_accept(matter: Matter, fixes: Sequence[str]) -> list[str]:
+    """The roles that can accept the loss of these fixes. Raises CliError unless the change waits for all of them."""
+    change = change_of(matter)
+    waiting = awaiting_acceptance(change)
+    for name in (name for name in fixes if all(each.fix != name for each in waiting)):
+        undone = next((each for each in change.status.undoes or () if each.fix == name), None)
+        if undone is not None and undone.refused:
+            msg = f"nobody can accept the loss of hotfix {name}"
+            raise CliError(msg, advice="the team has to build a new version that includes it")
+        if undone is not None:
+            msg = f"change {matter.name} does not wait for this: {describe_undone(undone)}"
+            raise CliError(msg)
+        msg = f"change {matter.name} does not undo {name}"
+        raise CliError(msg, advice=f"run {accept_command(change, waiting)}" if waiting else "leave out --accept-loss")
+    return list(dict.fromkeys(role for each in waiting if each.fix in fixes for role in each.roles or ()))
 
 
 def _why_barred(matter: Matter, user: str) -> str | None:

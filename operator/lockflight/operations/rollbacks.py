@@ -31,6 +31,7 @@ from lockflight.operations.session import Session
 from lockflight.policy.changes.automatic import promotion_name
 from lockflight.policy.changes.back_out import back_out_until, has_replaced_for_good, plans_uninstall
 from lockflight.policy.changes.bulk import change_name_in_stack
+from lockflight.policy.changes.fixes.record import losses_shown
 from lockflight.policy.changes.removal_words import removal_verb
 from lockflight.policy.changes.strategies import Reversal
 from lockflight.policy.environments.places import copies_of
@@ -133,6 +134,9 @@ def choose_retreat(
         app.note(f"! change {cover} has only changed values: to restore those, without an approval, run {command}")
     release = to or ran_before(app, target, running)
     refuse_closed_way(app, target, running, release)
+    # The change of an emergency names them.
+    for loss in () if is_emergency else losses_shown(release, history.releases, target, target.spec):
+        app.note(f"! {loss.describe(release.metadata.name, target.metadata.name)}")
     return Retreat(
         action=Action.ROLLBACK,
         release=release,

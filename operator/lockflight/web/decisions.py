@@ -54,11 +54,14 @@ class Given:
     generation: int
     condition: str = ""
     confirms: tuple[int, ...] = ()
+    accepts_loss_of: tuple[str, ...] = ()
 
     @property
     def vote(self) -> Vote:
         """The decision, without what it is bound to."""
-        return Vote(self.decision, self.role, self.comment, self.condition, self.confirms)
+        return Vote(
+            self.decision, self.role, self.comment, self.condition, self.confirms, accepts_loss_of=self.accepts_loss_of
+        )
 
     @property
     def text(self) -> str:
@@ -137,7 +140,8 @@ def given(form: MultiDictProxy[Any], digest: str, generation: str, choices: Iter
         raise web.HTTPBadRequest(text=INCOMPLETE)
     comment, condition = text_of(form, "comment"), text_of(form, "condition")
     confirms = tuple(map(generation_of, texts_of(form, "confirms"))) if decision == APPROVED else ()
-    return Given(role, decision, comment, digest, generation_of(generation), condition, confirms)
+    losses = tuple(texts_of(form, "acceptsLossOf")) if decision == APPROVED else ()
+    return Given(role, decision, comment, digest, generation_of(generation), condition, confirms, losses)
 
 
 def generation_of(text: str) -> int:

@@ -62,6 +62,7 @@ from lockflight.workflow.audit.chart_values import (
 )
 from lockflight.workflow.gather import rule_objects, selftest
 from lockflight.workflow.gather.clusters import problem_with_cluster, unreachable_clusters
+from lockflight.workflow.gather.fixes import current_fixes
 from lockflight.workflow.gather.ladder import (
     changes_with_access,
     cluster_programs,
@@ -183,6 +184,7 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
                 "inputs": entry_requirements(effective),
                 "outputs": exit_requirements(effective),
                 "targets": rows,
+                "fixes": None if root else await current_fixes(deps, environment, effective, rows),
                 "health": tuple(each for each in environment.status.health or () if each.application in known) or None,
                 "unreachable_clusters": unreachable_clusters(deps, environment, effective.spec.deployer),
                 "configuration": configuration,

@@ -49,7 +49,6 @@ from lockflight.policy.promotion.obstacles import (
     describe_obstacles,
     environments_to_plan,
     find_obstacles,
-    hotfix_obstacles,
     promotable_reason,
 )
 from lockflight.policy.records import hold_entry
@@ -68,6 +67,7 @@ from lockflight.workflow.change.route import with_route
 from lockflight.workflow.gather import rule_objects
 from lockflight.workflow.gather.artifacts import look_up_ahead
 from lockflight.workflow.gather.coverage import kept_contributions
+from lockflight.workflow.gather.fixes import fix_obstacles
 from lockflight.workflow.gather.gatherer import secrets_allowed
 from lockflight.workflow.gather.passages import application_history, current_passages
 from lockflight.workflow.gather.rule_objects import ask_rights, assign_trains, calendar_of
@@ -107,7 +107,8 @@ async def set_promotable_condition(
     is_moving = _is_moving(release, promotions, now)
     lacked = tuple(each for each in release.status.obstacles if each.gate == reasons.VERSION)
     is_awaited = _follow_candidate(deps, release, environments) or is_moving or release.status.in_use
-    lacks = _missing_hotfixes(deps, release, environments) if is_awaited or lacked else ()
+    is_awaited = is_awaited or _has_open_change(deps, release)
+    lacks = tuple(fix_obstacles(deps, release, environments, effective_environments)) if is_awaited or lacked else ()
     state = hash((_promotable_inputs(release, environments), skipped, lacks))
     changed = deps.checked.promotable_changed(uid, state)
     # A ConfigMap or Secret with values may have been corrected, which ``state`` does not show.
@@ -188,15 +189,11 @@ def _follow_candidate(deps: Deps, release: Release, environments: Mapping[str, E
     return is_candidate
 
 
-def _missing_hotfixes(deps: Deps, release: Release, environments: Mapping[str, Environment]) -> tuple[Obstacle, ...]:
-    """Subscribes only to the releases that can be hotfixes. A new one is noticed through its promotions."""
-    stack = release.metadata.namespace
-    with deps.store.without_tracking():
-        siblings = deps.store.siblings(stack, release.spec.application)
-    for name, each in siblings.items():
-        if each.spec.based_on is not None and each.status.in_use:
-            deps.store.get(Release, stack, name)
-    return tuple(hotfix_obstacles(release, siblings, environments))
+def _has_open_change(deps: Deps, release: Release) -> bool:
+    changes = deps.store.by_index(
+        ChangeRequest, Index.CHANGES_OF_RELEASE, release.metadata.namespace, release.metadata.name
+    )
+    return any(not (each.status.phase and each.status.phase.ended) for each in changes)
 
 
 def _skipped_as_lower(

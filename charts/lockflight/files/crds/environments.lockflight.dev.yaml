@@ -2338,6 +2338,14 @@ spec:
                 items:
                   description: One person's decision on a change or a rule.
                   properties:
+                    acceptsLossOf:
+                      description: 'With Approved, on a change: the fixes in status.undoes
+                        that production may lose.'
+                      items:
+                        maxLength: 317
+                        type: string
+                      maxItems: 32
+                      type: array
                     by:
                       description: User who decided. Stamped by the API server.
                       maxLength: 253
@@ -2750,6 +2758,192 @@ spec:
                 maxLength: 71
                 pattern: ^sha256:[0-9a-f]{64}$
                 type: string
+              fixes:
+                description: 'In tier Production: the fixes that each application
+                  has, which no release may undo unseen.'
+                items:
+                  description: The fixes of one application. They stay when releases,
+                    promotions, and changes are deleted.
+                  properties:
+                    application:
+                      description: Name of the application.
+                      maxLength: 253
+                      type: string
+                    at:
+                      description: When that promotion began.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                    fixes:
+                      description: Oldest first, without those that were rolled back
+                        or that no release can undo anymore.
+                      items:
+                        description: A release that reached production as an emergency,
+                          a hotfix, a standard change, or new values.
+                        properties:
+                          commit:
+                            description: Its commit, if that differs from the commit
+                              of the release before it.
+                            maxLength: 64
+                            type: string
+                          committedAt:
+                            description: Time of its commit.
+                            format: date-time
+                            pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                            type: string
+                          createdAt:
+                            description: When it was built.
+                            format: date-time
+                            pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                            type: string
+                          includedBy:
+                            description: The first Scheduled release that kept it.
+                            properties:
+                              createdAt:
+                                description: When its code was built.
+                                format: date-time
+                                pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                                type: string
+                              version:
+                                description: Its version.
+                                maxLength: 253
+                                type: string
+                            required:
+                            - version
+                            - createdAt
+                            type: object
+                          isHotfix:
+                            description: 'true: later releases have to list it in
+                              includes.'
+                            enum:
+                            - true
+                            type: boolean
+                          isOpaque:
+                            description: 'true: what it has changed is not known,
+                              so being built later does not prove to contain it.'
+                            enum:
+                            - true
+                            type: boolean
+                          mergedBy:
+                            description: The first release that kept it, and is no
+                              fix itself.
+                            properties:
+                              createdAt:
+                                description: When its code was built.
+                                format: date-time
+                                pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                                type: string
+                              version:
+                                description: Its version.
+                                maxLength: 253
+                                type: string
+                            required:
+                            - version
+                            - createdAt
+                            type: object
+                          onlyValues:
+                            description: 'true: it has the code of the release before
+                              it.'
+                            enum:
+                            - true
+                            type: boolean
+                          release:
+                            description: Name of the Release. It may be deleted.
+                            maxLength: 253
+                            type: string
+                          route:
+                            description: A route to production. Values is that of
+                              new values for what production runs.
+                            enum:
+                            - Train
+                            - Standard
+                            - Hotfix
+                            - Emergency
+                            - Rollback
+                            - Values
+                            type: string
+                          undoneBy:
+                            description: The release that went live without it.
+                            properties:
+                              createdAt:
+                                description: When its code was built.
+                                format: date-time
+                                pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                                type: string
+                              version:
+                                description: Its version.
+                                maxLength: 253
+                                type: string
+                            required:
+                            - version
+                            - createdAt
+                            type: object
+                          values:
+                            description: The values in which it differs from the release
+                              before it.
+                            items:
+                              description: A value that a fix has set, changed, or
+                                removed. Only hashes are kept.
+                              properties:
+                                after:
+                                  description: Hash of what the fix made it.
+                                  maxLength: 16
+                                  type: string
+                                before:
+                                  description: Hash of what it was before the fix.
+                                  maxLength: 16
+                                  type: string
+                                component:
+                                  description: Name of the component.
+                                  maxLength: 253
+                                  type: string
+                                path:
+                                  description: 'The keys that lead to it. Empty: all
+                                    values of the component.'
+                                  items:
+                                    maxLength: 253
+                                    type: string
+                                  maxItems: 8
+                                  type: array
+                              required:
+                              - component
+                              - before
+                              - after
+                              type: object
+                            maxItems: 32
+                            type: array
+                          version:
+                            description: Its version.
+                            maxLength: 253
+                            type: string
+                        required:
+                        - release
+                        - version
+                        - route
+                        - createdAt
+                        type: object
+                      maxItems: 32
+                      type: array
+                    promotionUID:
+                      description: UID of the last Promotion that was considered.
+                      maxLength: 64
+                      type: string
+                    release:
+                      description: The Release that came last.
+                      maxLength: 253
+                      type: string
+                    version:
+                      description: Its version.
+                      maxLength: 253
+                      type: string
+                  required:
+                  - application
+                  - release
+                  - version
+                  - at
+                  type: object
+                maxItems: 512
+                type: array
               gitServers:
                 description: 'In a baseline: the values gitServers of the operator''s
                   chart, if any.'

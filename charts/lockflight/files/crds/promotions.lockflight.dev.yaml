@@ -666,6 +666,64 @@ spec:
                       type: string
                     maxItems: 16
                     type: array
+                  undoes:
+                    description: The fixes that it undoes, and who has accepted that.
+                    items:
+                      description: A fix that production would lose.
+                      properties:
+                        acceptedBy:
+                          description: Person who has accepted the loss.
+                          maxLength: 253
+                          type: string
+                        environment:
+                          description: Name of the environment; in a bulk change,
+                            as STACK/ENVIRONMENT.
+                          maxLength: 317
+                          type: string
+                        fix:
+                          description: The Release of the fix, by which an approver
+                            accepts its loss.
+                          maxLength: 317
+                          type: string
+                        message:
+                          description: What would be lost.
+                          maxLength: 1024
+                          type: string
+                        refused:
+                          description: 'true: it is a hotfix, whose loss nobody can
+                            accept.'
+                          enum:
+                          - true
+                          type: boolean
+                        roles:
+                          description: 'While the release waits for it: the roles
+                            in which one approver can accept the loss.'
+                          items:
+                            maxLength: 40
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                            type: string
+                          maxItems: 32
+                          type: array
+                        route:
+                          description: A route to production. Values is that of new
+                            values for what production runs.
+                          enum:
+                          - Train
+                          - Standard
+                          - Hotfix
+                          - Emergency
+                          - Rollback
+                          - Values
+                          type: string
+                      required:
+                      - environment
+                      - fix
+                      - route
+                      - message
+                      type: object
+                    maxItems: 256
+                    type: array
                   undoesInstallation:
                     description: 'true: a removal that counts as a rollback, because
                       it takes back a first deployment, under the change of that or

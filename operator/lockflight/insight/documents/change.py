@@ -38,6 +38,7 @@ from lockflight.policy.changes.review import stated_security_impact
 from lockflight.policy.changes.route_status import route_rows
 from lockflight.policy.custody.line import custody_rows
 from lockflight.policy.scans.summary import scan_rows
+from lockflight.policy.terms.undone_text import undone_rows
 
 
 def change_record(change: ChangeRequest, m: Material, pattern: StandardChange | None = None) -> Document:
@@ -94,6 +95,7 @@ def _summary(change: ChangeRequest, m: Material) -> Facts:
         ("Approvals", status.approvals_summary if spec.unauthorized is None else None),
         ("Open", without_commands(status.waits_for)),
         *data_losses(change),
+        *undone_rows(change),
         ("Replaced failures", describe_replacements(change)),
         *scan_rows(change),
         ("Unauthorized", "yes: detected by Lockflight, without an approved change" if spec.unauthorized else None),

@@ -27,6 +27,7 @@ from lockflight.policy.custody.line import custody_rows, custody_to_discuss, cus
 from lockflight.policy.gates.rules import changes_since_approval
 from lockflight.policy.scans.summary import findings_to_discuss, scan_rows, scan_topics
 from lockflight.policy.terms.debts import open_debts
+from lockflight.policy.terms.undone_text import awaiting_acceptance, undone_rows
 
 HIGH_RISK: Final = "high risk"
 NO_SCHEDULE: Final = "no fixed time"
@@ -81,13 +82,15 @@ def can_be_decided(change: ChangeRequest) -> bool:
     """Whether the change can be decided now. If not, its ``waitsFor`` says why."""
     status = change.status
     is_complete = status.plan_digest is not None and not status.missing_statements and not is_too_early(status)
-    return (is_complete and status.phase in (ChangePhase.AUTHORIZE, ChangePhase.ON_HOLD)) or owes_ratification(change)
+    is_asked = status.phase in (ChangePhase.AUTHORIZE, ChangePhase.ON_HOLD) or bool(awaiting_acceptance(change))
+    return (is_complete and is_asked) or owes_ratification(change)
 
 
 def is_to_decide(change: ChangeRequest, day: date, zone: ZoneInfo) -> bool:
     """Whether the board still has to decide, in time for the schedule."""
     schedule = change.spec.schedule
-    return change.status.phase in _TO_DECIDE and (schedule is None or schedule.end.astimezone(zone).date() >= day)
+    is_open = change.status.phase in _TO_DECIDE or bool(awaiting_acceptance(change))
+    return is_open and (schedule is None or schedule.end.astimezone(zone).date() >= day)
 
 
 def facts_to_decide(change: ChangeRequest, zone: ZoneInfo) -> Iterator[tuple[str, str]]:
@@ -96,6 +99,7 @@ def facts_to_decide(change: ChangeRequest, zone: ZoneInfo) -> Iterator[tuple[str
     impact = spec.impact
     yield "What", subject(change)
     yield from data_losses(change)
+    yield from undone_rows(change)
     yield from route_rows(change)
     story = story_of(change)
     if warnings := story.warnings(zone):
@@ -251,7 +255,11 @@ def to_discuss(change: ChangeRequest) -> tuple[str, ...]:
 def from_history(change: ChangeRequest, zone: tzinfo = UTC) -> tuple[str, ...]:
     """What happened before that nobody may approve without having seen it."""
     checks = (*describe_replacements(change), *custody_to_discuss(change), *findings_to_discuss(change))
-    return (*story_of(change).warnings(zone), *checks, *route_topics(change))
+    return (*story_of(change).warnings(zone), *checks, *route_topics(change), *_undone_topics(change))
+
+
+def _undone_topics(change: ChangeRequest) -> Iterator[str]:
+    return (text for _, text in undone_rows(change))
 
 
 def route_topics(change: ChangeRequest) -> tuple[str, ...]:
@@ -269,7 +277,7 @@ def topics_of(change: ChangeRequest) -> tuple[str, ...]:
         topics.append("emergency")
     elif status.route is not None and has_own_route(change) and spec.replaces is None:
         topics.append(status.route.message)
-    topics += route_topics(change)
+    topics += (*route_topics(change), *_undone_topics(change))
     if any(e.decision == "Approved" and e.plan_digest != status.plan_digest for e in status.approvals):
         topics.append("its plan changed after an approval")
     if status.not_passed:

@@ -516,6 +516,9 @@ def _what_was_decided(record: AuditRecord) -> str:
             return f"{facts.get('release')} in {facts.get('environment')}: change {facts.get('changeName')}"
         case AuditAction.REVIEWED:
             return f"{facts.get('outcome')}: {facts.get('summary')}"
+        case AuditAction.APPROVED if facts.get("acceptsLossOf"):
+            accepted = f"as {facts.get('role')}, accepts the loss of {_cell(facts['acceptsLossOf'])}"
+            return ": ".join(filter(None, (accepted, facts.get("comment"))))
         case AuditAction.APPROVED if "confirms" in facts:
             confirmed = (
                 f"as {facts.get('role')}, confirms the condition of approval {', '.join(map(str, facts['confirms']))}"

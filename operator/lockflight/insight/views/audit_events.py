@@ -83,6 +83,8 @@ def _decision(record: AuditRecord, ratifications: Ratifications) -> tuple[str, T
     word, tone = _DECISIONS[spec.action]
     if ratifying := ratifications.word_for(spec):
         word, tone = ratifying, _OF_RATIFICATIONS.get(ratifying, Tone.PEOPLE)
+    elif losses := facts.get("acceptsLossOf"):
+        word = f"Approved, and the loss of {', '.join(losses)} accepted,"
     elif "confirms" in facts:
         word = "Approved, and a condition confirmed,"
     elif facts.get("list") == "signOffs" and spec.action is not AuditAction.SIGNED_OFF:

@@ -45,6 +45,7 @@ from lockflight.policy.terms.persons import BUILT_IN, Persons, persons_of
 from lockflight.policy.terms.rights import AssumedRights
 from lockflight.policy.terms.services import describe_absence, service_of
 from lockflight.policy.terms.status_text import describe_versions
+from lockflight.policy.terms.undone_text import undone_rows
 
 
 @dataclass(frozen=True, slots=True)
@@ -180,6 +181,7 @@ def facts(change_diff: ChangeDiff, zone: tzinfo | None = None, *, brief: bool = 
     spec, status = change.spec, change.status
     yield from () if brief else obstacles(change)
     yield from (Fact(topic.lower(), names) for topic, names in data_losses(change))
+    yield from (Fact(topic.lower(), text) for topic, text in undone_rows(change))
     yield from () if brief else history_facts(change, zone)
     yield from (Fact(name.lower(), text) for name, text in route_rows(change))
     yield Fact("reason", spec.reason)

@@ -221,18 +221,34 @@ class Ballot(Generic[E]):
     def _confirmer(self, index: int, objections: Collection[int], persons: Persons) -> str | None:
         """Who has confirmed the condition at ``index``, in a valid approval that was not withdrawn."""
         for later, entry in self._later_in_role(index):
-            if _approves(entry) and index in (entry.confirms or ()) and later not in objections:
-                retracted_by = (_decider(each) for _, each in self._later_in_role(later) if not _approves(each))
-                if not any(persons.same(name, _decider(entry)) for name in retracted_by):
-                    return _decider(entry)
+            if index in (entry.confirms or ()) and self._still_stands(later, objections, persons):
+                return _decider(entry)
         return None
+
+    def accepted_losses(self, roles: Collection[str], rights: Rights, now: datetime) -> dict[str, str]:
+        """Who has accepted the loss of which fix, in a valid approval in one of ``roles`` that was not withdrawn."""
+        objections, accepted = self._objections(rights), dict[str, str]()
+        for index, entry in enumerate(self.entries):
+            end = self._end(self.first_seen.get(index, now))
+            is_valid = entry.role in roles and (end is None or now < end)
+            if isinstance(entry, Approval) and is_valid and self._still_stands(index, objections, rights.persons):
+                accepted = dict.fromkeys(entry.accepts_loss_of or (), _decider(entry)) | accepted
+        return accepted
+
+    def _still_stands(self, index: int, objections: Collection[int], persons: Persons) -> bool:
+        """Whether it is a valid approval that its person has not withdrawn. A later approval takes nothing back."""
+        entry = self.entries[index]
+        retracted_by = (_decider(each) for _, each in self._later_in_role(index) if not _approves(each))
+        is_retracted = any(persons.same(name, _decider(entry)) for name in retracted_by)
+        return _approves(entry) and index not in objections and not is_retracted
 
     def _was_taken_back(self, index: int, objections: Collection[int], persons: Persons) -> bool:
         """Whether the person has since withdrawn, or approved without a word about conditions."""
         first = self.entries[index]
         for later, entry in self._later_in_role(index):
             # A ticket knows nothing of the condition, and a deferral decides nothing.
-            says_nothing = entry.ticket or entry.deferred or entry.confirms or later in self.conditions
+            has_other_purpose = entry.confirms or entry.accepts_loss_of or later in self.conditions
+            says_nothing = entry.ticket or entry.deferred or has_other_purpose
             if says_nothing or not is_certainly(_decider(entry), _decider(first), persons):
                 continue
             is_valid_approval = _approves(entry) and later not in objections

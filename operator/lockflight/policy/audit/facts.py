@@ -9,10 +9,11 @@ from typing import Any, Final, TypeVar
 from pydantic import BaseModel, ConfigDict, TypeAdapter, ValidationError
 
 from lockflight.api.auditrecord import AuditRecordSpec, record_name
-from lockflight.api.common import Digest, ObjectName, Schema
+from lockflight.api.common import ChangeType, Digest, ObjectName, Schema, Time
 from lockflight.api.evidence import EvidenceWord
 from lockflight.api.failures import EvidenceFailure
 from lockflight.api.promotion import Action, Phase
+from lockflight.api.release import ReleaseType
 from lockflight.api.release_record import AdverseEvent
 from lockflight.api.scans import Scan
 
@@ -35,6 +36,15 @@ class ActionFacts(_Facts):
     action: Action
 
 
+class _Change(_Facts):
+    type: ChangeType | None = None
+
+
+class _Origin(_Facts):
+    type: ReleaseType | None = None
+    created_at: Time | None = None
+
+
 class StartFacts(ActionFacts):
     """Of the record Applied of a deployment or a rollback."""
 
@@ -46,6 +56,8 @@ class StartFacts(ActionFacts):
     release_digest: Digest
     adoption: bool | None = None
     reversible: bool | None = None
+    change: _Change | None = None
+    origin: _Origin | None = None
 
 
 class _Component(_Facts):

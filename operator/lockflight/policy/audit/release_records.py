@@ -217,6 +217,9 @@ class ReleaseRecords:
                 is_rollback=facts.action is Action.ROLLBACK,
                 is_adoption=facts.adoption,
                 reversible=facts.reversible,
+                change_type=facts.change.type if facts.change else None,
+                release_type=facts.origin.type if facts.origin else None,
+                release_created_at=facts.origin.created_at if facts.origin else None,
             )
             self._add_promotion(promotion)
 

@@ -32,6 +32,7 @@ _DECISIVE_FACTS: Final = (
     "onBehalfOf",
     "ticket",
     "confirms",
+    "acceptsLossOf",
     "result",
     "outcome",
     "revertDrift",

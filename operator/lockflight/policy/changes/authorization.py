@@ -15,6 +15,7 @@ from lockflight.policy.changes.counted import counted_approvals as counted_appro
 from lockflight.policy.changes.counted import decider as decider
 from lockflight.policy.changes.counted import standing_approvals as standing_approvals
 from lockflight.policy.changes.emergency import may_skip_metrics
+from lockflight.policy.changes.fixes.acceptance import undone_fixes
 from lockflight.policy.changes.override import (
     active_freezes,
     freeze_exempts,
@@ -31,8 +32,9 @@ def authorization(s: Snapshot, verdicts: Sequence[NamedVerdict], now: datetime) 
     """Return what permits the promotion to start, given that all ``verdicts`` are open."""
     control = s.effective.spec.change_control if s.effective else None
     freezes = tuple(dict.fromkeys(_passed_freezes(s, now)))[:64] if _freezes_apply(verdicts) else ()
+    undoes = undone_fixes(s, now) or None
     if control is None or s.change is None:
-        return Authorization(approvals=(), freezes=freezes)
+        return Authorization(approvals=(), freezes=freezes, undoes=undoes)
     is_back_out = any(each.verdict.reason == reasons.BACK_OUT for each in verdicts)
     if is_back_out:
         freezes = _freezes_during_back_out(s, now)[:64]
@@ -49,6 +51,7 @@ def authorization(s: Snapshot, verdicts: Sequence[NamedVerdict], now: datetime) 
         freezes=freezes,
         skipped=_skipped_gates(verdicts),
         may_skip_metrics=True if terms is not None and may_skip_metrics(terms) else None,
+        undoes=undoes,
     )
 
 

@@ -13,6 +13,7 @@ from lockflight.api.releasecalendar import DEFAULT_BACK_MERGE, HotfixCount, Hotf
 from lockflight.policy.approvals.required import merge_role_counts
 from lockflight.policy.calendar.boarding import calendar_key
 from lockflight.policy.changes.base_release import wrong_base as wrong_base
+from lockflight.policy.changes.fixes.undoing import Build
 from lockflight.policy.changes.route import route_of
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.commands import create_release_command
@@ -65,30 +66,14 @@ def hotfix_approvals(change: ChangeRequest, calendars: Iterable[ReleaseCalendar 
 
 
 def hotfix_origin(release: Release, releases: Mapping[str, Release]) -> Release | None:
-    """Return the hotfix that ``release`` is, or that it is a Config release of; None if neither."""
-    visited: set[str] = set()
-    while release.spec.type is ReleaseType.CONFIG and release.spec.based_on is not None:
-        base = releases.get(release.spec.based_on.name)
-        if base is None or base.metadata.name in visited:
-            return None
-        visited.add(base.metadata.name)
-        release = base
-    return release if release.spec.type is ReleaseType.HOTFIX else None
+    """Return the hotfix that ``release`` is, or is a Config release of. Kept for released programs."""
+    origin = Build(release, releases).origin
+    return origin if origin.spec.type is ReleaseType.HOTFIX else None
 
 
 def contains_hotfix(release: Release, hotfix: str, releases: Mapping[str, Release]) -> bool:
-    """Return whether ``release`` contains the hotfix, directly or through the releases that it includes."""
-    pending, visited = [release.metadata.name], set[str]()
-    while pending:
-        name = pending.pop()
-        if name == hotfix:
-            return True
-        visited.add(name)
-        spec = release.spec if name == release.metadata.name else (ancestor := releases.get(name)) and ancestor.spec
-        if spec:
-            based = (spec.based_on.name,) if spec.based_on else ()
-            pending += [other for other in (*spec.includes, *based) if other not in visited]
-    return False
+    """Return whether ``release`` declares to contain the hotfix, directly or through the releases that it includes."""
+    return hotfix in Build(release, releases).names
 
 
 # Merging hotfixes back

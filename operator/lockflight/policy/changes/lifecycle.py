@@ -54,6 +54,7 @@ from lockflight.policy.terms.debts import describe_debt, open_debts
 from lockflight.policy.terms.former_digests import lacks_security_impact
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.policy.terms.rights import APPROVE, SIGN_OFF, AssumedRights
+from lockflight.policy.terms.undone_text import awaiting_acceptance
 from lockflight.policy.terms.verdicts import Verdict
 
 _P = ChangePhase
@@ -554,6 +555,14 @@ def asked_to_confirm(change: ChangeRequest, release: Release | None) -> Iterator
     due = decide_by(change)
     for role in dict.fromkeys(each.role for each in change.status.unmet_conditions or ()):
         yield DecisionRequest(role, APPROVE, 1, barred_from_approving(change, release), frozenset(), due)
+
+
+def asked_to_accept(change: ChangeRequest, release: Release | None) -> Iterator[DecisionRequest]:
+    """The roles of which one can accept the loss of a fix. Whoever has approved may do that, too."""
+    if change.status.observed_generation != change.metadata.generation:
+        return
+    for role in dict.fromkeys(role for each in awaiting_acceptance(change) for role in each.roles or ()):
+        yield DecisionRequest(role, APPROVE, 1, barred_from_approving(change, release), frozenset(), decide_by(change))
 
 
 def asked_to_sign_off(

@@ -1,4 +1,4 @@
-"""Gate Version: the version is not lower than what runs here, and includes the hotfixes that production runs."""
+"""Gate Version: the version is not lower than what runs here, and undoes no fix that production has."""
 
 from datetime import datetime
 
@@ -7,7 +7,8 @@ from lockflight.api.common import Tier
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.services import Departure
 from lockflight.policy.changes.base_release import is_behind_production
-from lockflight.policy.changes.hotfix import contains_hotfix, hotfix_origin, wrong_base
+from lockflight.policy.changes.fixes.acceptance import undeclared_hotfix
+from lockflight.policy.changes.hotfix import wrong_base
 from lockflight.policy.changes.route import route_of
 from lockflight.policy.changes.route_advice import (
     how_to_permit,
@@ -18,11 +19,12 @@ from lockflight.policy.changes.route_advice import (
 from lockflight.policy.changes.two_lines import later_migrations, right_to_displace
 from lockflight.policy.environments.absence import service_in
 from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.gates.fixes import with_fixes
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
-from lockflight.policy.terms.commands import create_release_command, promote_command
+from lockflight.policy.terms.commands import promote_command
 from lockflight.policy.terms.helm_history import running_revisions
-from lockflight.policy.terms.plan import short_digest, version_label
 from lockflight.policy.terms.services import describe_absence
+from lockflight.policy.terms.undone_text import describe_blocking
 from lockflight.policy.terms.verdicts import Verdict, denied, passed, waiting
 from lockflight.policy.terms.versions import is_version, version_order
 
@@ -52,8 +54,8 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     if absence is not None and (verdict := _below_last_version(inputs, absence, now)) is not None:
         return verdict
     if not running:
-        return passed(describe_absence(absence) if absence else _NEW)
-    return _missing_hotfix(inputs) or _passed(inputs, f"{max(running, key=version_order)} runs here")
+        return with_fixes(passed(describe_absence(absence) if absence else _NEW), inputs, now)
+    return with_fixes(_passed(inputs, f"{max(running, key=version_order)} runs here"), inputs, now)
 
 
 def _passed(inputs: GateInput, message: str, until: datetime | None = None) -> Verdict:
@@ -157,45 +159,5 @@ def _wrong_base(inputs: GateInput) -> Verdict | None:
 
 
 def describe_missing_hotfix(release: Release, hotfix: Release, environment: str) -> str:
-    """Return why an environment that runs the hotfix rejects the release, and what to do."""
-    name, command = hotfix.metadata.name, create_release_command(release.metadata.namespace, release.spec.application)
-    return (
-        f"{environment} runs hotfix {name}, which {release.metadata.name} does not include: merge it, then create a "
-        f"new version with {command} --includes {name}"
-    )
-
-
-def _missing_hotfix(inputs: GateInput) -> Verdict | None:
-    """Return a verdict if production runs a hotfix that this release does not include."""
-    if inputs.effective.spec.tier is not Tier.PRODUCTION:
-        return None
-    releases = inputs.snapshot.releases_by_name
-    # Several releases can have the same content, and any of them can be the hotfix.
-    origins = [
-        (version_label(r.spec.version), short_digest(r.status.digest or ""), hotfix_origin(r, releases))
-        for r in inputs.snapshot.running_releases
-    ]
-    for running in running_revisions(inputs.snapshot.replaced_revisions):
-        if not running.version:
-            continue
-        hotfixes = [
-            hotfix
-            for version, digest, hotfix in origins
-            if (version, digest) == (running.version, running.release_digest)
-        ]
-        if not hotfixes:
-            version = running.version.replace("_", "+")
-            return waiting(
-                reasons.CANNOT_EVALUATE,
-                f"the Release of version {version}, which runs here, was deleted, so it is not known whether it is a "
-                "hotfix: create it again",
-            )
-        missing = [
-            hotfix
-            for hotfix in hotfixes
-            if hotfix is not None and not contains_hotfix(inputs.release, hotfix.metadata.name, releases)
-        ]
-        if missing:
-            message = describe_missing_hotfix(inputs.release, missing[0], inputs.effective.name)
-            return denied(reasons.HOTFIX_NOT_INCLUDED, message)
-    return None
+    """Return why an environment that runs the hotfix rejects the release. Kept for released programs."""
+    return describe_blocking(release, [undeclared_hotfix(release, hotfix, environment)], None)

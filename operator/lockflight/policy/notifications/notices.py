@@ -1,6 +1,6 @@
 """What people have to know while it lasts: a decision does not count, a change is incomplete, a cluster is down."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Final
@@ -9,15 +9,17 @@ from lockflight.api import reasons
 from lockflight.api.ballots import UncountedDecision
 from lockflight.api.changerequest import Approval, ChangeRequest
 from lockflight.api.cluster import Cluster
-from lockflight.api.common import GROUP, Decision, RoleCount, find
+from lockflight.api.common import GROUP, Decision, RoleCount, Tier, find
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import BY_NAME
 from lockflight.api.notifier import News
 from lockflight.api.promotion import Phase, Promotion
+from lockflight.api.release import Release
 from lockflight.policy.approvals.required import same_person
 from lockflight.policy.environments.outage import OUTAGE_ADVICE, outage_of
 from lockflight.policy.notifications.message import Item, item_id, plain
 from lockflight.policy.notifications.requests import Rule, environments_of
+from lockflight.policy.terms.services import service_of
 from lockflight.policy.terms.verdicts import format_utc
 
 _AFTER_END: Final = timedelta(days=7)
@@ -49,6 +51,33 @@ def change_notices(change: ChangeRequest, now: datetime) -> Iterator[Item]:
             command=f"kubectl -n {meta.namespace} edit lfchg {meta.name}",
             only_for=requesters,
         )
+
+
+def undoing_notices(
+    release: Release, environments: Mapping[str, Environment], changes: Iterable[ChangeRequest]
+) -> Iterator[Item]:
+    """Tell the channels and the requesters that a candidate would undo a fix. Other builds only say so themselves."""
+    meta = release.metadata
+    open_changes = [each for each in changes if not (each.status.phase and each.status.phase.ended)]
+    tiers = {environments[each.name].spec.tier for each in release.status.environments if each.name in environments}
+    if not open_changes and Tier.UAT not in tiers:
+        return
+    names = (name for each in open_changes for name in (each.metadata.creator, each.spec.requested_by) if name)
+    requesters = frozenset(map(same_person, names))
+    for obstacle in (each for each in release.status.obstacles if each.gate == reasons.VERSION):
+        for environment in (environments[name] for name in obstacle.environments if name in environments):
+            name, applications = environment.metadata.name, service_of(environment, release).names
+            records = (each for each in environment.status.fixes or () if each.application in applications)
+            news = replace(
+                _about(release, "release.undoesFix", f"{meta.name} would undo a fix in {name}"),
+                id=item_id(meta.uid, "undoes", name, *(fix.release for each in records for fix in each.fixes[-1:])),
+                details=(plain(obstacle.message, len(obstacle.message)),),
+                command=f"lockflight -n {meta.namespace} why {meta.name}",
+                environments=((meta.namespace, name),),
+            )
+            yield replace(news, news=News.FAILED)
+            if requesters:
+                yield replace(news, id=item_id(news.id, "requesters"), only_for=requesters)
 
 
 def sign_off_notices(promotion: Promotion) -> Iterator[Item]:
@@ -103,7 +132,7 @@ def outage_notice(cluster: Cluster, environments: Iterable[Environment]) -> Iter
     )
 
 
-def _about(subject: ChangeRequest | Promotion | Rule | Cluster, item_type: str, title: str) -> Item:
+def _about(subject: ChangeRequest | Promotion | Release | Rule | Cluster, item_type: str, title: str) -> Item:
     meta = subject.metadata
     return Item(
         id=meta.uid,

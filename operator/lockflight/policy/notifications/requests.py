@@ -27,7 +27,13 @@ from lockflight.policy.changes.asked import decide_by
 from lockflight.policy.changes.back_out import back_out_until
 from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.emergency import owes_ratification
-from lockflight.policy.changes.lifecycle import asked_to_approve, asked_to_confirm, asked_to_sign_off, roles_asked
+from lockflight.policy.changes.lifecycle import (
+    asked_to_accept,
+    asked_to_approve,
+    asked_to_confirm,
+    asked_to_sign_off,
+    roles_asked,
+)
 from lockflight.policy.changes.obstacles import HEADING, describe_closed_gates
 from lockflight.policy.changes.removals import data_losses
 from lockflight.policy.changes.review import review_command_for
@@ -41,6 +47,7 @@ from lockflight.policy.terms.debts import describe_debt, open_debts
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.policy.terms.rights import AssumedRights
 from lockflight.policy.terms.status_text import describe_versions
+from lockflight.policy.terms.undone_text import accept_command, awaiting_acceptance, undone_rows
 from lockflight.policy.terms.verdicts import format_utc
 
 DUE_SOON: Final = timedelta(days=1)
@@ -65,6 +72,7 @@ def change_requests(change: ChangeRequest, release: Release | None, meetings: It
     meta, status = change.metadata, change.status
     meeting = _deciding_meeting(change, meetings)
     yield from _confirmation_requests(change, release)
+    yield from _acceptance_requests(change, release)
     use = status.change_system
     if use is not None and use.needs_ticket and use.ticket is None and change.spec.type is ChangeType.NORMAL:
         # People are asked once, so the request waits for the link. An emergency does not.
@@ -133,6 +141,37 @@ def _confirmation_requests(change: ChangeRequest, release: Release | None) -> It
         )
 
 
+def _acceptance_requests(change: ChangeRequest, release: Release | None) -> Iterator[Item]:
+    """For a change that is approved otherwise. Until then, the request for its approval names the loss."""
+    meta, status, losses = change.metadata, change.status, awaiting_acceptance(change)
+    if status.phase is not ChangePhase.SCHEDULED and status.phase is not ChangePhase.IMPLEMENT:
+        return
+    ways = "It waits until the team replaces the release, or one approver accepts the loss."
+    for asked in asked_to_accept(change, release):
+        yield Item(
+            id=item_id(meta.uid, asked.role, status.plan_digest, "accept", *(each.fix for each in losses)),
+            type="change.approvalRequested",
+            stack=meta.namespace,
+            kind=change.kind,
+            name=meta.name,
+            at=meta.creation_timestamp or _LONG_AGO,
+            title=plain(f"Decide whether {meta.name} may undo a fix: {change.spec.title}"),
+            details=(*_undone(change), ways),
+            page=("changes", meta.namespace, meta.name),
+            command=f"{accept_command(change, losses)} --role {asked.role}",
+            role=asked.role,
+            due=asked.by,
+            not_for=frozenset(asked.barred),
+            environments=environments_of(change),
+            data={"planDigest": status.plan_digest or ""},
+            details_by_stack={row.stack: (*_undone(change, row.stack), ways) for row in change.spec.releases or ()},
+        )
+
+
+def _undone(change: ChangeRequest, stack: str | None = None) -> Iterator[str]:
+    return (plain(f"{topic}: {text}", _MAX_LINE) for topic, text in islice(undone_rows(change, stack), _MAX_CONCERNS))
+
+
 def _deciding_meeting(change: ChangeRequest, meetings: Iterable[Meeting]) -> Meeting | None:
     """The first meeting that has the change on its agenda, unless that is too late. Only normal changes wait for it."""
     raised, due = change.metadata.creation_timestamp or _LONG_AGO, decide_by(change)
@@ -166,6 +205,7 @@ def _about_change(
         plain(text),
         _missing(request, "approval") + (f" (CAB meeting {meeting.name})" if meeting else ""),
         *(plain(f"{topic}: {names}", _MAX_LINE) for topic, names in data_losses(change, _MAX_DATA_OBJECTS, stack)),
+        *_undone(change, stack),
         *(plain(str(deferral), _MAX_LINE) for deferral in standing_deferrals(change) if deferral.answers),
         # The warnings of a bulk change may be about other stacks.
         *(plain(f"{name}: {value}", _MAX_LINE) for name, value in route_rows(change) if stack is None),

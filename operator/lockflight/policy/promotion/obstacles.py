@@ -12,18 +12,18 @@ from lockflight.api.environment import Environment
 from lockflight.api.promotion import Outcome, Promotion, PromotionSpec
 from lockflight.api.release import Obstacle, Release
 from lockflight.policy.approvals.evidence import comes_from_git_server, evidence_status, required_evidence
-from lockflight.policy.changes.hotfix import contains_hotfix, hotfix_origin
+from lockflight.policy.changes.fixes.acceptance import judge_losses
+from lockflight.policy.changes.fixes.record import losses_shown
 from lockflight.policy.gates import artifacts, evaluate, evaluate_one, source
 from lockflight.policy.gates.bypass import skips
-from lockflight.policy.gates.version import describe_missing_hotfix
 from lockflight.policy.plans.canary_problems import unsupported_canaries
 from lockflight.policy.plans.values import missing_overlay
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.gate_traits import gates_where
 from lockflight.policy.terms.plan import Plan, PlanProblem
 from lockflight.policy.terms.rights import Rights
+from lockflight.policy.terms.undone_text import describe_blocking
 from lockflight.policy.terms.verdicts import Verdict, passed, waiting
-from lockflight.policy.terms.versions import version_order
 
 _LONGEST = 1024
 _CHART_FAULTS: Final = (reasons.RENDER_FAILED, reasons.HELM_STORAGE_SECRET)
@@ -117,18 +117,15 @@ def _permanent_problems(s: Snapshot, now: datetime) -> Iterator[_Problem]:
 def hotfix_obstacles(
     release: Release, releases: Mapping[str, Release], environments: Mapping[str, Environment]
 ) -> Iterator[Obstacle]:
-    """Yield the hotfixes that production runs, and that a later release lacks. ``releases`` are its application's."""
-    production = {name for name, each in environments.items() if each.spec.tier is Tier.PRODUCTION}
-    production -= {passage.name for passage in release.status.environments if passage.running_since is not None}
-    for other in releases.values():
-        hotfix = hotfix_origin(other, releases)
-        if hotfix is None or version_order(release.spec.version) <= version_order(other.spec.version):
-            continue
-        for passage in other.status.environments:
-            runs = passage.name in production and passage.running_since is not None
-            if runs and not contains_hotfix(release, hotfix.metadata.name, releases):
-                message = describe_missing_hotfix(release, hotfix, passage.name)[:_LONGEST]
-                yield Obstacle(environments=(passage.name,), gate=reasons.VERSION, message=message)
+    """Yield the hotfixes that production has, and that a later release lacks. Kept for released programs."""
+    for name, environment in environments.items():
+        for loss in losses_shown(release, releases, environment, environment.spec):
+            if loss.is_undeclared_hotfix:
+                undone = judge_losses(
+                    [loss], release.metadata.name, EffectiveEnvironment(name, environment.spec, ()), {}
+                )
+                message = describe_blocking(release, undone, None)[:_LONGEST]
+                yield Obstacle(environments=(name,), gate=reasons.VERSION, message=message)
 
 
 def provenance_obstacles(s: Snapshot, now: datetime) -> tuple[Obstacle, ...]:
@@ -204,6 +201,8 @@ def check_authorized(
         )
     if not targets:
         return waiting(reasons.NOT_AUTHORIZED, "the environments in spec.environments do not exist")
+    if blocking := [each.message for each in status.undoes or () if each.blocks]:
+        return waiting(reasons.FIX_NOT_INCLUDED, "; ".join(blocking[:3]))
     rows = [(s, row) for s in targets for row in evaluate(gates, s, now) if not skips(s, row.gate, row.verdict)]
     times = [row.verdict.retry_at for _, row in rows if row.verdict.retry_at and row.verdict.retry_at > now]
     next_check = min(times, default=None)

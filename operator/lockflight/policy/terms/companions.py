@@ -1,6 +1,6 @@
 """Which releases belong together, and how far each of them is in an environment. See ADR 0300."""
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Final
@@ -91,20 +91,32 @@ def group_of(names: Collection[str], own_list: Collection[str], changes: Iterabl
     return group
 
 
-def find_companion(
-    named: Release, releases: Mapping[str, Release], promotions: Sequence[Promotion], targets: Sequence[TargetStatus]
-) -> Companion:
-    """How far an application is. Any higher version, such as a late fix, stands in for the ``named`` one.
+def _is_no_lower(release: Release, named: Release, _releases: Mapping[str, Release]) -> bool:
+    return version_order(release.spec.version) >= version_order(named.spec.version)
 
-    ``promotions`` and ``targets`` are those of the application in the environment.
+
+def find_companion(
+    named: Release,
+    releases: Mapping[str, Release],
+    promotions: Sequence[Promotion],
+    targets: Sequence[TargetStatus],
+    stands_in: Callable[[Release, Release, Mapping[str, Release]], bool] = _is_no_lower,
+) -> Companion:
+    """How far an application is. A release that ``stands_in`` for the ``named`` one, such as a late fix, counts as it.
+
+    ``promotions`` and ``targets`` are those of the application in the environment. Lockflight always gives
+    ``stands_in_for`` of policy.changes.fixes.undoing, which this module cannot import.
     """
-    lowest = version_order(named.spec.version)
+
+    def counts(name: str) -> bool:
+        return name in releases and stands_in(releases[name], named, releases)
+
     deployments = [
         (promotion, release)
         for promotion in sorted(promotions, key=lambda each: str(each.metadata.creation_timestamp or ""))
         if promotion.spec.action is Action.DEPLOY
         and (release := releases.get(promotion.spec.release_ref.name)) is not None
-        and version_order(release.spec.version) >= lowest
+        and counts(release.metadata.name)
     ]
     begun = [(p.status.execution.started_at, p, release) for p, release in deployments if p.status.execution]
     _, last, deployed = max(reversed(begun), key=lambda each: each[0], default=(None, None, named))
@@ -112,7 +124,7 @@ def find_companion(
         return Companion(release=deployed, promotion=last, progress=Progress.FAILED)
     if last is not None and not has_ended(last) and last.status.phase not in _VERIFIED:
         return Companion(release=deployed, promotion=last, progress=Progress.UNDER_WAY)
-    is_in_place = bool(targets) and all(each.verified_at and version_order(each.version) >= lowest for each in targets)
+    is_in_place = bool(targets) and all(each.verified_at and counts(each.release) for each in targets)
     if is_in_place and (last is None or last.status.phase is Phase.ROLLED_BACK or _has_passed(last)):
         return Companion(release=deployed, promotion=last, progress=Progress.DONE)
     if waiting := [(p, release) for p, release in deployments if _is_wanted(p) and not p.status.execution]:

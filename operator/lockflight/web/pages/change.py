@@ -27,9 +27,10 @@ from lockflight.operations.matters import APPROVALS, REVIEW, SETBACKS, Matter, a
 from lockflight.policy.changes.answers import rejecting_entry
 from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.emergency import owes_ratification
-from lockflight.policy.changes.lifecycle import asked_to_approve, asked_to_confirm
+from lockflight.policy.changes.lifecycle import asked_to_accept, asked_to_approve, asked_to_confirm
 from lockflight.policy.changes.review import owes_security_impact, review_command_for
 from lockflight.policy.terms.debts import open_debts
+from lockflight.policy.terms.undone_text import awaiting_acceptance
 from lockflight.web import decisions, offers
 from lockflight.web.decisions import Unsent
 from lockflight.web.person import Right
@@ -81,6 +82,8 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         findings=finding_rows(change, visit.zone),
         panel=await decisions.panel(visit, stack, asked_to_approve(change, material.release), matter),
         confirming=await decisions.panel(visit, stack, asked_to_confirm(change, material.release), matter),
+        accepting=await decisions.panel(visit, stack, asked_to_accept(change, material.release), matter),
+        losses=awaiting_acceptance(change),
         own=decisions.own_decision(visit, change),
         withdrawal=await decisions.withdrawal(visit, matter) if _can_start(change) else None,
         has_ratified=own_index is not None and decision_words(change)[own_index] == RATIFIED,

@@ -37,7 +37,12 @@ from lockflight.web.offers import Offer
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
 
-_DECIDED_ON_THE_CHANGE: Final = (reasons.APPROVALS_MISSING, reasons.PLAN_CHANGED, reasons.CONDITION_UNMET)
+_DECIDED_ON_THE_CHANGE: Final = (
+    reasons.APPROVALS_MISSING,
+    reasons.PLAN_CHANGED,
+    reasons.CONDITION_UNMET,
+    reasons.FIX_NOT_INCLUDED,
+)
 
 
 @dataclass(frozen=True, slots=True)

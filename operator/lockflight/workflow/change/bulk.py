@@ -33,6 +33,7 @@ from lockflight.workflow.change.gather import (
 )
 from lockflight.workflow.change.reconcile import change_is_finished, write_change
 from lockflight.workflow.change.train import train_of
+from lockflight.workflow.change.undone import with_undone_fixes
 from lockflight.workflow.gather.rule_lookup import change_systems_of
 from lockflight.workflow.gather.rule_objects import ask_approver_rights, critical_date_freezes
 from lockflight.workflow.gather.snapshot import effective_environment
@@ -83,6 +84,7 @@ async def gather_bulk_change(deps: Deps, change: ChangeRequest) -> ChangeInputs:
         effective,
         (*_wrong_namespace(change, root), *_missing_releases(targets)),
     )
+    planned = await with_undone_fixes(deps, planned)
     planned = with_later_rollbacks(deps, planned, {each.target.name: each.release for each in targets})
     stacks = dict.fromkeys(row.target.stack for row in targets)
     conflicts = tuple(chain.from_iterable(_conflicts(deps, change, stack) for stack in stacks))[:64]

@@ -61,6 +61,7 @@ from lockflight.workflow.change.custody import summarize_custody
 from lockflight.workflow.change.debts import settle_debts
 from lockflight.workflow.change.scans import summarize_scans
 from lockflight.workflow.change.train import train_of
+from lockflight.workflow.change.undone import with_undone_fixes
 from lockflight.workflow.gather import rule_objects, selftest
 from lockflight.workflow.gather.rule_lookup import change_systems_of
 from lockflight.workflow.gather.rule_objects import ask_approver_rights, ask_rights, calendar_of, critical_date_freezes
@@ -89,6 +90,7 @@ async def gather_change(deps: Deps, change: ChangeRequest) -> ChangeInputs:
     )
     train = train_of(deps, change)
     planned = _with_surroundings(deps, planned, release, effective, train)
+    planned = await with_undone_fixes(deps, planned)
     planned = with_later_rollbacks(deps, planned, dict.fromkeys(change.spec.environments, release))
 
     delegations = tuple(d for namespace in dict.fromkeys((root, stack)) for d in deps.store.list(Delegation, namespace))

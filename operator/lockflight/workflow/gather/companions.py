@@ -2,11 +2,13 @@
 
 from collections.abc import Mapping
 from dataclasses import replace
+from functools import partial
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
+from lockflight.policy.changes.fixes.undoing import stands_in_for
 from lockflight.policy.environments.waves import environment_targets
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.companions import (
@@ -61,8 +63,11 @@ def _with_progress(
     with store.without_tracking():
         releases = {each.metadata.name: each for each in store.list(Release, stack)}
     targets = environment_targets(environment, [p for own in promotions.values() for p in own], releases)
+    stands_in = partial(stands_in_for, environment=name)
     found = {
-        each: find_companion(release, releases, promotions[each], [row for row in targets if row.application == each])
+        each: find_companion(
+            release, releases, promotions[each], [row for row in targets if row.application == each], stands_in
+        )
         for each, release in sorted(named.items())
     }
     own = found.pop(application, None)

@@ -20,7 +20,13 @@ from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.notifications.appointments import appointment
 from lockflight.policy.notifications.message import Item
 from lockflight.policy.notifications.news import announcements
-from lockflight.policy.notifications.notices import change_notices, outage_notice, rule_notices, sign_off_notices
+from lockflight.policy.notifications.notices import (
+    change_notices,
+    outage_notice,
+    rule_notices,
+    sign_off_notices,
+    undoing_notices,
+)
 from lockflight.policy.notifications.requests import (
     change_requests,
     environments_of,
@@ -82,11 +88,15 @@ def _meetings(deps: Deps, stack: str, name: str) -> list[Meeting]:
 
 
 def notices(deps: Deps, stack: str) -> Iterator[Item]:
-    """That a decision does not count, that a change is incomplete, or that a cluster is down."""
+    """That a decision does not count, a change is incomplete, a fix would be undone, or a cluster is down."""
     for change in deps.store.by_index(ChangeRequest, Index.CHANGES_TO_DECIDE, stack, ""):
         yield from change_notices(change, deps.clock.now())
     for promotion in deps.store.by_index(Promotion, Index.PROMOTIONS_UNDER_WAY, stack, ""):
         yield from sign_off_notices(promotion)
+    for release in deps.store.by_index(Release, Index.RELEASES_UNDOING, stack, ""):
+        environments = {each.metadata.name: each for each in deps.store.list(Environment, stack)}
+        changes = deps.store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, release.metadata.name)
+        yield from undoing_notices(release, environments, changes)
     for kind in RULE_MODELS:
         for rule in deps.store.list(kind, stack):
             yield from rule_notices(rule)

@@ -30,6 +30,7 @@ from lockflight.policy.changes.emergency import environments_with_debts
 from lockflight.policy.environments.queue import gates_seen_by_peers
 from lockflight.policy.environments.soak_time import interruptions_of
 from lockflight.policy.terms.debts import open_debts
+from lockflight.policy.terms.undone_text import awaiting_acceptance
 
 NAMESPACE = "Namespace"
 """The only key kind that is not a Lockflight kind; its namespace is empty."""
@@ -58,6 +59,7 @@ class Index(StrEnum):
     RELEASES_OF_APPLICATION = "releases of an application"
     VERSIONS_OF_APPLICATION = "releases of an application, whatever their status"
     RELEASES_REQUIRING = "releases that require an application"
+    RELEASES_UNDOING = "releases that would undo a fix"
     HOTFIXES_OF_CALENDAR = "hotfixes whose deadline a calendar sets"
     PROMOTIONS_OF_RELEASE = "promotions of a release"
     PROMOTIONS_INTO = "promotions into an environment"
@@ -149,7 +151,7 @@ def _change_entries(change: ChangeRequest) -> Iterable[tuple[Index, str]]:
         yield Index.OWING_FOR, name
     status = change.status
     concerns_somebody = status.missing_approvals or status.uncounted_approvals or status.missing_statements
-    if status.phase in _UNDECIDED or concerns_somebody or open_debts(change):
+    if status.phase in _UNDECIDED or concerns_somebody or awaiting_acceptance(change) or open_debts(change):
         yield Index.CHANGES_TO_DECIDE, ""
 
 
@@ -158,6 +160,8 @@ def _release_entries(release: Release) -> Iterable[tuple[Index, str]]:
     yield Index.VERSIONS_OF_APPLICATION, release.spec.application
     for required in release.spec.requires:
         yield Index.RELEASES_REQUIRING, required.application
+    if any(each.gate == reasons.VERSION for each in release.status.obstacles):
+        yield Index.RELEASES_UNDOING, ""
     if release.status.back_merge is not None and release.status.back_merge.calendar:
         yield Index.HOTFIXES_OF_CALENDAR, release.status.back_merge.calendar
 
@@ -323,7 +327,8 @@ def _of_status(obj: AnyObject) -> object:
             servers = obj.status.metrics_servers, obj.status.git_servers
             soaks = tuple((row.digest, each) for row in obj.status.health or () for each in interruptions_of(row))
             places = obj.status.removed_targets, tuple((e.release, e.namespace) for e in obj.status.left_behind or ())
-            pasts = places, obj.status.renames, obj.status.departures
+            fixes = tuple(each.fixes for each in obj.status.fixes or () if each.fixes)
+            pasts = places, obj.status.renames, obj.status.departures, fixes
             return obj.status.approvals, obj.status.governance, servers, invalid_queries(obj), drift, soaks, pasts
         case ReleaseCalendar():
             return obj.status.approvals, obj.status.governance

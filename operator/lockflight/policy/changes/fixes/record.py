@@ -1,0 +1,301 @@
+"""Keeps the record of the fixes in a production environment up to date with what has arrived there since.
+
+The record is in the status of the Environment, which cannot be deleted while something runs. Promotions and the audit
+trail continue it, and they begin it on an installation whose earlier operator kept none.
+"""
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from typing import Final
+
+from lockflight.api.common import ChangeType, Tier
+from lockflight.api.environment import Environment, EnvironmentSpec
+from lockflight.api.fixes import MAX_FIXES, ApplicationFixes, Fix, Successor
+from lockflight.api.promotion import Action, Promotion
+from lockflight.api.release import Release, ReleaseType
+from lockflight.api.release_record import RecordedPromotion
+from lockflight.api.routes import RouteKind
+from lockflight.policy.changes.fixes.undoing import Build, Loss, code_version, undone_by, values_in_force
+from lockflight.policy.changes.fixes.values import changed_values
+from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.source.origin import commit_of
+from lockflight.policy.terms.progress import execution_start, has_left_changes
+from lockflight.policy.terms.services import Service, service_of
+from lockflight.policy.terms.versions import version_order
+
+_KEPT_FOR_ROLLBACKS: Final = 3
+"""How many of the latest fixes stay on record in any case, because a rollback may return to them."""
+_NOTHING: Final = "0.0.0-0"
+"""The version after a first deployment was taken back."""
+_LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
+_FIX_ROUTES: Final = (RouteKind.EMERGENCY, RouteKind.HOTFIX, RouteKind.STANDARD)
+_ROUTE_OF_CHANGE: Final = {ChangeType.EMERGENCY: RouteKind.EMERGENCY, ChangeType.STANDARD: RouteKind.STANDARD}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Arrival:
+    """A release has taken the place of what ran. What is not given here is taken from its Release."""
+
+    release: str
+    version: str
+    at: datetime
+    promotion_uid: str = ""
+    route: RouteKind | None = None
+    type: ReleaseType | None = None
+    created_at: datetime | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Production:
+    """One application in an environment of tier Production."""
+
+    environment: Environment
+    rules: EnvironmentSpec
+    service: Service
+    releases: Mapping[str, Release]
+    promotions: Collection[Promotion]
+    """Those into the environment."""
+    recorded: Sequence[RecordedPromotion] = ()
+
+    def record(self) -> ApplicationFixes | None:
+        """The record in the environment's status, continued with the promotions since. None if nothing has arrived."""
+        application, until = self.service.names[0], self.service.ran_as
+        rows = (
+            each
+            for each in self.environment.status.fixes or ()
+            if each.application == application or (each.application in until and each.at <= until[each.application])
+        )
+        record = max(rows, key=lambda each: (each.at, each.application == application), default=None)
+        arrivals = self._arrivals()
+        if record is not None:
+            uids, last = [each.promotion_uid for each in arrivals], record
+            seen = uids.index(last.promotion_uid) + 1 if last.promotion_uid in uids else 0
+            arrivals = arrivals[seen:] if seen else [each for each in arrivals if each.at > last.at]
+        for arrival in arrivals:
+            record = self._after(record, arrival)
+        return record
+
+    def with_running(self, record: ApplicationFixes | None, release: str, version: str) -> ApplicationFixes:
+        """The record if that release runs, although no promotion that is known has brought it."""
+        at, uid = (record.at, record.promotion_uid) if record else (_LONG_AGO, "")
+        return self._after(record, _Arrival(release=release, version=version, at=at, promotion_uid=uid))
+
+    def trimmed(self, record: ApplicationFixes) -> ApplicationFixes:
+        """The record without the fixes that no release can undo anymore, whether it exists or is built later."""
+        older = record.fixes[:-_KEPT_FOR_ROLLBACKS]
+        if not older:
+            return record
+        name, running = self.environment.metadata.name, self.releases.get(record.release)
+        lowest = version_order(record.version)
+        ahead = (each for each in self.releases.values() if version_order(each.spec.version) > lowest)
+        lacked = {
+            loss.fix.release for each in ahead for loss in undone_by(each, record, self.releases, name, self.rules)
+        }
+
+        def binds_later_builds(fix: Fix) -> bool:
+            is_open = fix.undone_by is None and fix.merged_by is None
+            must_be_declared = fix.is_opaque or (fix.is_hotfix and fix.included_by is None)
+            return is_open and bool(must_be_declared or values_in_force(fix, running, name, self.rules))
+
+        binding = [each for each in older if binds_later_builds(each)]
+        fixes = [each for each in record.fixes if each not in older or each in binding or each.release in lacked]
+        dropped, (oldest, *others) = fixes[:-MAX_FIXES], fixes[-MAX_FIXES:]
+        if any(each in binding for each in dropped):
+            # It stands for them. What was built before one of the others was also built before this one.
+            oldest = oldest.with_fields(is_opaque=True, undone_by=None)
+        return record.with_fields(fixes=(oldest.with_fields(only_values=None) if dropped else oldest, *others))
+
+    def _arrivals(self) -> list[_Arrival]:
+        """Oldest first. Within one second, the audit trail decides, and then Helm's revisions."""
+        arrivals = {each.promotion_uid: _recorded_arrival(each) for each in self.recorded}
+        started = (each for each in self.promotions if each.status.execution is not None)
+        for promotion in sorted(started, key=_revision):
+            uid = promotion.metadata.uid
+            arrivals[uid] = self._arrival(promotion, arrivals.get(uid))
+        return sorted(filter(None, arrivals.values()), key=lambda each: each.at)
+
+    def _arrival(self, promotion: Promotion, recorded: _Arrival | None) -> _Arrival | None:
+        status, name, uid = promotion.status, promotion.spec.release_ref.name, promotion.metadata.uid
+        has_settled = status.verified_at is not None or (status.phase is not None and status.phase.final)
+        if not has_settled or not has_left_changes(promotion):
+            return None
+        at = execution_start(promotion)
+        if promotion.spec.action is Action.REMOVE:
+            # Any other removal leaves the fixes on record, for the day on which the application returns.
+            return _Arrival(release=name, version=_NOTHING, at=at, promotion_uid=uid) if promotion.rolls_back else None
+        release = self.releases.get(name)
+        if release is None:
+            return recorded
+        change_type = status.authorization.change_type if status.authorization else None
+        route = _ROUTE_OF_CHANGE.get(change_type) if change_type and not promotion.rolls_back else None
+        arrival = recorded or _Arrival(release=name, version=release.spec.version, at=at, promotion_uid=uid)
+        return replace(arrival, at=at, route=route or arrival.route)
+
+    def _after(self, record: ApplicationFixes | None, arrival: _Arrival) -> ApplicationFixes:
+        own, fixes = version_order(arrival.version), record.fixes if record else ()
+        release = self.releases.get(arrival.release)
+        release = release if release is not None and release.spec.version == arrival.version else None
+        if record is not None and own <= version_order(record.version):
+            fixes = tuple(_as_of(each, arrival.version) for each in fixes if version_order(each.version) <= own)
+        else:
+            base = self._unseen_base(record, release)
+            if base is not None:
+                record = self._after(
+                    record, _Arrival(release=base.metadata.name, version=base.spec.version, at=arrival.at)
+                )
+            fixes = self._fixes_with(record, arrival, release)
+        return ApplicationFixes.model_construct(
+            application=self.service.names[0],
+            release=arrival.release,
+            version=arrival.version,
+            promotion_uid=arrival.promotion_uid,
+            at=arrival.at,
+            fixes=fixes,
+        )
+
+    def _unseen_base(self, record: ApplicationFixes | None, release: Release | None) -> Release | None:
+        """The base of a release that begins the record, or the hotfix for which it has new values."""
+        base = self.releases.get(release.spec.based_on.name) if release and release.spec.based_on else None
+        if release is None or base is None or version_order(base.spec.version) >= version_order(release.spec.version):
+            return None
+        is_new = record is None or version_order(base.spec.version) > version_order(record.version)
+        has_run = any(each.name == self.environment.metadata.name for each in base.status.environments)
+        return base if is_new and (has_run or base.spec.type is ReleaseType.HOTFIX) else None
+
+    def _fixes_with(
+        self, record: ApplicationFixes | None, arrival: _Arrival, release: Release | None
+    ) -> tuple[Fix, ...]:
+        """The fixes after a higher version has arrived."""
+        name, kind = self.environment.metadata.name, release.spec.type if release else arrival.type
+        build = Build(release, self.releases) if release else None
+        times = (arrival.created_at, build.created_at if build else None)
+        successor = Successor(version=arrival.version, created_at=min(filter(None, times), default=arrival.at))
+        own = self._as_fix(record, arrival, release, successor.created_at)
+        losses = undone_by(release, record, self.releases, name, self.rules) if release else ()
+        lost = {each.fix.release for each in losses if each.lacks_fix}
+        is_scheduled = kind in (None, ReleaseType.SCHEDULED) or own is None
+
+        def followed(fix: Fix) -> Fix:
+            if fix.undone_by is not None or fix.release in lost:
+                return fix.with_fields(undone_by=fix.undone_by or successor)
+            return fix.with_fields(
+                included_by=fix.included_by or (successor if fix.is_hotfix and is_scheduled else None),
+                merged_by=fix.merged_by or (None if own else successor),
+            )
+
+        return (*map(followed, record.fixes if record else ()), *([own] if own else ()))
+
+    def _as_fix(
+        self, record: ApplicationFixes | None, arrival: _Arrival, release: Release | None, built_at: datetime
+    ) -> Fix | None:
+        kind = release.spec.type if release else arrival.type
+        lacks_base = release is not None and Build(release, self.releases).origin.spec.type is ReleaseType.CONFIG
+        only_values = code_version(record.version) == code_version(arrival.version) if record else lacks_base
+        shown = release.status.route.kind if release and release.status.route and not arrival.promotion_uid else None
+        routes = (arrival.route, shown, RouteKind.HOTFIX if kind is ReleaseType.HOTFIX else None)
+        route = next((each for each in routes if each in _FIX_ROUTES), RouteKind.VALUES if only_values else None)
+        if route is None:
+            return None
+        earlier = self.releases.get(record.release) if record else None
+        commit, earlier_commit = (commit_of(each, self.releases) if each else None for each in (release, earlier))
+        # A rebuild of the same commit, such as with a patched base image, is in no history.
+        has_own_commit = earlier_commit not in (None, commit)
+        values_at = (release.metadata.creation_timestamp if release else None) or built_at
+        return Fix(
+            release=arrival.release,
+            version=arrival.version,
+            route=route,
+            created_at=values_at if only_values else built_at,
+            committed_at=Build(release, self.releases).committed_at if release and not only_values else None,
+            commit=commit if has_own_commit else None,
+            is_hotfix=kind is ReleaseType.HOTFIX or None,
+            only_values=only_values or None,
+            values=changed_values(release, earlier, self.environment.metadata.name) if release and earlier else (),
+            is_opaque=(only_values and not (release and earlier)) or None,
+        )
+
+
+def _as_of(fix: Fix, version: str) -> Fix:
+    """The fix without what releases above that version have done to it."""
+
+    def kept(successor: Successor | None) -> Successor | None:
+        return successor if successor and version_order(successor.version) <= version_order(version) else None
+
+    return fix.with_fields(
+        included_by=kept(fix.included_by), merged_by=kept(fix.merged_by), undone_by=kept(fix.undone_by)
+    )
+
+
+def _revision(promotion: Promotion) -> int:
+    return max((number for each in promotion.status.components for number in each.numbers), default=0)
+
+
+def _recorded_arrival(recorded: RecordedPromotion) -> _Arrival | None:
+    if recorded.unreadable or not recorded.left_changes or not (recorded.verified_at or recorded.failed):
+        return None
+    return _Arrival(
+        release=recorded.release,
+        version=recorded.version,
+        at=recorded.started_at,
+        promotion_uid=recorded.promotion_uid,
+        route=_ROUTE_OF_CHANGE.get(recorded.change_type) if recorded.change_type and not recorded.is_rollback else None,
+        type=recorded.release_type,
+        created_at=recorded.release_created_at,
+    )
+
+
+def fixes_of(s: Snapshot) -> ApplicationFixes | None:
+    """The record for the target of a promotion; None below tier Production."""
+    if s.release is None or s.environment is None or s.effective is None:
+        return None
+    if s.effective.spec.tier is not Tier.PRODUCTION:
+        return None
+    production = Production(
+        environment=s.environment,
+        rules=s.effective.spec,
+        service=service_of(s.environment, s.release),
+        releases=s.releases_by_name,
+        promotions=s.other_promotions,
+        recorded=s.recorded_promotions,
+    )
+    record = production.record()
+    # Helm's storage may be ahead of the status.
+    for each in _one_of_each_content(s.running_releases):
+        if record is None or version_order(each.spec.version) > version_order(record.version):
+            record = production.with_running(record, each.metadata.name, each.spec.version)
+    return record
+
+
+def losses_shown(
+    release: Release,
+    releases: Mapping[str, Release],
+    environment: Environment,
+    rules: EnvironmentSpec,
+    *,
+    coming: Release | None = None,
+) -> tuple[Loss, ...]:
+    """What a release would undo according to the status of the environment, which is a moment behind its promotions.
+
+    ``coming`` is a fix that counts unless it has been there already.
+    """
+    if rules.tier is not Tier.PRODUCTION:
+        return ()
+    name, service = environment.metadata.name, service_of(environment, release)
+    production = Production(environment=environment, rules=rules, service=service, releases=releases, promotions=())
+    record = production.record()
+    if record is None:
+        # An earlier operator wrote the status.
+        for each in releases.values():
+            if any(passage.name == name and passage.running_since for passage in each.status.environments):
+                record = production.with_running(record, each.metadata.name, each.spec.version)
+    is_new = coming is not None and all(each.name != name for each in coming.status.environments)
+    if coming and is_new and (record is None or version_order(coming.spec.version) > version_order(record.version)):
+        record = production.with_running(record, coming.metadata.name, coming.spec.version)
+    return undone_by(release, record, releases, name, rules)
+
+
+def _one_of_each_content(releases: Iterable[Release]) -> Iterable[Release]:
+    """Of several releases with the same content, any can be the hotfix."""
+    hotfixes_last = sorted(releases, key=lambda each: each.spec.type is ReleaseType.HOTFIX)
+    return {each.status.digest: each for each in hotfixes_last}.values()

@@ -1,0 +1,226 @@
+"""What would this release undo? Gates, forecasts, commands, and pages all take the answer from ``undone_by``."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from functools import cached_property
+from typing import Final
+
+from lockflight.api.environment import EnvironmentSpec
+from lockflight.api.fixes import ApplicationFixes, Fix, FixedValue, Successor
+from lockflight.api.release import Release, ReleaseType
+from lockflight.api.routes import RouteKind
+from lockflight.policy.changes.fixes.values import hash_in
+from lockflight.policy.source.judgment import history_of
+from lockflight.policy.source.origin import commit_of
+from lockflight.policy.terms.versions import version_order
+
+_MAX_PATHS: Final = 8
+_NOUNS: Final = {
+    RouteKind.EMERGENCY: "emergency fix",
+    RouteKind.HOTFIX: "hotfix",
+    RouteKind.STANDARD: "standard patch",
+    RouteKind.VALUES: "configuration fix",
+}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Loss:
+    """What a release would take away of one fix."""
+
+    fix: Fix
+    lacks_fix: bool = False
+    """Whether the fix as a whole is not known to be in the release."""
+    values: tuple[FixedValue, ...] = ()
+    is_undeclared_hotfix: bool = False
+    is_rollback: bool = False
+
+    def describe(self, release: str, environment: str) -> str:
+        """The loss as a sentence. It names values, but shows none."""
+        fix = f"{_NOUNS.get(self.fix.route, 'fix')} {self.fix.release}"
+        if self.is_rollback:
+            return f"going back to {release} undoes {fix} in {environment}"
+        if self.is_undeclared_hotfix:
+            return describe_undeclared(release, self.fix.release, environment)
+        if self.lacks_fix:
+            cause = "is not known to contain it" if self.fix.is_opaque else "was built before it"
+        else:
+            paths = [".".join(each.path) or f"the values of {each.component}" for each in self.values]
+            more = f" and {len(paths) - _MAX_PATHS} more" if len(paths) > _MAX_PATHS else ""
+            cause = f"does not keep {', '.join(paths[:_MAX_PATHS])}{more}"
+        return f"{release} would undo {fix} in {environment}, because it {cause}"
+
+
+def describe_undeclared(release: str, hotfix: str, environment: str) -> str:
+    """That a release does not list a hotfix in ``includes``."""
+    return f"{environment} runs hotfix {hotfix}, which {release} does not include"
+
+
+def undone_by(
+    release: Release,
+    record: ApplicationFixes | None,
+    releases: Mapping[str, Release],
+    environment: str,
+    rules: EnvironmentSpec,
+) -> tuple[Loss, ...]:
+    """The fixes in ``record`` that the release would undo, oldest first. ``releases`` are its application's."""
+    if record is None or not record.fixes or release.spec.version == record.version:
+        return ()
+    own = version_order(release.spec.version)
+    standing = [each for each in record.fixes if each.undone_by is None]
+    if own < version_order(record.version):
+        later = (each for each in standing if version_order(each.version) > own)
+        return tuple(Loss(fix=each, lacks_fix=True, is_rollback=True) for each in later)
+    build, running = Build(release, releases), releases.get(record.release)
+    losses = (_loss(build, fix, record, running, environment, rules) for fix in standing)
+    return tuple(each for each in losses if each.lacks_fix or each.values)
+
+
+def _loss(
+    build: "Build",
+    fix: Fix,
+    record: ApplicationFixes,
+    running: Release | None,
+    environment: str,
+    rules: EnvironmentSpec,
+) -> Loss:
+    later = record.fixes[record.fixes.index(fix) + 1 :]
+    carriers = {fix.release, record.release, *(each.release for each in later)}
+    is_declared = not carriers.isdisjoint(build.names)
+    has_code = is_declared or build.has_code_of(record.version)
+    # The commit that runs has what production has kept.
+    commits = (fix.commit, running and commit_of(running, build.releases)) if fix.commit else ()
+    is_shown = has_code or any(build.has_commit(each) for each in commits if each)
+    is_merged = build.follows(fix.merged_by)
+    if fix.is_hotfix and not (has_code or build.follows(fix.included_by) or (fix.included_by and is_shown)):
+        return Loss(fix=fix, lacks_fix=True, is_undeclared_hotfix=True)
+    if fix.is_opaque and not (is_declared or is_merged):
+        return Loss(fix=fix, lacks_fix=True)
+    is_unaware = not is_shown and build.precedes(fix.created_at, fix.committed_at)
+    if is_unaware and not fix.only_values:
+        return Loss(fix=fix, lacks_fix=True)
+    reverted = []
+    for value in () if is_merged else values_in_force(fix, running, environment, rules):
+        own = hash_in(build.release, value, environment, rules)
+        # A third value is a decision, unless it is older than the fix.
+        if own == value.before or (is_unaware and own != value.after):
+            reverted.append(value)
+    return Loss(fix=fix, values=tuple(reverted))
+
+
+def values_in_force(fix: Fix, running: Release | None, environment: str, rules: EnvironmentSpec) -> list[FixedValue]:
+    """The values of the fix that no later release has changed."""
+    return [each for each in fix.values if running is None or hash_in(running, each, environment, rules) == each.after]
+
+
+def stands_in_for(release: Release, listed: Release, releases: Mapping[str, Release], *, environment: str) -> bool:
+    """Whether ``release`` is known to have what ``listed`` brings, so that it can take its place in a group."""
+    if version_order(release.spec.version) < version_order(listed.spec.version):
+        return False
+    build, wanted = Build(release, releases), Build(listed, releases)
+    commit = commit_of(listed, releases)
+    if listed.metadata.name in build.names or build.has_code_of(listed.spec.version):
+        return True
+    if commit is not None and build.has_commit(commit):
+        return True
+    root, route = build.bases[-1], build.bases[-1].status.route
+    is_lower = version_order(root.spec.version) < version_order(listed.spec.version)
+    if is_lower or build.precedes(wanted.created_at, wanted.committed_at):
+        return False
+    if route is None or route.kind not in _NOUNS:
+        return True
+    # A fix starts from what runs, however late it is built.
+    fixed = _running_before(root, releases, environment)
+    return fixed is not None and stands_in_for(fixed, listed, releases, environment=environment)
+
+
+def _running_before(release: Release, releases: Mapping[str, Release], environment: str) -> Release | None:
+    """The lower version of its application that came to the environment last before it, or so far."""
+    own, application = version_order(release.spec.version), release.spec.application
+    until = next((each.deployed_at for each in release.status.environments if each.name == environment), None)
+    arrivals = [
+        (passage.deployed_at, version_order(other.spec.version), other)
+        for other in releases.values()
+        if other.spec.application == application and version_order(other.spec.version) < own
+        for passage in other.status.environments
+        if passage.name == environment and passage.verified_at and (until is None or passage.deployed_at <= until)
+    ]
+    return max(arrivals, key=lambda each: each[:2])[2] if arrivals else None
+
+
+def code_version(version: str) -> str:
+    """The version without the number of its configuration."""
+    return version.rpartition("+cfg.")[0] or version
+
+
+@dataclass(frozen=True)
+class Build:
+    """What is known about the content of a release. ``releases`` are those of its application, by name."""
+
+    release: Release
+    releases: Mapping[str, Release]
+
+    @cached_property
+    def bases(self) -> Sequence[Release]:
+        """The release, its ``basedOn``, and theirs, as far as they exist."""
+        chain = {self.release.metadata.name: (last := self.release)}
+        while (ref := last.spec.based_on) and ref.name in self.releases and ref.name not in chain:
+            chain[ref.name] = last = self.releases[ref.name]
+        return tuple(chain.values())
+
+    @cached_property
+    def names(self) -> frozenset[str]:
+        """The releases that it is, is based on, or declares to include, directly or through others."""
+        names, pending = {self.release.metadata.name}, [self.release]
+        while pending:
+            spec = pending.pop().spec
+            new = {*spec.includes, *((spec.based_on.name,) if spec.based_on else ())} - names
+            names |= new
+            pending += (self.releases[name] for name in new if name in self.releases)
+        return frozenset(names)
+
+    @property
+    def origin(self) -> Release:
+        """The release whose code it has; a Config release if the base of that was deleted."""
+        return next((each for each in self.bases if each.spec.type is not ReleaseType.CONFIG), self.bases[-1])
+
+    @property
+    def created_at(self) -> datetime | None:
+        """When its code was built. A Release that was deleted and created again is as old as it was."""
+        return min(_times_of(self.origin), default=None)
+
+    @property
+    def committed_at(self) -> datetime | None:
+        """The time of its commit."""
+        return self.origin.spec.source.committed_at if self.origin.spec.source else None
+
+    def has_code_of(self, version: str) -> bool:
+        """Whether it has, or is based on, the code of that version."""
+        return any(code_version(each.spec.version) == code_version(version) for each in self.bases)
+
+    def has_commit(self, commit: str) -> bool:
+        """Whether the Git server has shown that the commit is in its history, and that no merge has taken it back."""
+        for history in filter(None, (history_of(each, self.releases) for each in self.bases)):
+            join = history.join(commit)
+            if history.reaches(commit) and not (join and join.undoing):
+                return True
+        return False
+
+    def precedes(self, created_at: datetime | None, committed_at: datetime | None) -> bool:
+        """Whether its code may be older than what was built and committed at these times."""
+        # A hotfix is as old as what it fixes, apart from that one defect.
+        root = Build(self.bases[-1], self.releases)
+        if root.release.spec.based_on is not None:
+            return True
+        pairs = ((root.created_at, created_at), (root.committed_at, committed_at))
+        return any(own is not None and other is not None and own < other for own, other in pairs)
+
+    def follows(self, successor: Successor | None) -> bool:
+        """Whether it was built no earlier than that release."""
+        return successor is not None and not self.precedes(successor.created_at, None)
+
+
+def _times_of(release: Release) -> Iterator[datetime]:
+    if release.metadata.creation_timestamp is not None:
+        yield release.metadata.creation_timestamp
+    yield from (each.deployed_at for each in release.status.earlier_passages or ())

@@ -1,0 +1,48 @@
+"""The part of gate Version for tier Production: no fix is undone unseen."""
+
+from dataclasses import replace
+from datetime import datetime
+
+from lockflight.api import reasons
+from lockflight.api.common import Tier
+from lockflight.api.promotion import WaitingFor
+from lockflight.policy.changes.fixes.acceptance import undone_fixes
+from lockflight.policy.snapshot import GateInput
+from lockflight.policy.terms.helm_history import running_revisions
+from lockflight.policy.terms.plan import short_digest, version_label
+from lockflight.policy.terms.undone_text import describe_blocking, describe_undone
+from lockflight.policy.terms.verdicts import Verdict, denied, waiting
+
+
+def with_fixes(otherwise: Verdict, inputs: GateInput, now: datetime) -> Verdict:
+    """The verdict of gate Version, given the open one about the version alone."""
+    if inputs.effective.spec.tier is not Tier.PRODUCTION:
+        return otherwise
+    if version := _running_without_release(inputs):
+        return waiting(
+            reasons.CANNOT_EVALUATE,
+            f"the Release of version {version}, which runs here, was deleted, so it is not known whether it is a "
+            "hotfix: create it again",
+        )
+    undone = undone_fixes(inputs.snapshot, now)
+    if not undone:
+        return otherwise
+    message = describe_blocking(inputs.release, undone, inputs.snapshot.change)
+    if not message:
+        return replace(otherwise, reason=reasons.FIX_UNDONE, message="; ".join(map(describe_undone, undone)))
+    if any(each.refused for each in undone):
+        return denied(reasons.HOTFIX_NOT_INCLUDED, message)
+    fixes = ", ".join(each.fix for each in undone if each.roles)
+    role = next(role for each in undone for role in each.roles or ())
+    decision = WaitingFor(who=role, what=f"accept the loss of {fixes}, unless the team replaces the release"[:1024])
+    return waiting(reasons.FIX_NOT_INCLUDED, message, waiting_for=[decision])
+
+
+def _running_without_release(inputs: GateInput) -> str | None:
+    known = {
+        (version_label(each.spec.version), short_digest(each.status.digest or ""))
+        for each in inputs.snapshot.running_releases
+    }
+    labeled = (each for each in running_revisions(inputs.snapshot.replaced_revisions) if each.version)
+    unknown = (each.version for each in labeled if (each.version, each.release_digest) not in known)
+    return next((version.replace("_", "+") for version in unknown), None)

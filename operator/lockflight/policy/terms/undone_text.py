@@ -1,0 +1,82 @@
+"""What a release would undo, in words: for gates, commands, pages, and messages."""
+
+import json
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.fixes import UndoneFix
+from lockflight.api.release import Release
+from lockflight.policy.terms.commands import create_release_command
+
+_MAX_NAMED: Final = 3
+"""How many losses one message describes. Its command names all of them."""
+_MAX_IN_PATCH: Final = 8
+
+
+def describe_undone(undone: UndoneFix) -> str:
+    """The loss, and who has accepted it."""
+    return f"{undone.message} (accepted by {undone.accepted_by})" if undone.accepted_by else undone.message
+
+
+def undone_rows(change: ChangeRequest, stack: str | None = None) -> Iterator[tuple[str, str]]:
+    """What those who decide on the change are told. Of a bulk change, only what concerns ``stack``, if one is given."""
+    for each in change.status.undoes or ():
+        if stack is None or each.environment.rpartition("/")[0] in ("", stack):
+            yield "Undoes", describe_undone(each)
+
+
+def awaiting_acceptance(change: ChangeRequest) -> tuple[UndoneFix, ...]:
+    """The losses for which the change waits."""
+    has_ended = change.spec.cancel is not None or (change.status.phase is not None and change.status.phase.ended)
+    return () if has_ended else tuple(each for each in change.status.undoes or () if each.roles)
+
+
+def _fix_names(undone: Iterable[UndoneFix]) -> list[str]:
+    return list(dict.fromkeys(each.fix for each in undone))
+
+
+def accept_command(change: ChangeRequest, undone: Iterable[UndoneFix]) -> str:
+    """The command with which an approver accepts these losses."""
+    return f"lockflight -n {change.metadata.namespace} approve {change.metadata.name} {_options(undone)}"
+
+
+def _options(undone: Iterable[UndoneFix]) -> str:
+    return " ".join(f"--accept-loss {name}" for name in _fix_names(undone))
+
+
+def how_to_accept(change: ChangeRequest, undone: Sequence[UndoneFix]) -> str | None:
+    """A kubectl command that accepts the losses that wait for it, for exactly the current plan."""
+    meta, digest, waiting = change.metadata, change.status.plan_digest, [each for each in undone if each.roles]
+    if not waiting or digest is None:
+        return None
+    role = next(role for each in waiting for role in each.roles or ())
+    value = {
+        "role": role,
+        "decision": "Approved",
+        "acceptsLossOf": _fix_names(waiting)[:_MAX_IN_PATCH],
+        "planDigest": digest,
+    }
+    patch = json.dumps([{"op": "add", "path": "/status/approvals/-", "value": value}], separators=(",", ":"))
+    return f"kubectl patch lfchg {meta.name} -n {meta.namespace} --subresource=status --type=json -p '{patch}'"
+
+
+def describe_blocking(release: Release, undone: Sequence[UndoneFix], change: ChangeRequest | None) -> str:
+    """Why the release does not go on, and the ways on; empty if none of these holds it back."""
+    blocking = [each for each in undone if each.refused][-1:] or [each for each in undone if each.roles]
+    if not blocking:
+        return ""
+    return f"{'; '.join(each.message for each in blocking[-_MAX_NAMED:])}: {describe_ways_on(release, undone, change)}"
+
+
+def describe_ways_on(release: Release, undone: Sequence[UndoneFix], change: ChangeRequest | None) -> str:
+    """What people can do about the losses that hold the release back."""
+    if refused := [each for each in undone if each.refused]:
+        create = create_release_command(release.metadata.namespace, release.spec.application)
+        options = " ".join(f"--includes {name.rpartition('/')[2]}" for name in _fix_names(refused))
+        return f"merge it, then create a new version with {create} {options}"
+    waiting = [each for each in undone if each.roles]
+    roles = " or ".join(dict.fromkeys(role for each in waiting for role in each.roles or ()))
+    accept = accept_command(change, waiting) if change else f"they approve its change with {_options(waiting)}"
+    acceptance = f"have somebody with the role {roles} accept the loss: {accept}"
+    return f"replace it with a new version that contains the fix, or {acceptance}"

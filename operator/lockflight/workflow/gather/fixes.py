@@ -1,0 +1,117 @@
+"""Gather the record of fixes for the status of an environment, and what a release would undo."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+from lockflight.api import reasons
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import Tier
+from lockflight.api.environment import Environment, TargetStatus
+from lockflight.api.fixes import MAX_UNDONE_TEXT, ApplicationFixes, UndoneFix
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Obstacle, Release
+from lockflight.policy.changes.fixes.acceptance import judge_losses
+from lockflight.policy.changes.fixes.record import Production, losses_shown
+from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.services import service_of
+from lockflight.policy.terms.undone_text import describe_blocking
+from lockflight.policy.terms.versions import version_order
+from lockflight.ports.errors import PortError
+from lockflight.workflow.audit.release_record import recorded_in_target, recorded_promotions
+from lockflight.workflow.gather.snapshot import bulk_changes, with_former_names
+from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.runtime.keys import Index, target_value
+
+_MAX_APPLICATIONS: Final = 512
+
+
+async def current_fixes(
+    deps: Deps, environment: Environment, effective: EffectiveEnvironment, targets: Sequence[TargetStatus]
+) -> tuple[ApplicationFixes, ...] | None:
+    """``status.fixes`` of an environment whose current ``targets`` are these."""
+    if effective.spec.tier is not Tier.PRODUCTION:
+        return None
+    records = {each.application: each for each in environment.status.fixes or ()}
+    running = {each.application: each for each in sorted(targets, key=lambda each: version_order(each.version))}
+    for application in sorted({*records, *running}):
+        target = running.get(application)
+        try:
+            production = await _production(deps, environment, effective, application, target)
+        except PortError:
+            # A record that went on without the audit trail would never come back to what only that knows.
+            continue
+        record = production.record()
+        is_deploying = any(each.status.phase and each.status.phase.executing for each in production.promotions)
+        if target is not None and not is_deploying:
+            record = production.with_running(record, target.release, target.version)
+        if record is not None:
+            records[application] = production.trimmed(record)
+    renamed = {former for name in running if name in records for former in service_of(environment, name).ran_as}
+    kept = (each for name, each in sorted(records.items()) if name in running or (each.fixes and name not in renamed))
+    return tuple(sorted(kept, key=lambda each: each.application not in running))[:_MAX_APPLICATIONS] or None
+
+
+async def _production(
+    deps: Deps, environment: Environment, effective: EffectiveEnvironment, application: str, target: TargetStatus | None
+) -> Production:
+    store, stack, name = deps.store, environment.metadata.namespace, environment.metadata.name
+    # The environment follows its promotions anyway, and the spec of a release never changes.
+    with store.without_tracking():
+        promotions = store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, stack, target_value(application, name))
+        releases = store.siblings(stack, application)
+        release = releases.get(target.release) if target else None
+        if release is not None:
+            promotions, releases = with_former_names(deps, environment, release, promotions)
+    service = service_of(environment, release or application)
+    recorded = (
+        recorded_in_target(deps, environment, release)
+        if release
+        else recorded_promotions(deps, environment, application)
+    )
+    return Production(
+        environment=environment,
+        rules=effective.spec,
+        service=service,
+        releases=releases,
+        promotions=promotions,
+        recorded=await recorded,
+    )
+
+
+def fix_obstacles(
+    deps: Deps,
+    release: Release,
+    environments: Mapping[str, Environment],
+    effective_environments: Mapping[str, EffectiveEnvironment],
+) -> Iterator[Obstacle]:
+    """The fixes for which production will hold the release back. The change for it knows of acceptances."""
+    for name, environment in environments.items():
+        effective = effective_environments[name]
+        if not any(each.fixes for each in environment.status.fixes or ()):
+            continue
+        with deps.store.without_tracking():
+            _, releases = with_former_names(deps, environment, release, ())
+        losses = losses_shown(release, releases, environment, effective.spec)
+        undone = judge_losses(losses, release.metadata.name, effective, {})
+        if not any(each.blocks for each in undone):
+            continue
+        change, judged = _judged_by_change(deps, release, name)
+        undone = judged or undone
+        if message := describe_blocking(release, undone, change)[:MAX_UNDONE_TEXT]:
+            waits = not any(each.refused for each in undone)
+            yield Obstacle(environments=(name,), gate=reasons.VERSION, message=message, waits=waits or None)
+
+
+def _judged_by_change(
+    deps: Deps, release: Release, environment: str
+) -> tuple[ChangeRequest | None, tuple[UndoneFix, ...]]:
+    """The open change that deploys the release there, and what its status says that it undoes."""
+    stack, name = release.metadata.namespace, release.metadata.name
+    own = deps.store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, name)
+    for listed in (*own, *(each for each, part in bulk_changes(deps, stack) if part.spec.release == name)):
+        # Read it by name, too: the index alone does not track its status.
+        change = deps.store.get(ChangeRequest, listed.metadata.namespace, listed.metadata.name) or listed
+        if environment in change.spec.environments and not (change.status.phase and change.status.phase.ended):
+            places = (environment, f"{stack}/{environment}")
+            return change, tuple(each for each in change.status.undoes or () if each.environment in places)
+    return None, ()
