@@ -13,7 +13,7 @@ from lockflight.api.promotion import Outcome
 from lockflight.policy import upstream
 from lockflight.policy.changes import emergency, standard, strategies
 from lockflight.policy.environments import clusters, revisions, starting_point, waves
-from lockflight.policy.gates import GATES, reviews, scans, together
+from lockflight.policy.gates import GATES, fixes, reviews, scans, together
 from lockflight.policy.plans import add_ons, adoption, plan
 from lockflight.policy.provenance import judgment
 from lockflight.policy.source import claims
@@ -35,6 +35,7 @@ COMMON = {
 ALSO = {
     reasons.ORDER: (upstream, adoption.adopted_elsewhere, starting_point.refuse_adoption),
     reasons.REQUIRES: (together,),
+    reasons.VERSION: (fixes,),
     reasons.SOURCE: (claims,),
     reasons.EVIDENCE: (reviews, scans),
     reasons.BINDING: (

@@ -1,7 +1,7 @@
 """The part of gate Version for tier Production: no fix is undone unseen."""
 
-from dataclasses import replace
 from datetime import datetime
+from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.common import Tier
@@ -11,7 +11,9 @@ from lockflight.policy.snapshot import GateInput
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import short_digest, version_label
 from lockflight.policy.terms.undone_text import describe_blocking, describe_undone
-from lockflight.policy.terms.verdicts import Verdict, denied, waiting
+from lockflight.policy.terms.verdicts import Verdict, denied, passed, waiting
+
+_MAX_MESSAGE: Final = 4096
 
 
 def with_fixes(otherwise: Verdict, inputs: GateInput, now: datetime) -> Verdict:
@@ -29,7 +31,7 @@ def with_fixes(otherwise: Verdict, inputs: GateInput, now: datetime) -> Verdict:
         return otherwise
     message = describe_blocking(inputs.release, undone, inputs.snapshot.change)
     if not message:
-        return replace(otherwise, reason=reasons.FIX_UNDONE, message="; ".join(map(describe_undone, undone)))
+        return passed("; ".join(map(describe_undone, undone))[:_MAX_MESSAGE], reasons.FIX_UNDONE, otherwise.retry_at)
     if any(each.refused for each in undone):
         return denied(reasons.HOTFIX_NOT_INCLUDED, message)
     fixes = ", ".join(each.fix for each in undone if each.roles)

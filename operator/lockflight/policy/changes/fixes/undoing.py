@@ -209,11 +209,22 @@ class Build:
     def precedes(self, created_at: datetime | None, committed_at: datetime | None) -> bool:
         """Whether its code may be older than what was built and committed at these times."""
         # A hotfix is as old as what it fixes, apart from that one defect.
-        root = Build(self.bases[-1], self.releases)
-        if root.release.spec.based_on is not None:
+        root = self.bases[-1]
+        if root.spec.based_on is not None:
             return True
-        pairs = ((root.created_at, created_at), (root.committed_at, committed_at))
+        own_commit = root.spec.source.committed_at if root.spec.source else None
+        pairs = ((self._content_since, created_at), (own_commit, committed_at))
         return any(own is not None and other is not None and own < other for own, other in pairs)
+
+    @cached_property
+    def _content_since(self) -> datetime | None:
+        """When the content of its last base first existed. A new version number does not make that any newer."""
+        root = self.bases[-1]
+        content = root.spec.application, root.status.digest
+        twins = (each for each in self.releases.values() if (each.spec.application, each.status.digest) == content)
+        return min(
+            (time for each in (root, *(twins if root.status.digest else ())) for time in _times_of(each)), default=None
+        )
 
     def follows(self, successor: Successor | None) -> bool:
         """Whether it was built no earlier than that release."""
