@@ -33,7 +33,7 @@ def test_a_candidate_waits_until_an_approver_accepts_the_loss_of_a_fix_with_kube
     stack.wait_for_phase(stack.promote(running, "production"), "Succeeded")
 
     spec = stack.get("lfrel", running)["spec"]
-    components = [{**spec["components"][0], "values": {"greeting": "closed"}}]
+    components = [{**spec["components"][0], "values": {"message": "closed"}}]
     fix = {"version": "1.0.0+cfg.1", "type": "Config", "basedOn": {"name": running}, "components": components}
     stack.create("Release", "switch-off", spec | fix)
     _through_uat(stack, "switch-off")
@@ -43,7 +43,7 @@ def test_a_candidate_waits_until_an_approver_accepts_the_loss_of_a_fix_with_kube
     _approve(stack, "chg-3", "switch-off")
     stack.wait_for_phase(stack.promote("switch-off", "production"), "Succeeded")
 
-    stack.wait_for_condition("lfrel", candidate, "Promotable", reasons.OBSTACLES_FOUND, words="does not keep greeting")
+    stack.wait_for_condition("lfrel", candidate, "Promotable", reasons.OBSTACLES_FOUND, words="does not keep message")
     promotion = stack.promote(candidate, "production")
     stack.wait_for_gate(promotion, "Version", reasons.FIX_NOT_INCLUDED, words="approve chg-2 --accept-loss switch-off")
     command = eventually(lambda: stack.status("lfchg", "chg-2").get("howToAcceptLoss"), "the command that accepts")
