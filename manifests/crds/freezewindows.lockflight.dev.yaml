@@ -291,12 +291,53 @@ spec:
                 maxLength: 64
                 pattern: ^[A-Za-z0-9_+-]+(/[A-Za-z0-9_+-]+)*$
                 type: string
+              train:
+                description: Makes this the hold of the release train on the day of start. It applies at once, and only
+                  to what would go to production with that train. Lifting it needs no approval.
+                properties:
+                  drop:
+                    description: 'true: the applications stay off this train, and may take the next one. Default: a hold.'
+                    type: boolean
+                  excluded:
+                    description: Applications that may leave although the train is held.
+                    items:
+                      maxLength: 40
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                    maxItems: 256
+                    type: array
+                    x-kubernetes-list-type: set
+                  name:
+                    description: Name of the train, as shown by lockflight train.
+                    maxLength: 64
+                    minLength: 1
+                    pattern: ^[A-Za-z0-9._-]+$
+                    type: string
+                required:
+                - name
+                type: object
             required:
             - reason
             - timeZone
             - start
             type: object
             x-kubernetes-validations:
+            - fieldPath: .train
+              message: 'the hold of a train applies in production until it is lifted: remove end, recurrence, environments,
+                exempt, override, onRunning'
+              rule: '!has(self.train) || !(has(self.end) || has(self.recurrence) || has(self.environments) || has(self.exempt)
+                || has(self.override) || has(self.onRunning))'
+            - fieldPath: .applications
+              message: 'a drop needs the applications that stay off the train: set applications'
+              rule: '!has(self.train) || !has(self.train.drop) || !self.train.drop || has(self.applications) && size(self.applications)
+                > 0'
+            - fieldPath: .train
+              message: 'train cannot be added or removed, and with it, only the applications can change: create another
+                one'
+              rule: has(self.train) == has(oldSelf.train) && (!has(self.train) || self.reason == oldSelf.reason && self.start
+                == oldSelf.start && self.train.name == oldSelf.train.name && (has(self.train.drop) && self.train.drop)
+                == (has(oldSelf.train.drop) && oldSelf.train.drop))
             - fieldPath: .end
               message: 'end must be after start: remove it for a freeze that lasts until it is lifted'
               rule: '!has(self.end) || self.start < self.end'
@@ -640,6 +681,7 @@ spec:
                 - Ended
                 - Lifted
                 - Invalid
+                - ForTrain
                 type: string
               planDigest:
                 description: Digest of the current rule, to which approvals are bound.

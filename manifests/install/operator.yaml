@@ -576,6 +576,7 @@ rules:
   - freezewindows
   verbs:
   - create
+  - patch
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

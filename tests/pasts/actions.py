@@ -163,6 +163,11 @@ async def hold(people: People) -> Done:
 
 
 @action
+async def hold_of_train(people: People) -> Done:
+    return await _stopped_train(people, people.hold_train, "freeze lift")
+
+
+@action
 async def freeze(people: People) -> Done:
     return await _stopped_train(people, people.freeze, "freeze lift")
 

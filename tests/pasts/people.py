@@ -133,6 +133,9 @@ class ByCommand(People):
     async def hold(self, application):
         await self.run(f"hold --env production --application {application} --reason Audit", "petra")
 
+    async def hold_train(self, application):
+        await self.run(f"train hold {application} --reason 'No go'")
+
     async def freeze(self, application):
         await self.run(f"freeze now --env production --application {application} --reason Audit", "petra")
 
@@ -232,6 +235,11 @@ class AsYaml(People):
 
     async def hold(self, application):
         await self.service.edit_environment("production", applications={application: {"hold": {"reason": "Audit"}}})
+
+    async def hold_train(self, application):
+        train = (await self.service.status("Release", self.newest("Release")))["trains"][0]
+        named = {"train": {"name": train["name"]}, "timeZone": "UTC", "start": train["production"].removesuffix("Z")}
+        await self.service.create("FreezeWindow", "no-go", {"reason": "No go", "applications": [application], **named})
 
     async def freeze(self, application):
         scope = {"applications": [application], "environments": {"tiers": ["Production"]}}

@@ -21,6 +21,7 @@ SAMPLE = (
     ("renamed", "hold", "command"),
     ("known_by_its_old_name", "freeze", "command"),
     ("removed_and_returned", "removal_before_the_train", "yaml"),
+    ("renamed", "hold_of_train", "yaml"),
     ("moved", "removal", "command"),
     ("left_and_returned", "revert_of_drift", "command"),
     ("in_two_clusters", "emergency", "yaml"),

@@ -68,9 +68,9 @@ async def test_a_hold_stops_the_train_and_a_release_that_was_taken_off_stays_off
     await fleet.until("2027-02-23")
     assert fleet.in_production() == OLD
 
-    assert "! was held for a reason of its own" in await fleet.run("jo", "train unhold -A")
+    assert "! jo dropped web from train 2027.02: Not ready" in await fleet.run("jo", "train unhold -A")
     for step in (RAISE, "train promote --env production"):
-        assert "! is on hold: Not ready" in await fleet.run("jo", step)
+        assert "web" not in await fleet.run("jo", step)
     assert fleet.in_production() == {**NEW, "web": "1.0.0"}
     assert "web-1.1.0-production-2" not in phases(fleet, "Promotion") | phases(fleet, "ChangeRequest")
 

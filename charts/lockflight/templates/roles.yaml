@@ -38,10 +38,10 @@ aggregationRule:
 - apiGroups: [lockflight.dev]
   resources: [changerequests/status]
   verbs: [get, patch, update]
-{{- /* Not lift: those whom a freeze stops cannot end it. */}}
+{{- /* Not lift: those whom a freeze stops cannot end it. Policy rule-objects lets them patch only the hold of a train. */}}
 - apiGroups: [lockflight.dev]
   resources: [freezewindows]
-  verbs: [create]
+  verbs: [create, patch]
 {{- include "lockflight.part" (dict "root" . "name" "decide" "to" (list "approver" "cab" "emergency-cab")) }}
 - apiGroups: [lockflight.dev]
   resources:

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:49fe786274ef9b7298ac01feb234eaaa4635f7c68a6f7c2bc5ec7df6ac93330d '
+      'sha256:ffe4371a7c8473902b17efd675dc6960c335b3429da7c5045029bf2b9e6b7eb7 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -91,7 +91,7 @@ def _rule_objects() -> list[dict[str, Any]]:
         "rule-objects",
         "Clusters, change systems, environments, calendars, notifiers, standard changes and freezes affect others: "
         "changing them requires the permission govern. Creating a freeze requires only RBAC, and lifting it the "
-        "permission lift. "
+        "permission lift. RBAC is also enough to end the hold of a train. "
         "RBAC is also enough for a notifier that sends mails to nobody but its author, about what the author may read.",
         Match(
             _RULE_OBJECTS,
@@ -119,6 +119,7 @@ def _rule_objects() -> list[dict[str, Any]]:
             ),
             "free": (
                 "!variables.changed || variables.own || variables.freeze && request.operation == 'CREATE' || "
+                "variables.freeze && variables.updating && has(oldObject.spec.train) && has(object.spec.train) || "
                 f"request.operation == 'DELETE' && {CLEANS_UP} || {DELETES_IMPORTED_FREEZE}"
             ),
             "lifts": (

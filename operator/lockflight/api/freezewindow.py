@@ -114,10 +114,45 @@ class OnRunning(StrEnum):
     ABORT = "Abort"
 
 
+class TrainStop(Schema):
+    """The release train that is held, or from which applications are dropped. Its day is that of start."""
+
+    name: Annotated[str, Field(pattern=r"^[A-Za-z0-9._-]+$", min_length=1, max_length=64)] = Field(
+        description="Name of the train, as shown by lockflight train."
+    )
+    excluded: Annotated[tuple[Label, ...], Field(max_length=256, json_schema_extra=SET)] | None = Field(
+        None, description="Applications that may leave although the train is held."
+    )
+    drop: bool | None = Field(
+        None, description="true: the applications stay off this train, and may take the next one. Default: a hold."
+    )
+
+
+_ONLY_FOR_FREEZES = ("end", "recurrence", "environments", "exempt", "override", "onRunning")
+
+
 class FreezeWindowSpec(Schema):
     """When deployments are frozen. The start is included, the end is not."""
 
     model_config = rules(
+        Cel(
+            f"!has(self.train) || !({' || '.join(f'has(self.{each})' for each in _ONLY_FOR_FREEZES)})",
+            f"the hold of a train applies in production until it is lifted: remove {', '.join(_ONLY_FOR_FREEZES)}",
+            "train",
+        ),
+        Cel(
+            "!has(self.train) || !has(self.train.drop) || !self.train.drop || "
+            "has(self.applications) && size(self.applications) > 0",
+            "a drop needs the applications that stay off the train: set applications",
+            "applications",
+        ),
+        Cel(
+            "has(self.train) == has(oldSelf.train) && (!has(self.train) || self.reason == oldSelf.reason && "
+            "self.start == oldSelf.start && self.train.name == oldSelf.train.name && "
+            "(has(self.train.drop) && self.train.drop) == (has(oldSelf.train.drop) && oldSelf.train.drop))",
+            "train cannot be added or removed, and with it, only the applications can change: create another one",
+            "train",
+        ),
         Cel(
             "!has(self.end) || self.start < self.end",
             "end must be after start: remove it for a freeze that lasts until it is lifted",
@@ -166,6 +201,11 @@ class FreezeWindowSpec(Schema):
         description="Ends the freeze: immediately or, if override is set, once its approvals are on this object. "
         "The object remains as a record.",
     )
+    train: TrainStop | None = Field(
+        None,
+        description="Makes this the hold of the release train on the day of start. It applies at once, and only to "
+        "what would go to production with that train. Lifting it needs no approval.",
+    )
 
 
 class FreezePhase(StrEnum):
@@ -176,6 +216,7 @@ class FreezePhase(StrEnum):
     ENDED = "Ended"
     LIFTED = "Lifted"
     INVALID = "Invalid"
+    FOR_TRAIN = "ForTrain"
 
 
 class Occurrence(Schema):

@@ -192,6 +192,7 @@ HISTORY_DIVERGED = "HistoryDiverged"
 
 RELEASE_HELD = "ReleaseHeld"
 CHANGE_HELD = "ChangeHeld"
+TRAIN_HELD = "TrainHeld"
 ENVIRONMENT_HELD = "EnvironmentHeld"
 APPLICATION_HELD = "ApplicationHeld"
 
@@ -223,6 +224,7 @@ CALENDAR_INVALID = "CalendarInvalid"
 TRAIN_UNKNOWN = "TrainUnknown"
 TRAIN_NOT_DUE = "TrainNotDue"
 TRAIN_MISSED = "TrainMissed"
+DROPPED_FROM_TRAIN = "DroppedFromTrain"
 CANDIDATE_REPLACED = "CandidateReplaced"
 LEAD_TIME_NOT_MET = "LeadTimeNotMet"
 

@@ -14,6 +14,7 @@ from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import CliError, Command, Group, UnreachableError
 from lockflight.cli.objects import list_all
 from lockflight.cli.options import confirm, root_option, yes_option
+from lockflight.operations.errors import ForbiddenError
 from lockflight.operations.train.listing import Item, Listing, Outcome, Question, Result, Step, carry_out, read_listing
 from lockflight.operations.train.steps import STEPS
 
@@ -54,10 +55,17 @@ class TrainGroup(Group):
 
 
 def stack_names(app: App, root: str, *, everywhere: bool) -> list[str]:
-    """The chosen stack, or all of them."""
+    """The chosen stack, or all that the person may read."""
     if not everywhere:
         return [app.namespace]
-    return sorted({each.metadata.namespace for each in list_all(app, Environment, None)} - {root})
+    try:
+        return sorted({each.metadata.namespace for each in list_all(app, Environment, None)} - {root})
+    except ForbiddenError:
+        own = sorted(name for name in app.whereabouts.stacks if app.whereabouts.may_read(name))
+        if not own:
+            raise
+    output.note(f"you may not read all stacks, so this is only for {', '.join(own)}")
+    return own
 
 
 def _option(question: Question) -> Callable[[Any], Any]:

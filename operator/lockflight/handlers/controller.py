@@ -70,6 +70,7 @@ _WATCHED_REASONS = (
     reasons.NO_MATCHING_CHANGE,
     reasons.RELEASE_HELD,
     reasons.CHANGE_HELD,
+    reasons.TRAIN_HELD,
     reasons.APPLICATION_HELD,
     reasons.ENVIRONMENT_HELD,
 )

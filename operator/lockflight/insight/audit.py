@@ -416,6 +416,8 @@ def _state_of_freeze(recorded: Mapping[str, Any], decisions: Sequence[Mapping[st
         )
     except ValueError:
         return _IN_FORCE
+    if spec.train is not None and spec.lift is None:
+        return f"{_IN_FORCE} for train {spec.train.name}"
     latest = {(str(row.get("role")), decider(row)): row["decision"] for row in decisions}
     approved = Counter(role for (role, _), decision in latest.items() if decision == "Approved")
     needs = spec.override.approvals if spec.override else ()
@@ -459,9 +461,10 @@ def _digest_with_identities(record: AuditRecord, records: Sequence[AuditRecord],
 def _state(record: AuditRecord, decisions: Sequence[Mapping[str, Any]], needs: Mapping[str, int]) -> str:
     """Whether the version was in force. New freezes are in force at once."""
     kind, new = record.spec.subject.kind, record.spec.facts.get("generation") == 1
+    holds_train = "train" in (record.spec.facts.get("spec") or {})
     if kind in CHART_VALUES_KINDS and needs:
         return f"{_IN_FORCE} where the baseline is approved"
-    if kind not in _GOVERNED or not needs or (kind == "FreezeWindow" and new):
+    if kind not in _GOVERNED or not needs or (kind == "FreezeWindow" and (new or holds_train)):
         return _IN_FORCE
     decisions_by_person = {(decider(row), str(row.get("role"))): row["decision"] for row in decisions}
     if any(row["decision"] == "Rejected" for row in decisions):

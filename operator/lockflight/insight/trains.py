@@ -22,8 +22,9 @@ def train_views(
             )
     views, problems = [], []
     for calendar, contents in calendars.values():
+        releases = [release for content in contents for release in content.releases]
         try:
-            views.append(train_view(calendar, find_train(calendar, day, now), contents, now))
+            views.append(train_view(calendar, find_train(calendar, day, now, releases), contents, now))
         except (InvalidTime, NoSuchTrain) as error:
             problems.append(str(error))
     return views, problems

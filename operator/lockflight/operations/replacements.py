@@ -12,9 +12,10 @@ from lockflight.operations.objects import get, list_all
 from lockflight.operations.session import Session
 from lockflight.operations.stacks import read_stack
 from lockflight.policy.changes.base_release import has_reached_production
-from lockflight.policy.changes.replacement import current_train, obstacle_to_replacing, replaced_by
+from lockflight.policy.changes.replacement import obstacle_to_replacing, replaced_by, replacement_of
 from lockflight.policy.forecast.path import forecast_path
 from lockflight.policy.snapshot import Destination, Snapshot
+from lockflight.policy.terms.companions import own_names
 
 
 def find_replacement(
@@ -36,14 +37,13 @@ def find_replacement(
         raise CliError(msg, advice=instead)
     if has_reached_production(s, replaced):
         raise CliError(f"{refused}, which has reached production", advice=instead)
-    train, own_train = (current_train(each, destination.calendar, app.now()) for each in (replaced, fix))
-    if train is None:
+    wanted, own = (replacement_of(each, destination.calendar, app.now()) for each in (replaced, fix))
+    if wanted is None:
         raise CliError(f"{refused}, which is on no release train", advice=instead)
-    wanted = Replacement(release=candidate, train=train.name)
     if problem := obstacle_to_replacing(s, fix, wanted, destination.calendar, app.now()):
         raise CliError(f"{refused}: {problem}", advice=instead)
-    if own_train is not None and own_train.name == train.name and own_train.replaces is None:
-        raise CliError(f"{release} is on train {train.name} already, so it need not replace anything", advice=instead)
+    if own is not None and own.train == wanted.train and own_names(fix, {release: fix}) == {release}:
+        raise CliError(f"{release} is on train {wanted.train} already, so it need not replace anything", advice=instead)
     if (successor := replaced_by(s, fix)) is not None:
         msg = f"{refused}: it was itself replaced by {successor.metadata.name}, so promote that release"
         raise CliError(msg)

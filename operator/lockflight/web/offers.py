@@ -318,7 +318,7 @@ async def for_freeze(visit: Visit, freeze: FreezeWindow) -> list[Offer]:
         return []
     rights = [Right(verb, FREEZE_WINDOW.plural, namespace, name) for verb in ("patch", "lift", "govern")]
     verbs = {right.verb for right in await visit.person.may_each(rights)}
-    may_lift = "patch" in verbs and len(verbs) > 1
+    may_lift = "patch" in verbs and (len(verbs) > 1 or freeze.spec.train is not None)
     return [Offer("Lift", visit.link("lift", namespace, name), about=freeze.spec.reason)] if may_lift else []
 
 

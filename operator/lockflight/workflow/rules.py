@@ -4,6 +4,7 @@ Gates use the spec of the version in force, not the phases and times that are wr
 """
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -33,6 +34,7 @@ from lockflight.policy.approvals.decisions import (
 )
 from lockflight.policy.approvals.required import is_certainly
 from lockflight.policy.calendar import trains
+from lockflight.policy.calendar.aboard import describe_stop, former_trains, identify, is_same_train
 from lockflight.policy.calendar.boarding import calendar_key
 from lockflight.policy.calendar.freezes import (
     approvals_to_lift,
@@ -73,6 +75,7 @@ _MAX_LISTED = 64
 _STRICTEST_FIRST = (
     FreezePhase.INVALID,
     FreezePhase.ACTIVE,
+    FreezePhase.FOR_TRAIN,
     FreezePhase.UPCOMING,
     FreezePhase.ENDED,
     FreezePhase.LIFTED,
@@ -95,12 +98,12 @@ async def reconcile_freeze(deps: Deps, freeze: FreezeWindow) -> datetime | None:
     if any(each.phase is FreezePhase.ACTIVE and version.spec.on_running is OnRunning.ABORT for version, each in states):
         await _abort_running(deps, freeze, now)
     selected = tuple(sorted({name for version, _ in states for name in _selected_environments(deps, version)}))
-    unknown = _unknown_environments(deps, states[-1][0])
+    unknown = _unknown_environments(deps, states[-1][0]) or _unknown_train(deps, freeze)
     reason, message = state.phase.value, state.message
     if freeze.spec.lift is None and (lift := as_written(freeze).spec.lift) is not None:
         message += f"; lifting it ({lift.reason}) is not approved: see condition Approved"
     if state.phase is not FreezePhase.INVALID and unknown:
-        reason, message = reasons.ENVIRONMENT_UNKNOWN, unknown
+        reason, message = reasons.TRAIN_UNKNOWN if freeze.spec.train else reasons.ENVIRONMENT_UNKNOWN, unknown
     elif state.phase is not FreezePhase.INVALID and not selected:
         message += " (no environment matches yet)"
     valid = reason == state.phase.value and state.phase is not FreezePhase.INVALID
@@ -146,6 +149,8 @@ def _current_state(freeze: FreezeWindow, now: datetime) -> _FreezeState:
     lift, waits = freeze.spec.lift, ""
     if lift is not None and is_lifted(freeze):
         return _FreezeState(FreezePhase.LIFTED, no_spans, f"lifted: {lift.reason}")
+    if freeze.spec.train is not None:
+        return _FreezeState(FreezePhase.FOR_TRAIN, no_spans, describe_stop(freeze))
     if lift is not None:
         waits = f"; will be lifted ({lift.reason}) once spec.override is approved: see status.howToApprove"
     try:
@@ -218,6 +223,26 @@ def _unknown_environments(deps: Deps, freeze: FreezeWindow) -> str:
     return (
         f"spec.environments.names: {', '.join(unknown)} does not exist in {scope}, so nothing is frozen there: allowed "
         f"are {allowed}"
+    )
+
+
+def _unknown_train(deps: Deps, stop: FreezeWindow) -> str:
+    """What is wrong with the train that a hold or a drop names; empty if a calendar or a release has it."""
+    if stop.spec.train is None or is_lifted(stop):
+        return ""
+    stack = _bound_namespace(deps, stop)
+    calendars = _calendars_of_production(deps, stack) if stack else deps.store.list(ReleaseCalendar)
+    for calendar in (each for each in calendars if each.spec.sprint is not None):
+        # The calendar's own status says if it is invalid.
+        with suppress(InvalidTime), deps.store.without_tracking():
+            if identify(calendar, stop) is not None:
+                return ""
+            former = former_trains(calendar, deps.store.list(Release, stack))
+            if any(is_same_train(calendar, stop, each) for each in former):
+                return ""
+    return (
+        f"no train {stop.spec.train.name} goes to production on the day of spec.start, so nothing is stopped: create "
+        "another one with the name and the day that lockflight train shows"
     )
 
 

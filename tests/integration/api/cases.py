@@ -29,6 +29,10 @@ ONE_OF = (
     "releaseRef, releases and activity"
 )
 NO_TIME = "must be longer than 0s: use a duration such as 10m"
+_HOLD_OF_TRAIN = {
+    **{f"spec.{name}": DROP for name in ("end", "environments", "exempt", "override", "onRunning")},
+    "spec.train": {"name": "2026.13"},
+}
 NO_DAY = "this date or time does not exist: use the form 2026-12-18T18:00:00"
 MOVED: Json = {"name": "2026.13", "production": "2027-01-07T09:00:00", "reason": "holidays"}
 AFTER = "must not be after"
@@ -1194,6 +1198,29 @@ CASES = [
         {"spec.lift.reason": "another reason"},
         {"spec.lift": DROP},
         before={"spec.lift": {"reason": "books closed"}},
+    ),
+    Case(
+        "FreezeWindow",
+        "spec",
+        "the hold of a train applies in production until it is lifted: remove end, recurrence, environments, exempt, "
+        "override, onRunning",
+        _HOLD_OF_TRAIN,
+        {**_HOLD_OF_TRAIN, "spec.onRunning": "Abort"},
+    ),
+    Case(
+        "FreezeWindow",
+        "spec",
+        "a drop needs the applications that stay off the train: set applications",
+        {**_HOLD_OF_TRAIN, "spec.train.drop": True, "spec.applications": ["web"]},
+        {**_HOLD_OF_TRAIN, "spec.train.drop": True, "spec.applications": []},
+    ),
+    Case(
+        "FreezeWindow",
+        "spec",
+        "train cannot be added or removed, and with it, only the applications can change: create another one",
+        {"spec.train.excluded": ["web"]},
+        {"spec.reason": "Another"},
+        before=_HOLD_OF_TRAIN,
     ),
     *(
         Case("FreezeWindow", f"spec.{name}", NO_DAY, {f"spec.{name}": good}, {f"spec.{name}": bad})

@@ -186,6 +186,7 @@ FreezeWindow:
   start: "2027-01-01T00:00:00"
   recurrence: {rrule: FREQ=MONTHLY;BYDAY=-1FR, duration: 24h}
   lift: {reason: Not needed}
+- {reason: No go, timeZone: UTC, start: "2027-02-23T09:00:00", train: {name: "2027.02", excluded: [shop], drop: true}}
 StandardChange:
   title: Patch
   pattern:

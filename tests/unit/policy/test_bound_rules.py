@@ -58,7 +58,8 @@ NOT_BOUND = {
     "drift.interval": "gate Drift compares again at the start",
 }
 JUDGED_AT_THE_START: dict[type[Schema], str] = {
-    FreezeWindowSpec: "reason timeZone start end recurrence environments applications exempt override onRunning lift",
+    FreezeWindowSpec: "reason timeZone start end recurrence environments applications exempt override onRunning lift "
+    "train",
     ReleaseCalendarSpec: "timeZone sprint train movedTrains holidays cab changeWindows criticalDates hotfix",
     StandardChangeSpec: "title pattern securityImpact maxUses validUntil",
     ChangeSystemSpec: "type url pagesUrl secretRef serviceNow jira fields extraFields states roles defaultRole people "

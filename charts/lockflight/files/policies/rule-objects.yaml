@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: lockflight
   annotations:
-    lockflight.dev/about: 'Clusters, change systems, environments, calendars, notifiers, standard changes and freezes affect others: changing them requires the permission govern. Creating a freeze requires only RBAC, and lifting it the permission lift. RBAC is also enough for a notifier that sends mails to nobody but its author, about what the author may read.'
+    lockflight.dev/about: 'Clusters, change systems, environments, calendars, notifiers, standard changes and freezes affect others: changing them requires the permission govern. Creating a freeze requires only RBAC, and lifting it the permission lift. RBAC is also enough to end the hold of a train. RBAC is also enough for a notifier that sends mails to nobody but its author, about what the author may read.'
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -77,6 +77,7 @@ spec:
       !variables.changed
       || variables.own
       || variables.freeze && request.operation == 'CREATE'
+      || variables.freeze && variables.updating && has(oldObject.spec.train) && has(object.spec.train)
       || request.operation == 'DELETE'
         && request.userInfo.?uid.orValue('') != ''
         && (
@@ -130,7 +131,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: lockflight
   annotations:
-    lockflight.dev/about: 'Clusters, change systems, environments, calendars, notifiers, standard changes and freezes affect others: changing them requires the permission govern. Creating a freeze requires only RBAC, and lifting it the permission lift. RBAC is also enough for a notifier that sends mails to nobody but its author, about what the author may read.'
+    lockflight.dev/about: 'Clusters, change systems, environments, calendars, notifiers, standard changes and freezes affect others: changing them requires the permission govern. Creating a freeze requires only RBAC, and lifting it the permission lift. RBAC is also enough to end the hold of a train. RBAC is also enough for a notifier that sends mails to nobody but its author, about what the author may read.'
 spec:
   policyName: lockflight-rule-objects
   validationActions:

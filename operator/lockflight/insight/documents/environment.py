@@ -364,6 +364,7 @@ def _freezes(environment: Environment, freezes: Sequence[FreezeWindow]) -> Block
             f.spec.lift.reason if f.spec.lift else None,
         )
         for f in freezes
+        if f.spec.train is None
         if (selector := f.spec.environments) is None
         or ((not selector.tiers or tier in selector.tiers) and (not selector.names or name in selector.names))
     ]

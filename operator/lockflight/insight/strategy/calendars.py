@@ -5,7 +5,7 @@ from datetime import date
 
 from lockflight.api import releasecalendar as api
 from lockflight.api.common import ChangeType, parse_duration
-from lockflight.api.freezewindow import Exempt, FreezeWindowSpec, OnRunning, Override, Selector
+from lockflight.api.freezewindow import Exempt, FreezeWindowSpec, OnRunning, Override, Selector, TrainStop
 from lockflight.insight.strategy.words import (
     Sentences,
     Statement,
@@ -165,6 +165,12 @@ def describe_selector(selector: Selector) -> str:
     return f"{names} of tier {series(selector.tiers, 'or')}" if selector.tiers else names
 
 
+def _describe_stop(train: TrainStop) -> str:
+    what = "takes the next train" if train.drop else "waits until this is lifted"
+    excluded = f", except for {series(train.excluded, 'and')}" if train.excluded else ""
+    return f"It concerns only what would leave with train {train.name}, which {what}{excluded}."
+
+
 def describe_freeze(spec: FreezeWindowSpec) -> Iterator[Statement]:
     """All that a FreezeWindow says."""
     applications = f"No release of {series(spec.applications, 'or')}" if spec.applications else "Nothing"
@@ -179,6 +185,7 @@ def describe_freeze(spec: FreezeWindowSpec) -> Iterator[Statement]:
         ("When", f"It lasts from {written_time(spec.start)} ({spec.time_zone}) {end}."),
         ("Exceptions", describe_exceptions(spec.exempt, spec.override)),
         ("Running deployments", f"Deployments that are running when it starts {running}."),
+        *([("Train", _describe_stop(spec.train))] if spec.train else ()),
         *([("Lifting", f"It is lifted: {quoted(spec.lift.reason)}.")] if spec.lift else ()),
     ]
     return statements(Topic.FREEZE, sentences)

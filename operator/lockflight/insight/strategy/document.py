@@ -113,7 +113,7 @@ class _Strategy:
     def _lasts(self, freeze: FreezeWindow) -> bool:
         """Whether it applies now or later. An invalid freeze holds everything that it selects."""
         for version in versions_in_force([freeze]):
-            if is_lifted(version):
+            if is_lifted(version) or version.spec.train is not None:
                 continue
             try:
                 nearest = freeze_occurrences(version).around(self._process.now)

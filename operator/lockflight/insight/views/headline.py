@@ -55,6 +55,8 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
     Tone.HELD: {
         reasons.RELEASE_HELD: "Release on hold",
         reasons.CHANGE_HELD: "Change on hold",
+        reasons.TRAIN_HELD: "Train on hold",
+        reasons.DROPPED_FROM_TRAIN: "Dropped from its train",
         reasons.TICKET_ON_HOLD: "Ticket on hold",
         reasons.ENVIRONMENT_HELD: "Environment on hold",
         reasons.APPLICATION_HELD: "Application on hold",

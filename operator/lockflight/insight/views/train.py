@@ -5,23 +5,36 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, date, datetime, timedelta
 from enum import StrEnum
 from functools import cached_property, partial
-from itertools import groupby
+from heapq import merge
+from itertools import groupby, islice
+from operator import attrgetter
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType, Tier, find
 from lockflight.api.environment import Environment
+from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus
 from lockflight.api.reasons import CADENCE, SUCCEEDED
 from lockflight.api.release import Boarded, Release, ReleaseType
 from lockflight.api.releasecalendar import FrozenTrain, ReleaseCalendar, TrainStatus
 from lockflight.insight.views.rule import describe_versions
 from lockflight.insight.views.train_tasks import Task, TrainTasks
+from lockflight.policy.calendar.aboard import (
+    Place,
+    describe_stop,
+    former_trains,
+    identify,
+    is_drop,
+    is_same_train,
+    place_of,
+    stops_in_force,
+)
 from lockflight.policy.calendar.boarding import calendar_key
 from lockflight.policy.calendar.freezes import describe_frozen_train, frozen_trains
 from lockflight.policy.calendar.times import load_time_zone, read_day
-from lockflight.policy.calendar.trains import all_trains
+from lockflight.policy.calendar.trains import all_trains, trains
 from lockflight.policy.changes.route_status import successor_of, takes_train
 from lockflight.policy.environments.fates import Fate, Fates, State
 from lockflight.policy.forecast.forecast import Delay
@@ -49,6 +62,7 @@ class Standing(StrEnum):
     MISSED = "Missed"
     UNKNOWN = "Unknown"
     ROLLED_BACK = "Rolled back"
+    DROPPED = "Dropped"
 
 
 _AFTERWARDS: Final = {
@@ -90,11 +104,17 @@ class Passenger:
     rejections: tuple[str, ...] = ()
     """Who has rejected its sign-off, and where, as long as it has not started in production."""
 
+    stops: tuple[FreezeWindow, ...] = field(default=(), compare=False, repr=False)
+    """The holds and the drop that keep it from leaving with this train."""
+    left_behind: str | None = None
+    """Why it did not go with the train that it had boarded, if it is only offered for this one."""
+
     @property
     def remarks(self) -> tuple[str, ...]:
-        """Whether it is late, was rejected, or may lose its place."""
+        """Whether it is late, was left behind or rejected, or may lose its place."""
         late = (f"late, in place of {self.replaces}",) if self.replaces else ()
-        return (*late, *self.rejections, *(f"change {name} asks to replace it" for name in self.challengers))
+        challenges = (f"change {name} asks to replace it" for name in self.challengers)
+        return (*late, *filter(None, [self.left_behind]), *self.rejections, *challenges)
 
     @property
     def has_failed(self) -> bool:
@@ -137,11 +157,23 @@ class TrainView:
     """Who still has to approve the calendar; None if it is in force."""
     frozen_by: FrozenTrain | None = None
     """``frozen`` as data."""
+    stops: tuple[FreezeWindow, ...] = ()
+    """The holds of this train, and the drops from it."""
+    planned_start: datetime | None = None
+    """When it would go to production if it were not moved; None if it was not."""
+    stacks: tuple[str, ...] = ()
+    """The stacks that follow its calendar, even if they have nothing on it."""
+
+    @property
+    def holds(self) -> tuple[str, ...]:
+        """Who has put it on hold, and why."""
+        holds = (each for each in self.stops if not is_drop(each))
+        return tuple(dict.fromkeys(map(describe_stop, holds)))
 
     @property
     def warnings(self) -> tuple[str, ...]:
         """What concerns the whole train."""
-        return tuple(filter(None, (self.unapproved, self.frozen)))
+        return tuple(filter(None, (self.unapproved, self.frozen, *self.holds)))
 
     def data(self) -> dict[str, Any]:
         """The view for JSON and YAML."""
@@ -150,6 +182,7 @@ class TrainView:
             "train": self.train.dump(),
             "frozen": self.frozen,
             "unapproved": self.unapproved,
+            **({"stops": [_stop_data(each) for each in self.stops]} if self.stops else {}),
             "applications": [_passenger_data(row) for row in self.passengers],
             "otherChanges": [
                 {
@@ -165,6 +198,11 @@ class TrainView:
                 for row in self.others
             ],
         }
+
+
+def _stop_data(stop: FreezeWindow) -> dict[str, Any]:
+    meta = stop.metadata
+    return {"namespace": meta.namespace, "name": meta.name, "by": meta.creator, **stop.spec.dump()}
 
 
 def _passenger_data(row: Passenger) -> dict[str, Any]:
@@ -195,14 +233,21 @@ class NoSuchTrain(ValueError):  # noqa: N818
     """No train has that name or goes to production on that day. The message names other trains."""
 
 
-def find_train(calendar: ReleaseCalendar, name: str | None, now: datetime) -> TrainStatus:
+def find_train(
+    calendar: ReleaseCalendar, name: str | None, now: datetime, releases: Iterable[Release] = ()
+) -> TrainStatus:
     """The train with that name or day (``2027-02-02``); by default, the one in production or the next one.
 
-    Raises InvalidTime and NoSuchTrain.
+    After a change of the cadence, ``releases`` keep their trains. Raises InvalidTime and NoSuchTrain.
     """
-    zone = load_time_zone(calendar.spec.time_zone)
+    zone, former = load_time_zone(calendar.spec.time_zone), former_trains(calendar, releases)
+
+    def trains_since(since: datetime) -> Iterator[TrainStatus]:
+        kept = sorted((each for each in former if each.production_until > since), key=attrgetter("production"))
+        return merge(all_trains(calendar, since, now), kept, key=attrgetter("production"))
+
     if name is None:
-        return next(all_trains(calendar, now, now))
+        return next(trains_since(now))
     try:
         day: date | None = read_day(name)
     except ValueError:
@@ -211,7 +256,7 @@ def find_train(calendar: ReleaseCalendar, name: str | None, now: datetime) -> Tr
     if day is None:
         # Names are unique only around the present, so the latest train wins.
         earliest -= timedelta(days=366)
-    candidates = [train for _, train in zip(range(_LISTED), all_trains(calendar, earliest, now), strict=False)]
+    candidates = list(islice(trains_since(earliest), _LISTED))
     if day is None:
         matching = [train for train in candidates if train.name == name]
         if matching:
@@ -270,7 +315,16 @@ def train_view(
         frozen=describe_frozen_train(frozen, calendar) if frozen else None,
         unapproved=_unapproved(calendar),
         frozen_by=frozen,
+        stops=tuple(each for each in stops_in_force(freezes.values()) if is_same_train(calendar, each, train)),
+        planned_start=_planned_start(calendar, train),
+        stacks=tuple(content.name for content in contents),
     )
+
+
+def _planned_start(calendar: ReleaseCalendar, train: TrainStatus) -> datetime | None:
+    known = identify(calendar, train)
+    is_moved = known is not None and trains(calendar).moved_to(known.name) is not None
+    return trains(calendar).planned_start(known.index) if known is not None and is_moved else None
 
 
 def _unapproved(calendar: ReleaseCalendar) -> str | None:
@@ -287,45 +341,92 @@ def _passengers(
     calendar: ReleaseCalendar, train: TrainStatus, content: StackContent, now: datetime
 ) -> Iterator[Passenger]:
     production = [name for name, e in content.gates.effective_environments.items() if e.spec.tier is Tier.PRODUCTION]
-    boarded = [(release, row) for release in content.releases if (row := _row(release, calendar, train)) is not None]
-    boarded.sort(key=lambda pair: pair[0].spec.application)
-    for _, group in groupby(boarded, key=lambda pair: pair[0].spec.application):
-        pairs = list(group)
-        late = [release for release, row in pairs if row.replaces]
-        remaining = [pair for pair in pairs if takes_train(pair[0]) and successor_of(pair[0], late) is None]
+    stops, by_application = tuple(stops_in_force(content.freezes)), attrgetter("spec.application")
+
+    def names_of(release: Release) -> list[str]:
+        environments = (content.gates.effective_environments[name] for name in production if stops)
+        return [name for each in environments for name in each.names_of(release)]
+
+    for _, releases in groupby(sorted(content.releases, key=by_application), key=by_application):
+        places = [place_of(each, calendar, now, stops, names_of(each)) for each in releases]
+        remaining = _listed(train, content, places, production)
         while remaining:
-            candidates = _candidates(remaining, content, production)
+            candidates = _candidates(train, remaining, content, production)
             rows = [
-                _passenger(calendar, train, content, release, row, environment, now)
-                for release, row in candidates
+                (place, _passenger(train, content, place, environment))
+                for place in candidates
                 for environment in production
             ]
-            on_board = [row for row in rows if not _goes_before(row, train)]
+            on_board = [row for place, row in rows if not _goes_before(row, place, train)]
             yield from on_board
-            remaining = [] if on_board else [pair for pair in remaining if pair not in candidates]
+            remaining = [] if on_board else [each for each in remaining if each not in candidates]
 
 
-def _goes_before(row: Passenger, train: TrainStatus) -> bool:
+def _listed(
+    train: TrainStatus, content: StackContent, places: Sequence[Place], production: Sequence[str]
+) -> list[Place]:
+    """Of the releases of one application, those that are on the train, have missed it, or are offered for it."""
+    listed = [each for each in places if each.has_boarded(train) or each.has_missed(train)]
+    listed += [
+        each
+        for each in _not_overtaken(content, places, production)
+        if each.recorded is not None
+        and not (each.has_boarded(train) or each.has_missed(train))
+        and each.is_offered_for(train)
+        and _was_left_behind(content, each, production)
+    ]
+    late = [each.release for each in places if each.recorded is not None and each.recorded.replaces]
+    return [each for each in listed if takes_train(each.release) and successor_of(each.release, late) is None]
+
+
+def _not_overtaken(content: StackContent, places: Sequence[Place], production: Sequence[str]) -> Sequence[Place]:
+    """The releases above all that have been in production. None of a service that has left it."""
+    went_live = [
+        version_order(each.release.spec.version)
+        for each in places
+        if any(row.name in production and row.verified_at for row in each.release.status.environments)
+    ]
+    if not went_live:
+        return places
+    application = places[0].release.spec.application
+    runs = any(each.targets_of(application) for each in content.environments if each.metadata.name in production)
+    highest = max(went_live)
+    return [each for each in places if runs and version_order(each.release.spec.version) > highest]
+
+
+def _was_left_behind(content: StackContent, place: Place, production: Sequence[str]) -> bool:
+    """Whether it was dropped or was on its way to production, and has neither been tried there nor rejected."""
+    release, environments = place.release, content.gates.effective_environments
+    name, late_tiers = release.metadata.name, (Tier.UAT, Tier.PRODUCTION)
+    if any(each.status.execution for each in _into(content, name, production)) or any(_rejections(content, release)):
+        return False
+    if place.recorded is not None and place.drop_from(place.recorded) is not None:
+        return True
+    was_promoted = bool(
+        _into(content, name, [key for key, each in environments.items() if each.spec.tier in late_tiers])
+    )
+    return was_promoted or any(change.spec.release == name for change in content.changes)
+
+
+def _goes_before(row: Passenger, place: Place, train: TrainStatus) -> bool:
     """Whether the release goes live before the train, although its status names no other route, or not yet."""
-    return row.standing is not Standing.MISSED and row.start is not None and row.start < train.production
-
-
-def _row(release: Release, calendar: ReleaseCalendar, train: TrainStatus) -> Boarded | None:
-    """The release's entry for the calendar, if it is on the train or missed it."""
-    for row in release.status.trains:
-        if row.calendar == calendar_key(calendar) and train.name in (row.name, *row.missed):
-            return row
-    return None
+    # After a change of the calendar, it keeps the times with which it has boarded.
+    own = place.recorded if place.recorded is not None and place.has_boarded(train) else train
+    opens = min(train.production, own.production)
+    return row.standing is not Standing.MISSED and row.start is not None and row.start < opens
 
 
 def _candidates(
-    group: Sequence[tuple[Release, Boarded]], content: StackContent, production: Sequence[str]
-) -> list[tuple[Release, Boarded]]:
+    train: TrainStatus, places: Sequence[Place], content: StackContent, production: Sequence[str]
+) -> list[Place]:
     """The releases of one application that are meant for production; if there are none yet, the most advanced one."""
-    selected = [(release, row) for release, row in group if _is_meant(release, content, production)]
-    if selected:
-        return selected
-    return [max(group, key=lambda pair: (len(pair[0].status.environments), version_order(pair[0].spec.version)))]
+
+    def progress(place: Place) -> tuple[bool, int, Any]:
+        release = place.release
+        is_own_train = place.has_boarded(train) or place.has_missed(train)
+        return is_own_train, len(release.status.environments), version_order(release.spec.version)
+
+    return [each for each in places if _is_meant(each.release, content, production)] or [max(places, key=progress)]
 
 
 def _is_meant(release: Release, content: StackContent, production: Sequence[str]) -> bool:
@@ -351,18 +452,11 @@ def _into(content: StackContent, release: str, environments: Sequence[str]) -> l
     return sorted(promotions, key=lambda p: str(p.metadata.creation_timestamp or ""))
 
 
-def _passenger(  # noqa: PLR0913
-    calendar: ReleaseCalendar,
-    train: TrainStatus,
-    content: StackContent,
-    release: Release,
-    row: Boarded,
-    environment: str,
-    now: datetime,
-) -> Passenger:
+def _passenger(train: TrainStatus, content: StackContent, place: Place, environment: str) -> Passenger:
+    release, calendar, now, row = place.release, place.calendar, place.now, place.recorded or place.train
     spec, promotions = release.spec, _into(content, release.metadata.name, [environment])
-    place = content.name, release.metadata.name, environment
-    fate = content.fates.of_release(*place)
+    target = content.name, release.metadata.name, environment
+    fate, is_on_later_train = content.fates.of_release(*target), place.has_missed(train)
     last_promotion = _decisive_promotion(promotions, fate)
     status = last_promotion.status if last_promotion is not None else PromotionStatus()
     changes = [change for change in content.changes if _covers(change, release, environment)]
@@ -381,35 +475,46 @@ def _passenger(  # noqa: PLR0913
             replaces=row.replaces,
             challengers=tuple(_challengers(content.changes, release)) if status.execution is None else (),
             rejections=tuple(_rejections(content, release)) if status.execution is None else (),
-            earlier=_other_setbacks(content.fates.setbacks(*place), told),
+            earlier=_other_setbacks(content.fates.setbacks(*target), told),
+            left_behind=None if is_on_later_train or place.has_boarded(train) else _why_left_behind(place, row),
             **more,
         )
 
     if status.phase in _DEPLOYED:
         deployed_at = status.deployed_at
-        if deployed_at is None or (row.name != train.name and deployed_at >= train.production_until):
+        if deployed_at is None or (is_on_later_train and deployed_at >= train.production_until):
             return passenger(Standing.MISSED, f"went to {environment} with a later train", start=deployed_at)
         return passenger(*_since_deployment(calendar, environment, status, fate), start=deployed_at)
     if status.phase is not None and status.phase.executing:
         return passenger(Standing.DEPLOYING, f"is being deployed to {environment}")
-    has_missed = row.name != train.name or now >= train.production_until
-    if not content.needs_forecasts and not has_missed and not _may_go_before(release, changes):
-        return passenger(Standing.ON_TRACK, "")
+    has_missed, drop = is_on_later_train or now >= train.production_until, place.drop_from(train)
+    if not (content.needs_forecasts or has_missed or drop or _may_go_before(release, changes)):
+        return passenger(Standing.ON_TRACK, "", stops=place.holds)
     path = forecast_path(content.gates, release, environment, now)
-    forecast = partial(passenger, path=path, start=path.start)
+    # A drop does not stop it on another route.
+    if drop is not None and (path.start is None or path.start >= train.production_until):
+        return passenger(Standing.DROPPED, describe_stop(drop), stops=(drop, *place.holds))
+    forecast = partial(passenger, path=path, start=path.start, stops=place.holds)
     tasks = tuple(TrainTasks(calendar, train, content.gates, release, path, changes).find())
     if has_missed:
-        later_train = f"; it is on train {row.name} now" if row.name != train.name else ""
+        later_train = f"; it is on train {row.name} now" if is_on_later_train else ""
         why = f"did not start in time{later_train}"
         return forecast(Standing.MISSED, why, tasks=_without_deadlines(tasks))
     if status.phase in _UNSUCCESSFUL and (failed := find(status.conditions, SUCCEEDED)) is not None:
         told = fate if fate is not None and fate.ended_by is last_promotion else None
         return forecast(Standing.AT_RISK, f"the last attempt failed: {failed.message}", told, tasks=tasks)
+    if place.holds:
+        return forecast(Standing.AT_RISK, "; ".join(map(describe_stop, place.holds)), tasks=tasks)
     if path.start is None or path.start >= train.production_until:
         return forecast(Standing.AT_RISK, _obstacle(path, train), tasks=_without_deadlines(tasks))
     if not tasks:
         return forecast(Standing.READY, "nothing is missing")
     return forecast(_standing_with(tasks), "", tasks=tasks)
+
+
+def _why_left_behind(place: Place, boarded: Boarded) -> str:
+    drop = place.drop_from(boarded)
+    return describe_stop(drop) if drop is not None else f"did not go with train {boarded.name}"
 
 
 def _may_go_before(release: Release, changes: Iterable[ChangeRequest]) -> bool:

@@ -29,6 +29,8 @@ class Cause:
 def cause(passenger: Passenger, train: TrainStatus, now: datetime, zone: tzinfo) -> Cause:
     """The most important cause. ``lockflight train`` lists everything that is missing."""
     path, last = passenger.path, passenger.promotion
+    if passenger.stops and passenger.standing is not Standing.MISSED and not passenger.has_failed:
+        return Cause(passenger.why, last)
     if path is None and passenger.fate is not None:
         return Cause(passenger.fate.explain(zone, now), last)
     if path is None and last is not None and passenger.standing is not Standing.MISSED:

@@ -15,14 +15,15 @@ from lockflight.operations.objects import create, get
 from lockflight.operations.promotions import change_of, ensure_promotion, has_ended, requires_change
 from lockflight.operations.train.listing import Answers, Item, Member, Train
 from lockflight.operations.train.topics import topics_of
-from lockflight.policy.terms.companions import group_of
+from lockflight.policy.terms.companions import group_of, is_open
 
 _STOPPED = (Phase.ABORTED, Phase.REJECTED, Phase.FAILED, Phase.ROLLED_BACK, Phase.EXPIRED)
+_OFF = (Standing.MISSED, Standing.DROPPED)
 
 
 def on_board(train: Train) -> Iterator[Member]:
-    """The releases that have not missed the train."""
-    return (each for each in train.members if each.passenger.standing is not Standing.MISSED)
+    """The releases that have neither missed the train nor been dropped from it."""
+    return (each for each in train.members if each.passenger.standing not in _OFF)
 
 
 def to_promote(train: Train, answers: Answers) -> Iterator[Item]:
@@ -75,29 +76,54 @@ def _change(member: Member, environment: str) -> Item:
         return member.item(f"Helm cannot roll it back, so its change needs a rollback plan: {command}", name)
 
     def act(answers: Answers, chosen: Sequence[Item]) -> str:
+        group = _group(member, environment, chosen) if answers.get("together") else None
         statements = {
             "reason": f"{member.name} goes to {environment} with train {member.view.train.name}.",
             "risk": {"assessment": answers["assessment"]},
             "impact": {"security": answers["security-impact"]},
-            "together": _group(member, environment, chosen) if answers.get("together") else None,
+            "together": group,
         }
         spec, called = changes.completed(drafted, statements), changes.default_name(app, member.name, environment)
         changes.check_fit(app, spec, called)
         create(app, ChangeRequest, called, spec.dump())
-        return f"change {called} raised"
+        if not group:
+            return f"change {called} raised"
+        _extend_lists(member, environment, group)
+        others = ", ".join(each for each in group if each != member.name)
+        return f"change {called} raised" + (f", together with {others}" if others else "")
 
     text = f"raise a normal change for {environment}, with rollback plan {drafted['rollbackPlan']['strategy']}"
+    if earlier := sorted(each.spec.release for each in _raised_together(member, environment)):
+        text += f"; if they belong together, it joins {', '.join(earlier)}"
     topics = (*topics_of(member), *(["cannot be rolled back"] if member.release.spec.irreversible() else ()))
     basis = (member.release.metadata.uid, member.release.status.digest, drafted)
     return replace(member.item(text, name), act=act, topics=topics, basis=basis)
 
 
 def _group(member: Member, environment: str, chosen: Sequence[Item]) -> list[str]:
-    """The chosen releases of its stack, and those that were raised with them before an interruption."""
+    """The chosen releases of its stack, and those on the train that an earlier run has raised together.
+
+    A release that is alone lists itself, so that a later run finds it.
+    """
+    earlier = _raised_together(member, environment)
+    names = [each.release for each in chosen if each.stack == member.app.namespace]
+    return sorted(group_of([member.name], [*names, *(each.spec.release for each in earlier)], earlier))
+
+
+def _raised_together(member: Member, environment: str) -> list[ChangeRequest]:
+    """The open changes that have a group, of the other releases that its stack has on the train."""
     stack = member.app.namespace
-    raised = (each for each in member.objects.store.list(ChangeRequest, stack) if environment in each.spec.environments)
-    names = group_of([member.name], [each.release for each in chosen if each.stack == stack], raised)
-    return sorted(names) if len(names) > 1 else []
+    aboard = {each.release for each in member.view.passengers if each.stack == stack and each.standing not in _OFF}
+    of_stack = (each for each in member.objects.store.list(ChangeRequest, stack) if each.spec.release in aboard)
+    return [each for each in of_stack if each.spec.together and is_open(each) and environment in each.spec.environments]
+
+
+def _extend_lists(member: Member, environment: str, group: Sequence[str]) -> None:
+    """Write the whole group into the earlier changes. One list is enough to wait, so none loses an approval for it."""
+    for shown in _raised_together(member, environment):
+        current = get(member.app, ChangeRequest, shown.metadata.name)
+        if is_open(current) and not current.status.approvals and not set(group) <= set(current.spec.together or ()):
+            changes.edit_change(member.app, current, {"together": list(group)})
 
 
 def _environment(member: Member, name: str) -> Environment:
@@ -169,8 +195,8 @@ def _rollback_under_way(member: Member, environment: str) -> Promotion | None:
     for promotion in store.list(Promotion, stack):
         spec, release = promotion.spec, store.get(Release, stack, promotion.spec.release_ref.name)
         is_uninstall = spec.action is Action.REMOVE and change_of(promotion) in own_changes
-        is_open = (spec.action is Action.ROLLBACK or is_uninstall) and not has_ended(promotion) and not spec.abort
+        is_wanted = (spec.action is Action.ROLLBACK or is_uninstall) and not has_ended(promotion) and not spec.abort
         is_its = release is not None and release.spec.application == member.release.spec.application
-        if is_open and is_its and spec.environment_ref.name == environment:
+        if is_wanted and is_its and spec.environment_ref.name == environment:
             return promotion
     return None

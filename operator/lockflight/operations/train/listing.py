@@ -144,6 +144,8 @@ class Step:
     questions: Sequence[Question] = ()
     preselects: bool = True
     is_dangerous: bool = False
+    is_for_empty_train: bool = False
+    """Whether it also concerns stacks that have no release on the train yet."""
 
     def is_preselected(self, item: Item) -> bool:
         """Whether the item is chosen unless the person says otherwise."""

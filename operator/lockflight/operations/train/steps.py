@@ -3,15 +3,15 @@
 from dataclasses import replace
 from typing import Final
 
-from lockflight.api.kinds import CHANGE_REQUEST, PROMOTION, RELEASE, RELEASE_CALENDAR
-from lockflight.operations.train import deciding, deploying, stopping
+from lockflight.api.kinds import CHANGE_REQUEST, FREEZE_WINDOW, PROMOTION, RELEASE_CALENDAR
+from lockflight.operations.train import deciding, deploying, holding, stopping
 from lockflight.operations.train.listing import Question, Step
 from lockflight.policy.terms.rights import APPROVAL_ROLES, SIGN_OFF
 
 _ENVIRONMENT: Final = Question(name="env", label="Environment", metavar="ENVIRONMENT", shapes_list=True)
 _ROLE: Final = Question(name="role", label="Your role, if several count", metavar="ROLE", shapes_list=True)
 _REASON: Final = Question(name="reason", label="Reason", required=True)
-_HOLD: Final = ("patch", RELEASE.plural)
+_HOLD: Final = ("patch", FREEZE_WINDOW.plural)
 
 _STEPS: Final = (
     Step(
@@ -57,16 +57,18 @@ _STEPS: Final = (
     Step(
         name="hold",
         verb="Hold",
-        purpose="Put the releases of a train on hold. Their approvals stay.",
-        items=stopping.to_hold,
+        purpose="Put a train on hold, with everything that joins it later. Approvals stay.",
+        items=holding.to_hold,
+        is_for_empty_train=True,
         right=_HOLD,
         questions=(_REASON,),
     ),
     Step(
         name="unhold",
         verb="Resume",
-        purpose="End the hold on the releases of a train.",
-        items=stopping.to_unhold,
+        purpose="End the hold on a train and its releases, or take a drop back.",
+        items=holding.to_unhold,
+        is_for_empty_train=True,
         right=_HOLD,
     ),
     Step(
@@ -89,7 +91,7 @@ _STEPS: Final = (
     Step(
         name="drop",
         verb="Take off",
-        purpose="Take releases off a train: hold them, abort their promotions to production, and cancel their changes.",
+        purpose="Keep services off a train, abort their promotions to production, and cancel their changes.",
         items=stopping.to_drop,
         right=_HOLD,
         questions=(_REASON,),

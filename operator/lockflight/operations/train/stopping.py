@@ -1,6 +1,5 @@
-"""The items of the steps that delay releases: hold them, end the hold, take them off the train, and move the train."""
+"""The items of the steps that delay releases: take them off the train, and move the train."""
 
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
@@ -14,68 +13,22 @@ from lockflight.api.releasecalendar import MovedTrain, ReleaseCalendar
 from lockflight.insight.views.train import Standing, TrainView
 from lockflight.operations.changes import cancel_change, edit_change
 from lockflight.operations.errors import CliError, InputError
-from lockflight.operations.freezes import hold_release, wall_clock
+from lockflight.operations.freezes import wall_clock
 from lockflight.operations.objects import edit_by_name, get, invalid, parse
 from lockflight.operations.promotions import abort_promotion, has_ended
 from lockflight.operations.session import Session
-from lockflight.operations.train.deploying import on_board
+from lockflight.operations.train.holding import ensure_stop, not_live
+from lockflight.operations.train.holding import to_hold as to_hold
+from lockflight.operations.train.holding import to_unhold as to_unhold
 from lockflight.operations.train.listing import Answers, Item, Member, Train
-from lockflight.operations.train.topics import objections_to
 from lockflight.policy.calendar.times import YEARS, InvalidTime, parse_wall_time, wall_time_to_instant
 from lockflight.policy.calendar.trains import trains
 from lockflight.policy.terms.companions import can_wait_for_others, group_of, is_open, own_names
 
-_WAITING = (Standing.READY, Standing.ON_TRACK, Standing.AT_RISK)
-
-
-def _not_live(train: Train) -> list[Member]:
-    """The releases that may still start in a production environment."""
-    passengers = (each for view in train.views for each in view.passengers)
-    waiting = {(each.stack, each.release) for each in passengers if each.standing in _WAITING}
-    return [each for each in on_board(train) if (each.app.namespace, each.name) in waiting]
-
-
-def to_hold(train: Train, _answers: Answers) -> Iterator[Item]:
-    """Each release that is not in production yet. A hold is never too late to be wanted, so it relies on nothing."""
-    return map(_hold, _not_live(train))
-
-
-def _hold(member: Member) -> Item:
-    if (hold := member.release.hold) is not None:
-        return replace(member.item(f"is on hold: {hold.reason}"), is_done=True)
-
-    def act(answers: Answers, _chosen: Sequence[Item]) -> str:
-        hold_release(member.app, member.name, answers["reason"])
-        return "put on hold"
-
-    return replace(member.item("put on hold"), act=act)
-
-
-def to_unhold(train: Train, _answers: Answers) -> Iterator[Item]:
-    """Each release that is not in production. Those that were held together have the same reason."""
-    members = [each for each in train.members if each.passenger.standing in (*_WAITING, Standing.MISSED)]
-    reasons = Counter(each.release.hold.reason for each in members if each.release.hold)
-    (usual, count), *others = reasons.most_common(2) or [("", 0)]
-    is_clear = count > 1 and all(other < count for _, other in others)
-    return (_unhold(each, usual if is_clear else None) for each in members)
-
-
-def _unhold(member: Member, usual_reason: str | None) -> Item:
-    if (hold := member.release.hold) is None:
-        return replace(member.item("is not on hold"), is_done=True)
-
-    def act(_answers: Answers, _chosen: Sequence[Item]) -> str:
-        hold_release(member.app, member.name, None)
-        return "the hold has ended"
-
-    topics = (*(["was held for a reason of its own"] if hold.reason != usual_reason else ()), *objections_to(member))
-    basis = (member.release.metadata.uid, member.release.metadata.generation)
-    return replace(member.item(f"end the hold: {hold.reason}"), act=act, topics=topics, basis=basis)
-
 
 def to_drop(train: Train, _answers: Answers) -> Iterator[Item]:
     """Each release that is not in production yet, or that others wait for."""
-    waiting = _not_live(train)
+    waiting = [*not_live(train), *(each for each in train.members if each.passenger.standing is Standing.DROPPED)]
     return (_drop(each) for each in train.members if each in waiting or _changes_that_wait_for(each))
 
 
@@ -121,19 +74,19 @@ def _drop(member: Member) -> Item:
         if each.spec.release in names and not (each.status.phase in ENDED or each.spec.cancel or each.status.used_by)
     ]
     edited = ", ".join(each.metadata.name for each, _ in others)
+    application, is_dropped = member.release.spec.application, member.passenger.standing is Standing.DROPPED
     effects = [
-        *([] if member.release.hold else ["put it on hold"]),
+        *([] if is_dropped else [f"keep {application} off train {member.view.train.name}"]),
         *(f"abort promotion {name}" for name in promotions),
         *(f"cancel change {name}" for name in changes),
         *([f"take it out of the group in {edited}, which then need new approvals"] if others else ()),
     ]
     if not effects:
-        return replace(member.item("is on hold, and has no open change"), is_done=True)
+        return replace(member.item(member.passenger.why), is_done=True)
 
     def act(answers: Answers, _chosen: Sequence[Item]) -> str:
-        # The hold comes first, so that nothing starts in between.
-        if member.release.hold is None:
-            hold_release(app, member.name, answers["reason"])
+        # This comes first, so that nothing starts in between.
+        ensure_stop(app, member.view, answers["reason"], applications=(application,), drop=True)
         for name in promotions:
             abort_promotion(app, name)
         for name in changes:
@@ -144,7 +97,7 @@ def _drop(member: Member) -> Item:
             if is_open(current):
                 left = {current.spec.release, *(current.spec.together or group)} - names
                 edit_change(app, shown, {"together": sorted(left)})
-        return f"taken off; to let it take a train again, run {app.command(f'unhold {member.name}')}"
+        return "taken off; it is offered for the next train"
 
     return replace(member.item(", ".join(effects)), act=act, basis=(member.release.metadata.uid,))
 

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator
 from lockflight.api.changerequest import ChangePhase
 from lockflight.api.environment import Environment
 from lockflight.operations.train.listing import Member
+from lockflight.policy.calendar.aboard import describe_stop
 from lockflight.policy.changes.route_status import route_warnings
 from lockflight.policy.environments.health_text import TROUBLE
 
@@ -13,12 +14,15 @@ def topics_of(member: Member) -> Iterator[str]:
     """That somebody has stopped it, that it has failed or crashes, or that it may lose its place."""
     if (hold := member.release.hold) is not None:
         yield f"is on hold: {hold.reason}"
+    # While the whole train is held, its releases are still tested and approved.
+    yield from (describe_stop(each) for each in member.passenger.stops if each.spec.applications)
     yield from objections_to(member)
 
 
 def objections_to(member: Member) -> Iterator[str]:
-    """The same without its hold."""
+    """The same without its holds."""
     passenger, last = member.passenger, member.changes[-1] if member.changes else None
+    yield from filter(None, [passenger.left_behind])
     yield from passenger.rejections
     yield from (f"change {name} asks to replace it" for name in passenger.challengers)
     if last is not None and last.status.phase is ChangePhase.REJECTED:

@@ -199,8 +199,8 @@ def rules_needing_approval(snapshot: Snapshot) -> tuple[RuleObject, ...]:
 
 
 def freeze_was_edited(freeze: FreezeWindow) -> bool:
-    """Whether the version in force is an edit. A new freeze applies without approval."""
-    return as_approved(freeze).metadata.generation > 1
+    """Whether the version in force is an edit. A new freeze, and any hold of a train, needs no approval."""
+    return as_approved(freeze).metadata.generation > 1 and freeze.spec.train is None
 
 
 def baseline_rule_approvals(baseline: Environment | None) -> tuple[tuple[RoleCount, ...], ...]:

@@ -10,17 +10,18 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import ChangeType, Tier, format_duration, parse_duration
+from lockflight.api.common import Meta, Ref, Tier, format_duration, parse_duration
 from lockflight.api.environment import Environment
-from lockflight.api.promotion import Action
-from lockflight.api.release import Release, ReleaseType
+from lockflight.api.promotion import Action, Promotion, PromotionSpec
+from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.api.routes import RouteKind
-from lockflight.policy.calendar.boarding import UnknownTrain, assign_train, board_late
+from lockflight.api.routes import RouteRules
+from lockflight.policy.calendar.aboard import place_of
+from lockflight.policy.calendar.boarding import UnknownTrain, board_late
 from lockflight.policy.calendar.meetings import end_of_lead_time
 from lockflight.policy.calendar.times import InvalidTime
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
-from lockflight.policy.terms.versions import version_order, without_config
+from lockflight.policy.changes.asked_route import waits_for_train
+from lockflight.policy.snapshot import PLANNED_UID, Destination, EffectiveEnvironment, Snapshot
 
 DEFAULT_VALID_FOR: Final = "168h"
 """How long an approval counts if neither a schedule nor the environment sets it."""
@@ -65,19 +66,15 @@ class TrainWindow:
         return None
 
 
-def train_window(
-    change: ChangeRequest,
-    release: Release,
-    environment: Environment,
-    effective: EffectiveEnvironment,
-    calendar: ReleaseCalendar | None,
-    now: datetime,
-) -> TrainWindow | None:
-    """The first train that the change can take to one environment; None if it takes none."""
+def train_window_of_target(s: Snapshot, change: ChangeRequest, now: datetime) -> TrainWindow | None:
+    """The first train that the change can take to the environment of a promotion; None if it takes none."""
+    release, effective, calendar = s.release, s.effective, s.calendar
+    if release is None or s.environment is None or effective is None or s.promotion.spec.action is not Action.DEPLOY:
+        return None
     control, tier = effective.spec.change_control, effective.spec.tier
     if calendar is None or calendar.spec.sprint is None or control is None or control.normal is None:
         return None
-    if tier not in (Tier.UAT, Tier.PRODUCTION) or not _takes_train(change, release, environment, effective):
+    if tier not in (Tier.UAT, Tier.PRODUCTION) or not waits_for_train(s, change):
         return None
     if change.spec.replaces is not None and not control.normal.valid_for_train:
         # Its approval is needed at once, for the tests.
@@ -87,7 +84,7 @@ def train_window(
         late = _as_replacement(change, release, calendar, now)
         earliest = end_of_lead_time(calendar, change) if late is None else None
         ready_at = max(now, earliest or now, schedule.start if schedule else now)
-        row = assign_train(late or release, calendar, ready_at).row
+        row = place_of(late or release, calendar, ready_at).train
     except (InvalidTime, UnknownTrain):
         # Gate Cadence is closed, and says why.
         return None
@@ -100,6 +97,10 @@ def train_window(
             return None
         boarded_at = missed_at
     opens, rule = row.production if tier is Tier.PRODUCTION else row.candidate, control.normal
+    has_passed = any(each.name == effective.name and each.signed for each in release.status.environments)
+    if has_passed and any(use.environment == effective.name and use.at < opens for use in change.status.used_by):
+        # It went as new values, which the release does not show while they are being verified.
+        return None
     return TrainWindow(
         name=row.name,
         start=max(opens, earliest or opens),
@@ -110,13 +111,35 @@ def train_window(
     )
 
 
-def train_window_of_target(s: Snapshot, change: ChangeRequest, now: datetime) -> TrainWindow | None:
-    """The train of a change to the environment of a promotion."""
-    if s.release is None or s.environment is None or s.effective is None:
-        return None
-    if s.promotion.spec.action is not Action.DEPLOY:
-        return None
-    return train_window(change, s.release, s.environment, s.effective, s.calendar, now)
+def train_window(
+    change: ChangeRequest,
+    release: Release,
+    environment: Environment,
+    effective: EffectiveEnvironment,
+    calendar: ReleaseCalendar | None,
+    now: datetime,
+) -> TrainWindow | None:
+    """The released form of ``train_window_of_target``. It knows only what the environment shows as running."""
+    stack, name, targets = release.metadata.namespace, effective.name, environment.targets_of(release.spec.application)
+    spec = PromotionSpec(release_ref=Ref(name=change.spec.release or name), environment_ref=Ref(name=name))
+    running = {
+        each.release: release.with_fields(
+            spec=release.spec.with_fields(version=each.version), status=release.status.with_fields(digest=each.digest)
+        )
+        for each in targets
+    }
+    routes, deployed = effective.spec.routes or RouteRules(), frozenset(each.digest for each in targets)
+    s = Snapshot(
+        stack=stack,
+        promotion=Promotion(metadata=Meta(name=name, namespace=stack, uid=PLANNED_UID), spec=spec),
+        release=release,
+        environment=environment,
+        effective=effective,
+        calendar=calendar,
+        releases_by_name=running,
+        destinations=(Destination(effective=effective, routes=routes, calendar=calendar, deployed=deployed),),
+    )
+    return train_window_of_target(s, change, now)
 
 
 def common_window(windows: Sequence[TrainWindow | None]) -> TrainWindow | None:
@@ -135,32 +158,8 @@ def common_window(windows: Sequence[TrainWindow | None]) -> TrainWindow | None:
 def _as_replacement(
     change: ChangeRequest, release: Release, calendar: ReleaseCalendar, now: datetime
 ) -> Release | None:
-    """The release on the train that the change asks for, unless its own is earlier. Raises like assign_train."""
+    """The release on the train that the change asks for, unless its own is earlier. Raises like place_of."""
     place = board_late(calendar, change.spec.replaces, now) if change.spec.replaces is not None else None
-    if place is None or place.production > assign_train(release, calendar, now).row.production:
+    if place is None or place.production > place_of(release, calendar, now).train.production:
         return None
     return release.with_fields(status=release.status.with_fields(trains=(place,)))
-
-
-def _takes_train(
-    change: ChangeRequest, release: Release, environment: Environment, effective: EffectiveEnvironment
-) -> bool:
-    """Whether the change asks for the route of a train. The route itself depends on approvals, which depend on this."""
-    spec = change.spec
-    if spec.type is not ChangeType.NORMAL or spec.hotfix is not None or spec.removes or not spec.release:
-        return False
-    if release.spec.adopts is not None:
-        return False
-    # A test environment counts the approvals of a route under production's rules, without knowing what runs there.
-    running = environment.targets_of(release.spec.application) if environment.metadata.name == effective.name else ()
-    routes = effective.spec.routes.enabled if effective.spec.routes else ()
-    asks_for_values = release.spec.type is ReleaseType.CONFIG and RouteKind.VALUES in routes and spec.replaces is None
-    if asks_for_values and without_config(release.spec.version) in {without_config(each.version) for each in running}:
-        return False
-    goes_back = any(version_order(each.version) > version_order(release.spec.version) for each in running)
-    # Its target is not verified while new values are being checked, or after they have failed.
-    uid = environment.metadata.uid
-    has_passed = any(each.signed and each.environment_uid == uid for each in release.status.environments)
-    verified = [each for each in running if each.digest == release.status.digest and (has_passed or each.verified_at)]
-    has_only_new_values = len(verified) >= max(1, len(environment.clusters))
-    return not goes_back and not has_only_new_values

@@ -81,11 +81,12 @@ def _end_of_previous(calendar_trains: Trains, train: Train, now: datetime) -> da
 
 def _follow_move(calendar_trains: Trains, calendar: ReleaseCalendar, row: Boarded) -> Boarded:
     """``row`` with the current times of its train, which may have been moved."""
-    is_moved = calendar_trains.moved_to(row.name) is not None
-    if not is_moved and not row.moved:
+    if not calendar_trains.moved and not row.moved:
         return row
-    train = calendar_trains.find_train(row.name, row.production)
-    return _row(calendar, train, row.missed, row.missed_at) if train is not None else row
+    train = calendar_trains.identify(row.name, _day(calendar_trains, row.production))
+    if train is None or not (row.moved or calendar_trains.moved_to(train.name)):
+        return row
+    return _row(calendar, train, row.missed, row.missed_at)
 
 
 def _first_train_for(calendar_trains: Trains, created: datetime) -> Train:

@@ -189,7 +189,7 @@ def _of_windows(calendar: ReleaseCalendar, since: datetime, until: datetime) -> 
 
 
 def _of_freeze(freeze: FreezeWindow, since: datetime, until: datetime) -> Iterator[Entry]:
-    if is_lifted(freeze):
+    if is_lifted(freeze) or freeze.spec.train is not None:
         return
     uid, title = f"freeze.{freeze.metadata.namespace}.{freeze.metadata.name}", f"Freeze: {freeze.spec.reason}"
     occurrences = windows.freeze_occurrences(freeze)

@@ -71,6 +71,8 @@ class Trains:
     _cached_trains: dict[int, Train] = field(default_factory=dict, compare=False, repr=False)
     """Trains that were asked for before: gates ask for the same few again and again."""
 
+    _identified: dict[tuple[str, date], Train | None] = field(default_factory=dict, compare=False, repr=False)
+
     def __bool__(self) -> bool:
         """Whether there are any trains."""
         return self.sprints is not None
@@ -130,11 +132,42 @@ class Trains:
 
     def find_train(self, name: str, near: datetime) -> Train | None:
         """The train of that name with a time around ``near``. Raises InvalidTime."""
-        day = near.astimezone(self.zone).date()
-        index = self.of_sprint(self.sprint(day))
-        # A moved train may be some trains away from its original place.
-        nearby = sorted(range(index - _NEARBY, index + _NEARBY + 1), key=lambda neighbor: abs(neighbor - index))
+        nearby = self._nearby(near.astimezone(self.zone).date())
         return next((self.train(i) for i in nearby if self._name(self._days(i)[1]) == name), None)
+
+    def identify(self, name: str, day: date) -> Train | None:
+        """The train that had this name when it was due on that day. Raises InvalidTime.
+
+        A move changes the day, and a new cadence the name. So the day counts first. The name counts only between the
+        trains before and after it, which no move can overtake.
+        """
+        if (name, day) not in self._identified:
+            self._identified[name, day] = self._identify(name, day)
+        return self._identified[name, day]
+
+    def _identify(self, name: str, day: date) -> Train | None:
+        def day_of(instant: datetime) -> date:
+            return instant.astimezone(self.zone).date()
+
+        def is_due(index: int) -> bool:
+            return day in (day_of(self.planned_start(index)), day_of(self._times(index).production))
+
+        nearby = self._nearby(day)
+        named = next((index for index in nearby if self._name(self._days(index)[1]) == name), None)
+        found = named if named is not None and is_due(named) else next(filter(is_due, nearby), None)
+        if found is None and named is not None:
+            before, after = (day_of(self._times(index).production) for index in (named - 1, named + 1))
+            found = named if before <= day <= after else None
+        return self.train(found) if found is not None else None
+
+    def planned_start(self, index: int) -> datetime:
+        """When a train goes to production unless it is moved."""
+        return self._at(self.rule.production or api.DEFAULT_PRODUCTION, self._days(index)[1] + timedelta(days=1))
+
+    def _nearby(self, day: date) -> list[int]:
+        """A moved train may be some trains away from its original place."""
+        index = self.of_sprint(self.sprint(day))
+        return sorted(range(index - _NEARBY, index + _NEARBY + 1), key=lambda neighbor: abs(neighbor - index))
 
     def unknown_moves(self) -> tuple[str, ...]:
         """Names in spec.movedTrains that do not exist."""
@@ -144,7 +177,7 @@ class Trains:
         """The train with that index. Its times may be out of order."""
         rule, (start, end) = self.rule, self._days(index)
         name, day = self._name(end), end + timedelta(days=1)
-        production = self._at(rule.production or api.DEFAULT_PRODUCTION, day)
+        production = self.planned_start(index)
         new_times = self.moved_to(name)
         if new_times is not None:
             # Cut-off and candidate move by as many days.

@@ -92,12 +92,14 @@ def change_status(  # noqa: PLR0913
     ratified: Ratification | None = None,
     train: TrainWindow | None = None,
     reversals: Sequence[Reversal] = (),
+    replaced: str | None = None,
 ) -> Assessment:
     """Compute the status of a change whose ``status.plans`` are current.
 
     ``problems`` say why there is no plan, and ``promotions`` are those that used the change. ``pattern`` is the verdict
     on a standard change. ``freezes`` are those that the change requests to override, and ``calendars`` those of its
-    environments. ``ratified`` is the state of an emergency's ratification.
+    environments. ``ratified`` is the state of an emergency's ratification. ``replaced`` says which release has
+    taken the place of its own.
     """
     base, risk = change_base(change.status.plans, {}), _risk(change)
     observed = observed_approvals(change, now)
@@ -130,6 +132,7 @@ def change_status(  # noqa: PLR0913
         production=production,
         zone_name=next((calendar.spec.time_zone for calendar in calendars), None),
         reversals=reversals,
+        replaced=replaced,
     )
     if not (verdict.phase.ended or used_by) and (left := _why_service_is_gone(change, release, effective_environments)):
         message = f"{left}: to bring it back, create another change"

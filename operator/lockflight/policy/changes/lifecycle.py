@@ -127,13 +127,15 @@ def change_state(  # noqa: PLR0913
     zone_name: str | None = None,
     persons: Persons = BUILT_IN,
     reversals: Sequence[Reversal] = (),
+    replaced: str | None = None,
 ) -> ChangeState:
     """Return the state of a change. ``production`` says whether it applies to tier Production.
 
     ``zone_name`` is the time zone for messages; None for UTC. ``reversals`` say which rollback plans are possible.
 
     ``promotions`` are those that used it, and ``problems`` say why it has no plan. ``pattern`` is the verdict on a
-    standard change, and ``emergency`` the one on an emergency; None for other changes.
+    standard change, and ``emergency`` the one on an emergency; None for other changes. ``replaced`` says which
+    release has taken the place of its own.
     """
     if pattern is not None and pattern.open:
         # The pattern is approved already, so the change needs no approvals of its own.
@@ -157,6 +159,8 @@ def change_state(  # noqa: PLR0913
         zone_name=zone_name,
         persons=persons,
     )
+    if replaced is not None and not change.status.used_by and not after.phase.ended:
+        after = ChangeState(ChangePhase.CANCELED, reasons.CANDIDATE_REPLACED, f"canceled: {replaced}", approved=False)
     if transition_is_allowed(before, after.phase):
         return after
     # Only possible if somebody else has written the status.

@@ -5,7 +5,8 @@ from datetime import datetime
 from lockflight.api.release import Boarded, Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.routes import Replacement
-from lockflight.policy.calendar.boarding import UnknownTrain, assign_train, board_late, calendar_key
+from lockflight.policy.calendar.aboard import Place, identify, is_same_train, place_of
+from lockflight.policy.calendar.boarding import UnknownTrain, board_late, calendar_key
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.base_release import has_reached_production, is_behind_production
 from lockflight.policy.changes.route_status import successor_of
@@ -42,7 +43,7 @@ def obstacle_to_replacing(
     if has_reached_production(s, candidate):
         return f"{wanted.release} has reached production, so it is no candidate anymore"
     train = current_train(candidate, calendar, now)
-    if train is None or train.name != wanted.train:
+    if train is None or not is_same_train(calendar, train, place):
         return f"{wanted.release} is not on train {wanted.train}"
     if train.missed and is_behind_production(s, candidate):
         return f"{wanted.release} missed its train, and production runs a higher version, so it is no candidate anymore"
@@ -54,9 +55,28 @@ def current_train(release: Release, calendar: ReleaseCalendar | None, now: datet
     if calendar is None or calendar.spec.sprint is None:
         return None
     try:
-        return assign_train(release, calendar, now).row
+        return place_of(release, calendar, now).train
     except (InvalidTime, UnknownTrain):
         return None
+
+
+def replacement_of(candidate: Release, calendar: ReleaseCalendar | None, now: datetime) -> Replacement | None:
+    """Return the place of a candidate, with the name that its train has today; None if it is on no train."""
+    train = current_train(candidate, calendar, now)
+    if calendar is None or train is None:
+        return None
+    try:
+        return Replacement(release=candidate.metadata.name, train=(identify(calendar, train) or train).name)
+    except InvalidTime:
+        return None
+
+
+def place_in(
+    s: Snapshot, release: Release, calendar: ReleaseCalendar, late: Replacement | None, now: datetime
+) -> Place:
+    """Return the place of the promotion's release. ``late`` is the one that its route permits. Raises InvalidTime."""
+    names = s.effective.names_of(release) if s.effective is not None else ()
+    return place_of(with_place(release, calendar, late, now), calendar, now, s.freezes, names)
 
 
 def with_place(release: Release, calendar: ReleaseCalendar, permitted: Replacement | None, now: datetime) -> Release:

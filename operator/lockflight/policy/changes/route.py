@@ -4,7 +4,7 @@ Gates, the queue, forecasts, and advice all read this one answer. It is worked o
 ends with its authority. See docs/routes.md and ADR 0258.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
@@ -12,26 +12,25 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import ChangeType, RoleCount, Tier, find
-from lockflight.api.promotion import Action, WaitingFor
+from lockflight.api.common import RoleCount, Tier, find
+from lockflight.api.promotion import WaitingFor
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.releasecalendar import HotfixRule, ReleaseCalendar
 from lockflight.api.routes import MAX_ROUTE_TEXT, Replacement, RouteKind, RouteStatus
 from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.approvals.required import lacks_submission, merge_role_counts
 from lockflight.policy.calendar.boarding import board_late
+from lockflight.policy.changes.asked_route import AskedRoute, has_only_new_values, is_production
+from lockflight.policy.changes.asked_route import goes_back as goes_back
+from lockflight.policy.changes.asked_route import requested_route as requested_route
 from lockflight.policy.changes.base_release import (
-    has_reached_production,
-    is_behind_production,
-    runs_in_any_cluster,
     wrong_base,
 )
 from lockflight.policy.changes.replacement import why_it_cannot_replace
-from lockflight.policy.environments.queue import redeploys_current_release
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.environments.urgency import is_emergency
-from lockflight.policy.snapshot import Destination, EffectiveEnvironment, Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.digests import change_digest
 from lockflight.policy.terms.versions import version_order
 
@@ -96,6 +95,11 @@ class Route:
         return self.kind is RouteKind.TRAIN and self.change is None
 
     @property
+    def is_emergency(self) -> bool:
+        """Whether it is an emergency, approved or not."""
+        return RouteKind.EMERGENCY in (self.kind, self.request.kind if self.request is not None else None)
+
+    @property
     def note(self) -> str:
         """Why a route that was asked for does not help, to be appended to a message."""
         return f" ({self.request})" if self.request is not None else ""
@@ -132,24 +136,10 @@ def route_of(s: Snapshot, now: datetime, *, for_gates: bool = True) -> Route:
         route = replace(route, needs_lead_time=False)
     # An emergency owes what it skips, and having been deployed must not settle that.
     is_under_emergency = s.change is not None and is_emergency(s.change)
-    if s.enables(RouteKind.VALUES) and not is_under_emergency and _runs_here(s, s.release):
+    if not is_under_emergency and has_only_new_values(s, s.release):
         as_values = Route(kind=RouteKind.VALUES, authority=f"it already runs in {s.effective.name}")
         return replace(permitted or as_values, runs_here=True, needs_train=False)
     return route
-
-
-def requested_route(change: ChangeRequest, release: Release) -> RouteKind | None:
-    """Return the route that a change asks for; None for an ordinary normal change."""
-    spec = change.spec
-    if is_emergency(change):
-        return RouteKind.EMERGENCY
-    if spec.type is ChangeType.STANDARD:
-        return RouteKind.STANDARD
-    if spec.replaces is not None:
-        return RouteKind.TRAIN
-    if spec.hotfix is not None or release.spec.type is ReleaseType.HOTFIX:
-        return RouteKind.HOTFIX
-    return RouteKind.VALUES if release.spec.type is ReleaseType.CONFIG else None
 
 
 def replacement_approvals(change: ChangeRequest, environments: Iterable[EffectiveEnvironment]) -> tuple[RoleCount, ...]:
@@ -190,49 +180,9 @@ def _without_change(s: Snapshot, release: Release, refused: Sequence[RouteReques
     return Route(request=next(iter(refused), None))
 
 
-def goes_back(s: Snapshot, release: Release) -> bool:
-    """Return whether the promotion, or the one that a change is for, returns to an earlier release.
-
-    A change does not say that it is for a rollback, but gate Version lets nothing else go to a lower version.
-    """
-    is_rollback = s.promotion.spec.action is Action.ROLLBACK
-    if not is_rollback and not (_is_production(s) and has_reached_production(s, release)):
-        return False
-    versions, own = TargetHistory.of(s).last_versions(), version_order(release.spec.version)
-    if not is_rollback:
-        return is_behind_production(s, release) and any(version_order(each) > own for each in versions)
-    return any(version_order(each) >= own for each in versions)
-
-
-def _runs_here(s: Snapshot, release: Release) -> bool:
-    passages = (each for each in TargetHistory.of(s).passages(release) if each.digest == release.status.digest)
-    # Between two clusters, the release's own status does not show it as running.
-    is_shown = any(each.signed and (each.running_since or runs_in_any_cluster(s, [release])) for each in passages)
-    # Nothing starts without a plan, and with a plan, Helm's storage was read.
-    return is_shown and s.promotion.spec.action is Action.DEPLOY and (s.plan is None or redeploys_current_release(s))
-
-
-def _is_production(s: Snapshot) -> bool:
-    return s.effective is not None and s.effective.spec.tier is Tier.PRODUCTION
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
-class _Request:
-    """A change that asks for a route, seen from the promotion's environment."""
-
-    s: Snapshot
-    release: Release
-    effective: EffectiveEnvironment
-    change: ChangeRequest
-    kind: RouteKind
-    is_own: bool
-    """Whether the promotion runs under this change, so that gate ChangeControl judges it anyway."""
-    destination: Destination | None
-    """The environment of the change that enables this route."""
-
-    @property
-    def name(self) -> str:
-        return self.change.metadata.name
+class _Request(AskedRoute):
+    """A route that is asked for, with the two answers to it."""
 
     def permitted(self, authority: str) -> Route:
         return Route(kind=self.kind, authority=authority, change=self.name, may_displace=self.destination is not None)
@@ -240,44 +190,21 @@ class _Request:
     def refused(self, problem: str) -> RouteRequest:
         return RouteRequest(kind=self.kind, problem=problem)
 
-    def not_enabled(self) -> RouteRequest:
-        setting = "replacementApprovals" if self.kind is RouteKind.TRAIN else f"{self.kind} in the list enabled"
-        return self.refused(
-            f"change {self.name} is not for a production environment with this route: the platform team sets "
-            f"{setting} in its spec.routes, or in that of its baseline (docs/routes.md)"
-        )
-
 
 def _requests(s: Snapshot, release: Release, effective: EffectiveEnvironment) -> list[_Request]:
     """In production, only the promotion's own change counts. Before it, so do the changes for production."""
     is_controlled = effective.spec.change_control is not None
     # A back-out runs under the change of another release, whose route is not its own.
     own = (s.change,) if is_controlled and s.change and s.change.spec.release == release.metadata.name else ()
-    others = () if is_controlled and _is_production(s) else s.route_changes
-    requests = []
-    for change, is_own in (*((each, True) for each in own), *((each, False) for each in others)):
-        kind = requested_route(change, release)
-        destination = next(_enabling(s, change, kind), None)
-        if kind is not None and (is_own or destination is not None or not is_controlled):
-            requests.append(
-                _Request(
-                    s=s,
-                    release=release,
-                    effective=effective,
-                    change=change,
-                    kind=kind,
-                    is_own=is_own,
-                    destination=destination,
-                )
-            )
+    others = () if is_controlled and is_production(s) else s.route_changes
+    asked = [
+        *(_Request.of(s, each, is_own=True) for each in own),
+        *(_Request.of(s, each, is_own=False) for each in others),
+    ]
+    requests = (
+        each for each in filter(None, asked) if each.is_own or each.destination is not None or not is_controlled
+    )
     return sorted(requests, key=lambda request: list(_NOUNS).index(request.kind))
-
-
-def _enabling(s: Snapshot, change: ChangeRequest, kind: RouteKind | None) -> Iterator[Destination]:
-    for each in s.destinations:
-        is_enabled = bool(each.routes.replacement_approvals) if kind is RouteKind.TRAIN else kind in each.routes.enabled
-        if is_enabled and each.effective.name in change.spec.environments and not change.spec.removes:
-            yield each
 
 
 def _answer(request: _Request, now: datetime, *, is_judged_elsewhere: bool) -> Route | RouteRequest:
@@ -285,7 +212,7 @@ def _answer(request: _Request, now: datetime, *, is_judged_elsewhere: bool) -> R
     if is_judged_elsewhere and request.kind is RouteKind.STANDARD and control and control.standard is not None:
         authority = f"standard change {request.name} needs a change window instead of a train"
         return replace(request.permitted(authority), needs_train=False)
-    if (problem := _why_unusable(request)) is not None:
+    if (problem := _why_unusable(request) or request.obstacle) is not None:
         return request.refused(problem)
     match request.kind:
         case RouteKind.EMERGENCY:
@@ -294,8 +221,8 @@ def _answer(request: _Request, now: datetime, *, is_judged_elsewhere: bool) -> R
             return _hotfix(request, now, is_judged_elsewhere=is_judged_elsewhere)
         case RouteKind.TRAIN:
             return _replacement(request, now)
-        case RouteKind.VALUES if is_judged_elsewhere and request.destination is not None:
-            return replace(request.permitted(f"change {request.name}"), needs_train=False)
+        case RouteKind.VALUES if is_judged_elsewhere:
+            return replace(request.permitted(f"change {request.name}"), needs_train=request.needs_train)
         case _:
             return _between_trains(request)
 
@@ -320,7 +247,7 @@ def _emergency(request: _Request, now: datetime) -> Route | RouteRequest:
     if request.s.production_environments.isdisjoint(request.change.spec.environments):
         return request.refused(f"emergency {request.name} is not for an environment of tier Production")
     if request.destination is None and not (is_hotfix or request.is_own):
-        return request.not_enabled()
+        return request.refused(request.not_enabled)
     terms = emergency_terms((request.destination or request).effective.spec.change_control)
     may_skip_train = request.destination is not None and terms is not None and Bypass.CADENCE in terms.bypass
     needs_train = request.is_own or not may_skip_train
@@ -338,17 +265,11 @@ def _emergency(request: _Request, now: datetime) -> Route | RouteRequest:
 
 
 def _hotfix(request: _Request, now: datetime, *, is_judged_elsewhere: bool) -> Route | RouteRequest:
-    claim, rule = request.change.spec.hotfix, _hotfix_rule(request)
-    if claim is None:
-        return request.refused(f"change {request.name} does not confirm it: set its spec.hotfix.defect")
-    if request.destination is None and rule is None:
-        return request.refused(f"{request.effective.name} has no hotfix rules, and {request.not_enabled().problem}")
-    if request.destination is None and request.release.spec.type is not ReleaseType.HOTFIX:
-        return request.not_enabled()
+    defect, rule = request.change.spec.hotfix.defect if request.change.spec.hotfix else "", request.hotfix_rule
     if rule is not None:
-        route = _approved_by(request, rule.approvals, claim.defect, now)
+        route = _approved_by(request, rule.approvals, defect, now)
     elif is_judged_elsewhere:
-        route = request.permitted(f"change {request.name} ({claim.defect})")
+        route = request.permitted(f"change {request.name} ({defect})")
     else:
         route = _approved_by_status(request)
     if isinstance(route, RouteRequest):
@@ -356,15 +277,10 @@ def _hotfix(request: _Request, now: datetime, *, is_judged_elsewhere: bool) -> R
     return route if rule is None else _confirmed(request, route)
 
 
-def _hotfix_rule(request: _Request) -> HotfixRule | None:
-    calendars = (request.s.calendar, request.destination.calendar if request.destination else None)
-    return next((each.spec.hotfix for each in calendars if each is not None and each.spec.hotfix is not None), None)
-
-
 def _confirmed(request: _Request, route: Route) -> Route:
     """The route with what the calendar grants a confirmed hotfix."""
-    route, rule = replace(route, is_confirmed_hotfix=True, may_displace=True), _hotfix_rule(request)
-    if rule is None or request.effective.spec.tier not in rule.tiers:
+    route, rule = replace(route, is_confirmed_hotfix=True, may_displace=True), request.hotfix_rule
+    if request.needs_train:
         return route
     # Only for this type does gate Order look at the whole path again after the confirmation has ended.
     shorter_path = rule if request.release.spec.type is ReleaseType.HOTFIX else None
@@ -374,7 +290,7 @@ def _confirmed(request: _Request, route: Route) -> Route:
 def _replacement(request: _Request, now: datetime) -> Route | RouteRequest:
     destination, wanted = request.destination, request.change.spec.replaces
     if destination is None or wanted is None:
-        return request.not_enabled()
+        return request.refused(request.not_enabled)
     if problem := why_it_cannot_replace(request.s, request.release, wanted, destination.calendar, now):
         return request.refused(problem)
     route = _approved_by(request, destination.routes.replacement_approvals or (), "after the cut-off", now)
@@ -387,12 +303,10 @@ def _replacement(request: _Request, now: datetime) -> Route | RouteRequest:
 
 def _between_trains(request: _Request) -> Route | RouteRequest:
     """A standard change, or a normal one for a Config release of what production runs."""
-    if request.destination is None and not (request.is_own and request.kind is RouteKind.STANDARD):
-        return request.not_enabled()
     route = _approved_by_status(request)
     if isinstance(route, RouteRequest):
-        return _before_approval(request, route, needs_train=False)
-    return replace(route, needs_train=False)
+        return _before_approval(request, route, needs_train=request.needs_train)
+    return replace(route, needs_train=request.needs_train)
 
 
 def _approved_by(request: _Request, needs: Sequence[RoleCount], what: str, now: datetime) -> Route | RouteRequest:
@@ -446,7 +360,7 @@ def _has_rejection(change: ChangeRequest) -> bool:
 def _before_approval(request: _Request, refusal: RouteRequest, *, needs_train: bool) -> Route | RouteRequest:
     """What holds in a test environment while the change is not approved."""
     destination = request.destination
-    if destination is None or _is_production(request.s) or _has_rejection(request.change):
+    if destination is None or is_production(request.s) or _has_rejection(request.change):
         return refusal
     uses_secrets = any(each.kind == "Secret" for each in destination.effective.spec.values_from)
     needs_test_first = uses_secrets and request.change.status.plan_digest is None

@@ -7,7 +7,7 @@ from lockflight.api.release import Release, ReleaseType
 from lockflight.api.routes import Replacement, RouteKind
 from lockflight.policy.changes.base_release import is_behind_production, running_in_production
 from lockflight.policy.changes.expected_route import destination_name, is_built_for_a_route, lacks_only_a_change
-from lockflight.policy.changes.replacement import current_train, replaced_by, why_it_cannot_replace
+from lockflight.policy.changes.replacement import current_train, replaced_by, replacement_of, why_it_cannot_replace
 from lockflight.policy.changes.route import Route, requested_route
 from lockflight.policy.snapshot import Destination, Snapshot
 from lockflight.policy.terms.commands import create_change_command, create_release_command
@@ -64,17 +64,16 @@ def _place_to_take(s: Snapshot, release: Release, destination: Destination, now:
     if own_train is None:
         return None
     earlier = [
-        (other, train.name)
+        other
         for other in s.releases_by_name.values()
         for train in other.status.trains
         if train.calendar == own_train.calendar
         and train.cut_off <= now < train.production_until < own_train.production_until
         and version_order(other.spec.version) < own
     ]
-    if not earlier:
+    candidate = max(earlier, key=_progress, default=None)
+    if candidate is None or (place := replacement_of(candidate, destination.calendar, now)) is None:
         return None
-    candidate, name = max(earlier, key=lambda each: _progress(each[0]))
-    place = Replacement(release=candidate.metadata.name, train=name)
     successor = replaced_by(s, candidate)
     is_taken = successor is not None and version_order(successor.spec.version) > own
     if is_taken or is_behind_production(s, candidate):

@@ -10,14 +10,14 @@ from lockflight.api.promotion import Action, Outcome, Phase, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.routes import RouteKind
 from lockflight.policy.analysis.rules import verification_time
+from lockflight.policy.environments.running import redeploys_current_release as redeploys_current_release
 from lockflight.policy.environments.urgency import waives_metrics
 from lockflight.policy.environments.waves import is_between_clusters
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
 from lockflight.policy.terms.gate_traits import gates_where
-from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.internal_errors import internal_error_of
-from lockflight.policy.terms.plan import Plan, short_digest
+from lockflight.policy.terms.plan import Plan
 from lockflight.policy.terms.versions import version_order
 
 _OPEN: Final = (Outcome.PASSED, Outcome.NOT_APPLICABLE)
@@ -62,21 +62,6 @@ def _takes_later_train(s: Snapshot, release: Release, other: Release) -> bool:
     )
     times = {each.calendar: each.production for each in other.status.trains}
     return knows_trains and any(each.production > times.get(each.calendar, _NEVER) for each in release.status.trains)
-
-
-def redeploys_current_release(s: Snapshot) -> bool:
-    """Whether the promotion deploys the same release that was last promoted here. An adopted one takes a rollback."""
-    if s.release is None or not s.release.status.digest:
-        return False
-    if s.promotion.spec.action is not (Action.ROLLBACK if s.release.spec.adopts else Action.DEPLOY):
-        return False
-    digest = s.release.status.digest
-    deployed = [r for r in running_revisions(s.revisions) if r.promotion_uid]
-    if any(r.release_digest != short_digest(digest) for r in deployed):
-        return False
-    target = s.environment.target_of(s.release.spec.application) if s.environment is not None else None
-    # After `helm uninstall` by hand only the environment knows what ran.
-    return bool(deployed) or (target is not None and target.digest == digest)
 
 
 def promotion_ahead(s: Snapshot, *, urgent: bool = False, overtakes: bool = False) -> Promotion | None:

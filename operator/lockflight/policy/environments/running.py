@@ -275,3 +275,18 @@ def _start_order(promotion: Promotion) -> tuple[datetime, int]:
     status = promotion.status
     assert status.execution is not None  # noqa: S101  checked by has_left_changes
     return status.execution.started_at, max((n for each in status.components for n in each.numbers), default=0)
+
+
+def redeploys_current_release(s: Snapshot) -> bool:
+    """Whether the promotion deploys the same release that was last promoted here. An adopted one takes a rollback."""
+    if s.release is None or not s.release.status.digest:
+        return False
+    if s.promotion.spec.action is not (Action.ROLLBACK if s.release.spec.adopts else Action.DEPLOY):
+        return False
+    digest = s.release.status.digest
+    deployed = [r for r in running_revisions(s.revisions) if r.promotion_uid]
+    if any(r.release_digest != short_digest(digest) for r in deployed):
+        return False
+    target = s.environment.target_of(s.release.spec.application) if s.environment is not None else None
+    # After `helm uninstall` by hand only the environment knows what ran.
+    return bool(deployed) or (target is not None and target.digest == digest)

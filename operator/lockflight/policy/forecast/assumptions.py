@@ -22,6 +22,7 @@ from lockflight.api.changerequest import (
 )
 from lockflight.api.common import MAX_ROLE_COUNT
 from lockflight.api.release import Passage, Release
+from lockflight.policy.calendar.aboard import is_drop
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.windows import FOREVER
 from lockflight.policy.changes.automatic import possible_rollback_plan
@@ -134,13 +135,14 @@ def with_passage(release: Release, row: Passage) -> Release:
 
 
 def _releases_hold(s: Snapshot, verdict: Verdict, at: datetime, now: datetime) -> Snapshot:
-    """Hold: the holds on the release and its change are removed."""
+    """Hold: the holds on the release, its change, and its train are removed."""
     release = s.release
     if release is not None and release.hold is not None:
         spec, status = release.spec.with_fields(hold=None), release.status.with_fields(earlier_hold=None)
         release = release.with_fields(spec=spec, status=status)
     changes = tuple(c.with_fields(spec=c.spec.with_fields(hold=None)) for c in s.changes)
-    return replace(s, release=release, changes=changes)
+    freezes = tuple(each for each in s.freezes if each.spec.train is None or is_drop(each))
+    return replace(s, release=release, changes=changes, freezes=freezes)
 
 
 def _lifts_freezes(s: Snapshot, verdict: Verdict, at: datetime, now: datetime) -> Snapshot | None:

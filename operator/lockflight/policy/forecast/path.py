@@ -15,7 +15,7 @@ from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.routes import RouteKind
 from lockflight.policy.approvals.decisions import DEFAULT_VALID_FOR
 from lockflight.policy.approvals.train_window import train_window_of_target
-from lockflight.policy.calendar.boarding import UnknownTrain, assign_train
+from lockflight.policy.calendar.boarding import UnknownTrain
 from lockflight.policy.calendar.freezes import FreezeTime, freeze_times
 from lockflight.policy.calendar.meetings import meeting_for
 from lockflight.policy.calendar.recurrence import Span
@@ -26,7 +26,7 @@ from lockflight.policy.changes.automatic import higher_version
 from lockflight.policy.changes.base_release import is_behind_production
 from lockflight.policy.changes.expected_route import lacks_only_a_change, with_expected_route
 from lockflight.policy.changes.override import target_in
-from lockflight.policy.changes.replacement import with_place
+from lockflight.policy.changes.replacement import place_in
 from lockflight.policy.changes.route import route_of
 from lockflight.policy.changes.route_advice import change_command
 from lockflight.policy.environments.absence import why_it_stays_away
@@ -105,7 +105,7 @@ def _calendar_notes(
     if meeting is not None and meeting.at >= now:
         yield [Note(meeting.at, f"CAB meeting {meeting.name}, for changes raised before {local(meeting.submit_by)}")]
     if s.release is not None and tier.rank >= Tier.UAT.rank and calendar.spec.sprint is not None and route.needs_train:
-        train = assign_train(with_place(s.release, calendar, route.replaces, start), calendar, start).row
+        train = place_in(s, s.release, calendar, route.replaces, start).train
         opens = train.production if tier is Tier.PRODUCTION else train.candidate
         yield [Note(opens, f"train {train.name} opens, until {local(train.production_until)}")]
     entries = build_schedule([calendar], (), (), reached, start + timedelta(seconds=1)).entries

@@ -6,12 +6,12 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.common import Tier
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.api.routes import RouteKind
-from lockflight.policy.calendar.boarding import TrainAssignment, UnknownTrain, assign_train, calendar_key
+from lockflight.policy.calendar.aboard import Place, describe_stop, lift_command
+from lockflight.policy.calendar.boarding import TrainAssignment, UnknownTrain, calendar_key
 from lockflight.policy.calendar.meetings import end_of_lead_time
 from lockflight.policy.calendar.times import InvalidTime, local_and_utc
 from lockflight.policy.calendar.trains import Trains, trains
-from lockflight.policy.changes.replacement import replaced_by, with_place
+from lockflight.policy.changes.replacement import place_in, replaced_by
 from lockflight.policy.changes.route import Route, route_of
 from lockflight.policy.changes.route_advice import how_to_go_as_standard, how_to_permit, how_to_replace
 from lockflight.policy.environments.settings import emergency_terms
@@ -65,8 +65,8 @@ def _evaluate(inputs: GateInput, calendar: ReleaseCalendar, now: datetime) -> Ve
         return too_early or not_applicable(f"{inputs.release.metadata.name} {route}")
     if (replaced := _replaced(inputs, route)) is not None:
         return replaced
-    assigned = assign_train(with_place(inputs.release, calendar, route.replaces, now), calendar, now)
-    train = _train(inputs, route, assigned, schedule, now)
+    place = place_in(inputs.snapshot, inputs.release, calendar, route.replaces, now)
+    train = _dropped(inputs, route, place) or _train(inputs, route, place.assignment, schedule, now)
     if too_early is None:
         return train
     if train.open:
@@ -77,8 +77,7 @@ def _evaluate(inputs: GateInput, calendar: ReleaseCalendar, now: datetime) -> Ve
 
 def _replaced(inputs: GateInput, route: Route) -> Verdict | None:
     """Return a verdict if another release has taken this one's place on its train."""
-    kinds = (route.kind, route.request.kind if route.request is not None else None)
-    is_candidate = RouteKind.EMERGENCY not in kinds and not inputs.rollback
+    is_candidate = not route.is_emergency and not inputs.rollback
     successor = replaced_by(inputs.snapshot, inputs.release) if is_candidate else None
     if successor is None or successor.status.route is None:
         return None
@@ -86,6 +85,16 @@ def _replaced(inputs: GateInput, route: Route) -> Verdict | None:
         reasons.CANDIDATE_REPLACED,
         f"{successor.metadata.name} {successor.status.route.message}; promote that release instead",
     )
+
+
+def _dropped(inputs: GateInput, route: Route, place: Place) -> Verdict | None:
+    """Return a verdict if its service was taken off its train. It may still be tested."""
+    if inputs.effective.spec.tier is not Tier.PRODUCTION or route.is_emergency or inputs.rollback:
+        return None
+    if (drop := place.drop_from(place.train)) is None:
+        return None
+    message = f"{describe_stop(drop)}; it takes the next train, unless you run {lift_command(drop)}"
+    return waiting(reasons.DROPPED_FROM_TRAIN, message, place.train.production_until)
 
 
 def _train(inputs: GateInput, route: Route, assigned: TrainAssignment, schedule: Trains, now: datetime) -> Verdict:

@@ -1,9 +1,15 @@
-"""Gate Hold: nobody has put the environment, the release, or its change on hold."""
+"""Gate Hold: nobody has put the environment, the release, its change, or its train on hold."""
 
 from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.common import Tier
+from lockflight.api.promotion import Action, Phase, WaitingFor
+from lockflight.policy.calendar.aboard import describe_stop, lift_command, stops_in_force
+from lockflight.policy.calendar.boarding import UnknownTrain
+from lockflight.policy.calendar.times import InvalidTime
+from lockflight.policy.changes.replacement import place_in
+from lockflight.policy.changes.route import route_of
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.settings import hold_in_force
 from lockflight.policy.environments.way_back import way_back
@@ -32,10 +38,39 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
                 f"change {change.metadata.name} is on hold ({change.spec.hold.reason}): lockflight -n "
                 f"{change.metadata.namespace} change unhold {change.metadata.name}",
             )
+    if (train_hold := _train_hold(inputs, now)) is not None:
+        return train_hold
     if hold is not None:
         action = "removal" if inputs.removal else "rollback"
         return passed(f"release {name} is on hold ({hold.reason}), which does not stop this {action}")
     return passed("nothing is on hold")
+
+
+def _train_hold(inputs: GateInput, now: datetime) -> Verdict | None:
+    """Return a verdict if it would leave with a train that is on hold. Where it is being deployed, it has left."""
+    s, calendar = inputs.snapshot, inputs.snapshot.calendar
+    if calendar is None or calendar.spec.sprint is None or not any(stops_in_force(s.freezes)):
+        return None
+    is_activity = s.change is not None and s.change.spec.activity is not None
+    deploys = s.promotion.spec.action is Action.DEPLOY and not is_activity and not s.adopts
+    is_waiting = s.promotion.status.phase in (None, Phase.WAITING, Phase.ON_HOLD)
+    if inputs.effective.spec.tier is not Tier.PRODUCTION or not deploys or not is_waiting:
+        return None
+    route = route_of(s, now)
+    if not route.needs_train or route.is_emergency:
+        return None
+    try:
+        holds = place_in(s, inputs.release, calendar, route.replaces, now).holds
+    except (InvalidTime, UnknownTrain):
+        # Gate Cadence is closed, and says why.
+        return None
+    if not holds:
+        return None
+    message = "; ".join(f"{describe_stop(each)}; to end that, run {lift_command(each)}" for each in holds)
+    people = (
+        WaitingFor(who=each.metadata.creator or "delivery team", what="end the hold of the train") for each in holds
+    )
+    return waiting(reasons.TRAIN_HELD, message, waiting_for=list(dict.fromkeys(people)))
 
 
 def _is_way_out(inputs: GateInput) -> bool:

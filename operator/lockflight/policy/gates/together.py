@@ -10,6 +10,7 @@ from datetime import datetime
 from lockflight.api import reasons
 from lockflight.api.promotion import GateStatus, Outcome, Phase, WaitingFor
 from lockflight.api.release import Release
+from lockflight.policy.changes.replacement import replacement_of
 from lockflight.policy.environments.related_applications import required_version
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.commands import promote_command
@@ -47,8 +48,8 @@ def _obstacle(s: Snapshot, companion: Companion, now: datetime) -> Verdict | Non
     subject = f"it belongs together with {name}"
     environment = s.promotion.spec.environment_ref.name
     way_out = "to go without it, " + (
-        f"run lockflight -n {s.stack} train drop {name} --train {trains[0].name} --reason WHY"
-        if (trains := companion.release.status.trains)
+        f"run lockflight -n {s.stack} train drop {name} --train {place.train} --reason WHY"
+        if (place := replacement_of(companion.release, s.calendar, now))
         else "take it out of spec.together in the changes of the others, and cancel its own"
     )
     if companion.progress is Progress.FAILED:

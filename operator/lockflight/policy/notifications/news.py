@@ -194,6 +194,10 @@ def _freeze(record: AuditRecordSpec) -> _Description:
         kind = "lifted"
     else:
         kind = "changed" if "diff" in facts else "declared"
+    if train := spec.get("train"):
+        what = f"{'The drop from' if train.get('drop') else 'The hold of'} train {train.get('name')}"
+        concerns = f"It is for {', '.join(spec.get('applications') or ['the whole train'])}."
+        return News.FREEZE, f"train.{kind}", f"{what} was {kind}: {spec.get('reason', '')}", (concerns,)
     period = f"From {spec.get('start', '?')} to {spec.get('end', 'further notice')} ({spec.get('timeZone', 'UTC')})"
     waits = ["Until this is approved, it also holds everything that it held before."] if STAYS_IN_FORCE in facts else []
     return News.FREEZE, f"freeze.{kind}", f"Freeze {name} was {kind}: {spec.get('reason', '')}", (period, *waits)

@@ -35,7 +35,7 @@ from lockflight.policy.changes.tickets import (
 )
 from lockflight.policy.gates import evaluate_one
 from lockflight.policy.gates.ticket import needs_reading, reading_valid_until
-from lockflight.policy.promotion.obstacles import check_authorized
+from lockflight.policy.promotion.obstacles import check_authorized, why_replaced
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.rights import Rights
 from lockflight.policy.terms.verdicts import Verdict
@@ -109,6 +109,7 @@ def decide_change(inputs: ChangeInputs, now: datetime) -> ChangeDecision:
         ratified=inputs.ratification,
         train=inputs.train,
         reversals=inputs.reversals,
+        replaced=why_replaced(inputs.change, inputs.targets or (), now),
     )
     change = inputs.change.with_fields(status=assessment.status)
     required, is_new = required_systems(inputs.environments.values()), inputs.change.status.phase is None

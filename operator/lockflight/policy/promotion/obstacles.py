@@ -6,14 +6,15 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from lockflight.api import reasons
-from lockflight.api.changerequest import ChangePhase, ChangeRequestStatus
-from lockflight.api.common import Meta, Ref, Tier, find
+from lockflight.api.changerequest import ChangePhase, ChangeRequest, ChangeRequestStatus
+from lockflight.api.common import ChangeType, Meta, Ref, Tier, find
 from lockflight.api.environment import Environment
-from lockflight.api.promotion import Outcome, Promotion, PromotionSpec
+from lockflight.api.promotion import Action, Outcome, Phase, Promotion, PromotionSpec
 from lockflight.api.release import Obstacle, Release
 from lockflight.policy.approvals.evidence import comes_from_git_server, evidence_status, required_evidence
 from lockflight.policy.changes.fixes.acceptance import judge_losses
 from lockflight.policy.changes.fixes.record import losses_shown
+from lockflight.policy.changes.replacement import replaced_by
 from lockflight.policy.gates import artifacts, evaluate, evaluate_one, source
 from lockflight.policy.gates.bypass import skips
 from lockflight.policy.plans.canary_problems import unsupported_canaries
@@ -21,6 +22,7 @@ from lockflight.policy.plans.values import missing_overlay
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.gate_traits import gates_where
 from lockflight.policy.terms.plan import Plan, PlanProblem
+from lockflight.policy.terms.progress import gates_closed_despite_approval
 from lockflight.policy.terms.rights import Rights
 from lockflight.policy.terms.undone_text import describe_blocking
 from lockflight.policy.terms.verdicts import Verdict, passed, waiting
@@ -177,7 +179,7 @@ def describe_obstacles(obstacles: Sequence[Obstacle]) -> str:
 
 
 AUTHORIZED_GATES: Final = gates_where(lambda gate: gate.guards_authorized)
-"""The gates that have to be open. All others are about what the operator itself deploys."""
+"""The gates that are evaluated for a change. All others need a plan or Helm, so its promotion answers for them."""
 
 _CARRIED_OUT: Final = (ChangePhase.SCHEDULED, ChangePhase.IMPLEMENT)
 
@@ -188,7 +190,7 @@ def check_authorized(
     now: datetime,
     gates: Sequence[str] = AUTHORIZED_GATES,
 ) -> Verdict:
-    """Return whether the change may be carried out now: approved, on schedule, and neither on hold nor frozen.
+    """Return whether the change may be carried out now: it is approved, its gates are open, and no promotion waits.
 
     ``targets`` has a snapshot with this change for each of its environments. ``gates`` are the gates to evaluate.
     """
@@ -203,11 +205,45 @@ def check_authorized(
         return waiting(reasons.NOT_AUTHORIZED, "the environments in spec.environments do not exist")
     if blocking := [each.message for each in status.undoes or () if each.blocks]:
         return waiting(reasons.FIX_NOT_INCLUDED, "; ".join(blocking[:3]))
-    rows = [(s, row) for s in targets for row in evaluate(gates, s, now) if not skips(s, row.gate, row.verdict)]
+    verdicts = ((s, row) for s in targets for row in evaluate(_still_asked(gates, s), s, now))
+    rows = [(s, row) for s, row in verdicts if not skips(s, row.gate, row.verdict)]
     times = [row.verdict.retry_at for _, row in rows if row.verdict.retry_at and row.verdict.retry_at > now]
     next_check = min(times, default=None)
     closed = [(s.promotion.spec.environment_ref.name, row) for s, row in rows if not row.verdict.open]
     if closed:
         message = "; ".join(dict.fromkeys(f"{environment}: {row}" for environment, row in closed))
         return waiting(closed[0][1].verdict.reason, message, next_check)
+    for promotion in (each for s in targets for each in s.upstream_promotions if _is_under_change(each, s)):
+        if waits_for := gates_closed_despite_approval(promotion):
+            meta, names = promotion.metadata, ", ".join(gate for gate, _ in waits_for)
+            message = f"promotion {meta.name} waits for {names}: lockflight -n {meta.namespace} why {meta.name}"
+            return waiting(waits_for[0][1], message, next_check)
     return passed("the change may be carried out now", reasons.AUTHORIZED, next_check)
+
+
+def why_replaced(change: ChangeRequest, targets: Sequence[Snapshot], now: datetime) -> str | None:
+    """Return which release has taken the place for which a normal change was raised; None if none has."""
+    if change.spec.type is not ChangeType.NORMAL or not any(replaced_by(s, s.release) for s in targets if s.release):
+        return None
+    verdicts = [evaluate_one(reasons.CADENCE, s, now) for s in targets]
+    return verdicts[0].message if all(each.reason == reasons.CANDIDATE_REPLACED for each in verdicts) else None
+
+
+def _still_asked(gates: Sequence[str], s: Snapshot) -> Sequence[str]:
+    """The train only says when a deployment may begin."""
+    used = {use.promotion_uid for use in s.change.status.used_by} if s.change is not None else set()
+    phases = (
+        each.status.phase for each in s.upstream_promotions if each.metadata.uid in used and _is_under_change(each, s)
+    )
+    is_under_way = any(
+        phase is not None and not phase.final and phase not in (Phase.WAITING, Phase.ON_HOLD) for phase in phases
+    )
+    return [gate for gate in gates if not (is_under_way and gate == reasons.CADENCE)]
+
+
+def _is_under_change(promotion: Promotion, s: Snapshot) -> bool:
+    """Whether a promotion of its release would use the change of ``s``. One that names none uses the only open one."""
+    spec, own = promotion.spec, s.promotion.spec
+    does_the_same = (spec.action is Action.REMOVE) == (own.action is Action.REMOVE)
+    is_for_target = does_the_same and spec.environment_ref == own.environment_ref
+    return is_for_target and spec.change_request_ref in (None, own.change_request_ref)

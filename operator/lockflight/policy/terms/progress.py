@@ -6,10 +6,13 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from lockflight.api.analysis import AnalysisState, WatchStatus
-from lockflight.api.promotion import Phase, Promotion, PromotionStatus, StepStatus, WaveStatus
+from lockflight.api.promotion import Outcome, Phase, Promotion, PromotionStatus, StepStatus, WaveStatus
+from lockflight.api.reasons import CHANGE_CONTROL
+from lockflight.policy.terms.gate_traits import gates_where
 
 DONE_WAVE_STATES: Final = ("Deployed", "Unchanged")
 PARTLY_REMOVED: Final = "PartlyRemoved"
+_OF_CHANGE: Final = gates_where(lambda gate: gate.guards_authorized)
 
 
 def promoted_application(promotion: Promotion) -> str:
@@ -75,3 +78,14 @@ class RunningPeriod:
     def length(self) -> timedelta | None:
         """How long it lasted; None if it is still running."""
         return self.until - self.since if self.until is not None else None
+
+
+def gates_closed_despite_approval(promotion: Promotion) -> tuple[tuple[str, str], ...]:
+    """Name and reason of the gates for which it waits under an approved change, and that the change cannot evaluate."""
+    status = promotion.status
+    if status.phase not in (Phase.WAITING, Phase.ON_HOLD) or promotion.spec.abort:
+        return ()
+    if not any(each.name == CHANGE_CONTROL and each.outcome is Outcome.PASSED for each in status.gates):
+        return ()
+    closed = (each for each in status.gates if each.outcome not in (Outcome.PASSED, Outcome.NOT_APPLICABLE))
+    return tuple((each.name, each.reason) for each in closed if each.name not in _OF_CHANGE)

@@ -89,8 +89,8 @@ def _trains(
 
 async def _offers(visit: Visit, readable: ReadableObjects, view: TrainView) -> list[Line]:
     """The steps that the person may take in any stack of the train. Raises PortError."""
-    stacks, offers = sorted({each.stack for each in view.passengers}), []
-    environments = readable.all(Environment, (*stacks, visit.site.root))
+    with_releases, offers = sorted({each.stack for each in view.passengers}), []
+    environments = readable.all(Environment, (*with_releases, visit.site.root))
     roles = sorted({role for each in environments for role in required_roles(each.spec.dump())})
 
     async def may(step: Step, namespace: str) -> bool:
@@ -99,7 +99,10 @@ async def _offers(visit: Visit, readable: ReadableObjects, view: TrainView) -> l
             return bool(await visit.person.roles(verb, namespace, roles))
         return await visit.person.may(Right(verb, resource, namespace))
 
-    for step in STEPS.values() if stacks else ():
+    for step in STEPS.values():
+        stacks = sorted(view.stacks) if step.is_for_empty_train else with_releases
+        if not stacks:
+            continue
         is_for_calendar = step.right[1] == RELEASE_CALENDAR.plural
         namespaces = [view.calendar.partition("/")[0]] if is_for_calendar else stacks
         answers = await asyncio.gather(*(may(step, each) for each in namespaces))

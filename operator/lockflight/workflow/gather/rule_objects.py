@@ -31,7 +31,8 @@ from lockflight.policy.approvals.required import (
     merge_role_counts,
     required_rule_approvals,
 )
-from lockflight.policy.calendar.boarding import UnknownTrain, assign_train, calendar_key
+from lockflight.policy.calendar.aboard import place_of
+from lockflight.policy.calendar.boarding import UnknownTrain, calendar_key
 from lockflight.policy.calendar.freezes import approvals_to_lift
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.tickets import required_system
@@ -306,6 +307,9 @@ def _approvals_by_tier(deps: Deps) -> dict[Tier, tuple[RoleCount, ...]]:
 
 def governed_environments(deps: Deps, rule: RuleObject) -> list[Environment]:
     """The environments whose rules need approval, in the stacks to which a rule may apply."""
+    if isinstance(rule, FreezeWindow) and rule.spec.train is not None:
+        # Like the hold of a release, that of a train is no rule.
+        return []
     root, own, tiers = deps.options.root_namespace, rule.metadata.namespace, _approvals_by_tier(deps)
     environments = deps.store.list(Environment, None if own == root else own) if tiers else ()
     return [each for each in environments if each.metadata.namespace != root and each.spec.tier in tiers]
@@ -437,7 +441,7 @@ async def assign_trains(
             continue
         if boarded is None or now >= boarded.production_until or boarded.moved or calendar.spec.moved_trains:
             try:
-                row = assign_train(release, calendar, now).row
+                row = place_of(release, calendar, now).train
             except (InvalidTime, UnknownTrain):
                 # The gate reports it. No train is assigned until the calendar is fixed.
                 continue

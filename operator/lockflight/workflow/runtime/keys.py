@@ -30,6 +30,7 @@ from lockflight.policy.changes.emergency import environments_with_debts
 from lockflight.policy.environments.queue import gates_seen_by_peers
 from lockflight.policy.environments.soak_time import interruptions_of
 from lockflight.policy.terms.debts import open_debts
+from lockflight.policy.terms.progress import gates_closed_despite_approval
 from lockflight.policy.terms.undone_text import awaiting_acceptance
 
 NAMESPACE = "Namespace"
@@ -352,6 +353,7 @@ def _promotion(promotion: Promotion) -> object:
         status.phase,
         gates_seen_by_peers(promotion) if waiting else (),
         any(each.reason in reasons.WAITS_FOR_COMPANIONS for each in status.gates),
+        gates_closed_despite_approval(promotion),
         status.sign_offs,
         status.uncounted_sign_offs,
         promotion.metadata.annotations.get(CHECK_CONFIGURATION_ANNOTATION),

@@ -9,10 +9,11 @@ from lockflight.api import reasons
 from lockflight.api.environment import TargetStatus
 from lockflight.api.routes import Replacement, RouteStatus
 from lockflight.policy.approvals.decisions import change_approvals_for_target
-from lockflight.policy.approvals.train_window import TrainWindow, common_window, train_window_of_target
+from lockflight.policy.approvals.train_window import TrainWindow, common_window, train_window, train_window_of_target
 from lockflight.policy.calendar.boarding import assign_train, board_late
 from lockflight.policy.calendar.trains import trains
 from lockflight.policy.changes.replacement import current_train, obstacle_to_replacing, with_place
+from lockflight.policy.snapshot import Destination
 from tests.unit.policy.builders import (
     BEFORE,
     EVERYBODY,
@@ -72,14 +73,21 @@ def raised(at=EARLY, **given):
 
 def window(made=None, now=EARLY, **given):
     s = world(**{"environment": target(), "release": built(), "calendar": CALENDAR, **given})
+    if s.effective is not None and s.effective.spec.routes is not None:
+        deployed = frozenset(each.digest for each in s.environment.status.targets)
+        here = Destination(
+            effective=s.effective, routes=s.effective.spec.routes, calendar=s.calendar, deployed=deployed
+        )
+        s = replace(s, plan=None, destinations=(here,), releases_by_name=by_name(built("2.3.1")))
     return train_window_of_target(s, made or raised(), now)
 
 
 LATE = {"replaces": {"release": "payments-2.3.9", "train": FIRST.name}}
 VALUES = {"routes": {"enabled": ["Values"]}}
 CONFIG = built("2.3.1+cfg.1", type="Config", basedOn={"name": "payments-2.3.1"})
-TWO_CLUSTERS = {"target": {"clusters": ["a", "b"]}}
-UNVERIFIED = running("2.4.0", verified_at=None)
+LIVE = built(passed=(passage(), passage("production")))
+FOR_HOTFIXES = calendar(hotfix={"tiers": ["UAT", "Production"], "approvals": [{"role": "cab"}]})
+HOTFIX = {"release": built(type="Hotfix", basedOn={"name": "payments-2.3.1"})}
 
 
 @pytest.mark.parametrize(
@@ -99,7 +107,10 @@ UNVERIFIED = running("2.4.0", verified_at=None)
         (None, {"promotion": promotion(action="Remove")}, False),
         (emergency(), {}, False),
         (raised(type="Standard"), {}, False),
-        (raised(hotfix={"defect": "PAY-1"}), {}, False),
+        (raised(hotfix={"defect": "PAY-1"}), {**HOTFIX, "calendar": FOR_HOTFIXES}, False),
+        # Without rules for hotfixes, gate Cadence lets it wait for its train.
+        (raised(hotfix={"defect": "PAY-1"}), HOTFIX, True),
+        (None, {**HOTFIX, "calendar": FOR_HOTFIXES}, True),
         (raised(action="Remove"), {}, False),
         (raised(releaseRef=None), {}, False),
         (raised(**LATE), {}, True),
@@ -108,23 +119,14 @@ UNVERIFIED = running("2.4.0", verified_at=None)
         (None, {"environment": target(runs=(running("2.3.1"), running("2.5.0")))}, False),
         (None, {"environment": target(runs=(running("2.5.0", application="ledger"),))}, True),
         # New values for what runs.
-        (None, {"environment": target(runs=(running("2.4.0"),))}, False),
-        (None, {"environment": target(runs=(UNVERIFIED,))}, True),
+        (None, {"environment": target(**VALUES), "release": LIVE}, False),
+        (None, {"environment": target(), "release": LIVE}, True),
+        (None, {"environment": target(runs=(running("2.4.0", verified_at=None),), **VALUES)}, True),
         (
             None,
-            {"environment": target(runs=(UNVERIFIED,)), "release": built(passed=(passage(), passage("production")))},
-            False,
-        ),
-        (
-            None,
-            {
-                "environment": target(runs=(UNVERIFIED,)),
-                "release": built(passed=(passage("production", withdrawn="no"),)),
-            },
+            {"environment": target(**VALUES), "release": built(passed=(passage("production", withdrawn="no"),))},
             True,
         ),
-        (None, {"environment": target(runs=(running("2.4.0"),), **TWO_CLUSTERS)}, True),
-        (None, {"environment": target(runs=(running("2.4.0"),) * 2, **TWO_CLUSTERS)}, False),
         (None, {"environment": target(runs=(running("2.3.1"),), **VALUES), "release": CONFIG}, False),
         (None, {"environment": target(runs=(running("2.3.1"),), **VALUES), "release": built("2.3.1+cfg.1")}, True),
         (None, {"environment": target(runs=(running("2.3.1"),)), "release": CONFIG}, True),
@@ -390,3 +392,9 @@ def test_a_replacement_keeps_its_earlier_train_although_the_next_is_already_in_u
     overlapping = calendar(movedTrains=[{"name": NEXT.name, "reason": "a long test", **times}])
     found = window(raised(replaces={"release": "x", "train": NEXT.name}), calendar=overlapping)
     assert (found.name, found.start) == (FIRST.name, FIRST.production)
+
+
+@pytest.mark.parametrize(("made", "takes_train"), [(CONFIG, False), (built(), True), (built("2.2.0"), False)])
+def test_the_released_function_needs_no_snapshot(made, takes_train):
+    s = world(environment=target(runs=(running("2.3.1", release="payments-2.3.1"),), **VALUES))
+    assert (train_window(raised(), made, s.environment, s.effective, CALENDAR, EARLY) is not None) is takes_train
