@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from lockflight.api.common import CREATOR_ANNOTATION
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.policy.terms.services import service_of
@@ -180,6 +181,19 @@ async def test_a_rejection_follows_the_rename_and_a_standard_pattern_does_not(pr
     assert "application shop (allowed: payments)" in await world.succeeded_message("other")
 
 
+async def test_overdue_debts_of_the_old_name_stop_the_new_one(production):
+    world, fix = production, await production.release("1.0.1")
+    emergency = {"emergency": {"approvals": [{"role": "ecab"}]}}
+    await world.edit("Environment", "production", changeControl=CONTROLLED["changeControl"] | emergency)
+    await world.emergency("incident", fix, "HelmRollback")
+    await world.settle()
+    await world.approve("incident", "erin", role="ecab")
+    assert await promoted(world, fix, "fix", "production") == "Succeeded"
+    await world.advance(days=30)
+    await promoted(world, await renamed(world), "rename", "production")
+    assert await world.gate("rename", "ReviewDebt") == "DebtOverdue"
+
+
 async def test_what_waited_under_the_old_name_does_not_take_the_service_back(fake):
     await rename(fake)
     assert await promoted(fake, await fake.release("2.0.0"), "old") == "Waiting"
@@ -238,6 +252,16 @@ async def test_nothing_automatic_brings_it_back_or_takes_it_to_a_new_environment
     await fake.release("1.2.0")
     await fake.advance(minutes=1)
     assert await fake.running("second") == {"app": "1.2.0"}
+
+
+async def test_a_promotion_that_the_operator_has_just_created_does_not_bring_it_back(fake):
+    await remove(fake)
+    await fake.edit("Environment", "integration", autoPromote=True)
+    raw, creator = await fake.raw("Promotion", "first"), "system:serviceaccount:lockflight-system:lockflight"
+    metadata = {"name": "automatic", "namespace": fake.stack, "annotations": {CREATOR_ANNOTATION: creator}}
+    await fake.write({"apiVersion": raw["apiVersion"], "kind": "Promotion", "metadata": metadata, "spec": raw["spec"]})
+    await fake.settle()
+    assert await fake.gate("automatic", "Binding") == "NoLongerManaged"
 
 
 async def test_a_removal_ends_the_changes_from_before_it_and_approvers_read_that_it_returns(production):

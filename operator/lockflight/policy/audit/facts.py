@@ -1,6 +1,6 @@
 """The facts of the audit records on which gates rely, and their one reader. See ADR 0329.
 
-A model names only what is read, so a record may have further facts. Within those that are named, nothing is ignored.
+A model names only what is read, so a record may have further facts. An event, a failure, or a scan has to fit whole.
 """
 
 from collections.abc import Mapping

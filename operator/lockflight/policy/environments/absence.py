@@ -1,12 +1,12 @@
 """A service that was removed or handed over stays away until somebody asks for it again. See ADR 0328."""
 
 from collections.abc import Iterable
+from datetime import datetime
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Meta, Tier
 from lockflight.api.environment import Environment
 from lockflight.api.release import Release
-from lockflight.api.services import Departure
 from lockflight.policy.environments.service_pasts import after_removals
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.services import Service, describe_absence, service_of
@@ -19,15 +19,15 @@ def service_in(s: Snapshot) -> Service | None:
     return service_of(after_removals(s.environment, s.other_promotions, s.releases_by_name, s.release), s.release)
 
 
-def is_from_before(meta: Meta, departure: Departure) -> bool:
-    """Whether an object was created before it. One that is only imagined was not."""
-    return bool(meta.resource_version and meta.creation_timestamp and meta.creation_timestamp < departure.left_at)
+def is_from_before(meta: Meta, left_at: datetime) -> bool:
+    """Whether an object was created before a departure. One that is only imagined was not."""
+    return bool(meta.resource_version and meta.creation_timestamp and meta.creation_timestamp < left_at)
 
 
 def why_change_has_ended(change: ChangeRequest, service: Service | None, environment: str) -> str | None:
     """Why a change no longer permits a deployment there: people have decided on a service that has left since."""
     left = service.retirement if service is not None else None
-    if left is None or change.spec.removes or change.spec.activity or not is_from_before(change.metadata, left):
+    if left is None or change.spec.removes or change.spec.activity or not is_from_before(change.metadata, left.left_at):
         return None
     return f"{describe_absence(left, environment)}, after change {change.metadata.name} was created"
 
@@ -49,5 +49,5 @@ def why_it_stays_away(
 
 def _left_since(release: Release, environment: Environment) -> str | None:
     left = service_of(environment, release).retirement
-    is_older = left is not None and is_from_before(release.metadata, left)
+    is_older = left is not None and is_from_before(release.metadata, left.left_at)
     return describe_absence(left, environment.metadata.name) if left is not None and is_older else None

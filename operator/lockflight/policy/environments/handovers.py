@@ -6,6 +6,7 @@ from datetime import datetime
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Phase
 from lockflight.api.release import Release
+from lockflight.policy.environments.absence import is_from_before
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.progress import execution_order, has_left_changes
@@ -68,8 +69,7 @@ def handed_over_at(s: Snapshot) -> datetime | None:
 
 def may_take_back(s: Snapshot, handover: datetime) -> bool:
     """Whether somebody has asked for the deployment since the handover, or it is only imagined."""
-    meta = s.promotion.metadata
-    is_older = bool(meta.resource_version and meta.creation_timestamp and meta.creation_timestamp < handover)
+    is_older = is_from_before(s.promotion.metadata, handover)
     return s.promotion.spec.action is Action.DEPLOY and not is_older and not is_automatic(s)
 
 

@@ -196,7 +196,7 @@ def _check_absence(inputs: GateInput) -> Verdict | None:
     # Where nothing stamps creators, people look like the operator, which rarely gets here.
     is_by_operator = meta.creator is not None and is_automatic(s)
     is_back = bool(inputs.environment.targets_of(inputs.release.spec.application))
-    if not is_from_before(meta, left) and (is_back or not is_by_operator):
+    if not is_from_before(meta, left.left_at) and (is_back or not is_by_operator):
         return None
     command = promote_command(s.stack, inputs.release.metadata.name, name)
     message = f"{describe_absence(left, name)}, and nobody has asked for it since: to bring it back, run {command}"
