@@ -83,6 +83,18 @@ async def test_only_those_with_its_role_are_offered_to_confirm_a_condition(api: 
     assert [entries(api)[-1][key] for key in ("by", "decision", "confirms")] == ["alice", "Approved", [0]]
 
 
+async def test_only_the_board_is_offered_to_accept_the_loss_of_a_fix(api: KubeApi, opened: Open) -> None:
+    loss = {"environment": "production", "fix": "switch-off", "route": "Emergency", "message": "it would undo a switch"}
+    api.get("ChangeRequest", "payments", "chg-1042")["status"]["undoes"] = [{**loss, "roles": ["cab"]}]
+    page = await (await (await opened("jo")).get(BASE + CHANGE)).text()
+    assert "it would undo a switch" in page
+    assert 'name="acceptsLossOf"' not in page
+    alice = await opened("alice")
+    assert 'name="acceptsLossOf" value="switch-off"' in await (await alice.get(BASE + CHANGE)).text()
+    await post(alice, CHANGE, decision="Approved", digest=PLAN, acceptsLossOf="switch-off")
+    assert [entries(api)[-1][key] for key in ("by", "acceptsLossOf")] == ["alice", ["switch-off"]]
+
+
 @pytest.mark.parametrize(
     ("form", "field"),
     [

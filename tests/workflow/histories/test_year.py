@@ -16,6 +16,7 @@ TRAINS = (
 THURSDAY = 3
 WHOLE_BOARD = (*BOARD, "chris")
 STANDARD = {"type": "Standard", "standardChangeRef": {"name": "patch-upgrade"}}
+PATCHED_IMAGE = "registry.example/app@sha256:" + "b" * 64
 CONFIRMED = {"change": {"hotfix": {"defect": "PAY-1"}}}
 
 EXPECTED = {
@@ -39,7 +40,7 @@ EXPECTED = {
     "cards": [
         ("2027-02-23", "1.2.0"),
         ("2027-03-23", "1.3.0"),
-        ("2027-04-01", "1.2.0"),  # Three business days after March 25, without Good Friday and Easter Monday.
+        ("2027-03-30", "1.2.0"),  # The way back needs no lead time, only its approval.
         ("2027-04-20", "1.4.0"),
         ("2027-06-15", "1.6.0"),  # Built on Monday, May 10. Whit Monday has moved the cut-off to the Friday before.
         ("2027-08-10", "1.8.0"),
@@ -52,6 +53,9 @@ EXPECTED = {
 
 
 async def build(company, version, **spec):
+    """All builds share one chart, so the one after a patch names the patched image, or it would undo the patch."""
+    if (company.stack, version) == ("payments", "1.5.0"):
+        spec["values"] = {"app": {"image": PATCHED_IMAGE}}
     await company.tested(version, **spec)
 
 
@@ -105,7 +109,7 @@ async def make_up_for_emergency(company, version):
 
 
 def patch_of(version):
-    values = {"greeting": version, "image": "registry.example/app@sha256:" + "b" * 64}
+    values = {"greeting": version, "image": PATCHED_IMAGE}
     return {"change": STANDARD, "values": {"app": values}}
 
 
