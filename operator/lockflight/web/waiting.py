@@ -15,7 +15,7 @@ from lockflight.operations.agenda import rules_of
 from lockflight.operations.matters import APPROVALS, Matter, asked_to_approve_rule
 from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.emergency import owes_ratification
-from lockflight.policy.changes.lifecycle import asked_to_approve, asked_to_sign_off
+from lockflight.policy.changes.lifecycle import asked_to_accept, asked_to_approve, asked_to_sign_off
 from lockflight.policy.terms.rights import APPROVE, SIGN_OFF
 from lockflight.web.person import Right
 from lockflight.web.readable import ReadableObjects
@@ -57,7 +57,7 @@ def tasks(objects: ReadableObjects, namespaces: Iterable[str]) -> Iterator[Task]
     for change in objects.all(ChangeRequest, selected):
         meta = change.metadata
         release = objects.get(Release, meta.namespace, change.spec.release)
-        for request in asked_to_approve(change, release):
+        for request in tuple(asked_to_approve(change, release)) or asked_to_accept(change, release):
             title = f"{change.spec.title}: {subject(change)}"
             yield Task(request, meta.namespace, meta.name, title, meta.creation_timestamp, owes_ratification(change))
     for promotion in objects.all(Promotion, selected):

@@ -125,6 +125,11 @@ def test_an_index_finds_the_same_as_a_full_search(steps: list[tuple[bool, AnyObj
             ENVIRONMENTS,
             lambda c, v: any(each.namespace == v for each in c.status.openings or ()),
         ),
+        Index.RELEASES_UNDOING: (
+            Release,
+            ("",),
+            lambda r, _: any(each.gate == "Version" for each in r.status.obstacles),
+        ),
         Index.HOTFIXES_OF_CALENDAR: (Release, (CALENDAR,), lambda r, _: r.status.back_merge is not None),
         Index.PROMOTIONS_OF_RELEASE: (Promotion, VERSIONS, lambda p, v: p.spec.release_ref.name == v),
         Index.PROMOTIONS_INTO: (Promotion, ENVIRONMENTS, lambda p, v: p.spec.environment_ref.name == v),

@@ -22,6 +22,7 @@ from lockflight.policy.environments.fates import Fate, Fates
 from lockflight.policy.scans.summary import scan_rows
 from lockflight.policy.terms.services import describe_absence
 from lockflight.policy.terms.status_text import join_names
+from lockflight.policy.terms.undone_text import awaiting_acceptance
 
 MAX_LINES: Final = 6
 """Per environment. The last one says how much is left out."""
@@ -195,4 +196,6 @@ def why_not_ready(change: ChangeRequest) -> str:
 def still_needed(change: ChangeRequest) -> str:
     """Such as "Needs 2 CAB approvals"; empty if nobody is asked."""
     missing = roles_asked(change.status)
+    if not missing and awaiting_acceptance(change):
+        return "Needs a decision on a fix that it would undo"
     return needs(missing, "ratification" if owes_ratification(change) else "approval") if missing else ""

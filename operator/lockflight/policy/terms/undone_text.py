@@ -73,8 +73,8 @@ def describe_ways_on(release: Release, undone: Sequence[UndoneFix], change: Chan
     """What people can do about the losses that hold the release back."""
     if refused := [each for each in undone if each.refused]:
         create = create_release_command(release.metadata.namespace, release.spec.application)
-        options = " ".join(f"--includes {name.rpartition('/')[2]}" for name in _fix_names(refused))
-        return f"merge it, then create a new version with {create} {options}"
+        names = " --includes ".join(name.rpartition("/")[2] for name in _fix_names(refused))
+        return f"merge it, then create a new version with {create} --includes {names}"
     waiting = [each for each in undone if each.roles]
     roles = " or ".join(dict.fromkeys(role for each in waiting for role in each.roles or ()))
     accept = accept_command(change, waiting) if change else f"they approve its change with {_options(waiting)}"

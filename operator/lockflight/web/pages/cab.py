@@ -26,7 +26,7 @@ from lockflight.policy.calendar.times import InvalidTime, read_day
 from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.emergency import owes_ratification
-from lockflight.policy.changes.lifecycle import asked_to_approve
+from lockflight.policy.changes.lifecycle import asked_to_accept, asked_to_approve
 from lockflight.policy.terms.debts import open_debts
 from lockflight.policy.terms.rights import APPROVE
 from lockflight.ports.errors import PortError, RefusedError
@@ -255,7 +255,7 @@ async def _items(visit: Visit, objects: ReadableObjects, changes: Iterable[Chang
     item_rows, role_names = [], dict[str, set[str]]()
     for change in changes:
         release = objects.get(Release, change.metadata.namespace, change.spec.release)
-        requests = tuple(asked_to_approve(change, release))
+        requests = tuple(asked_to_approve(change, release)) or tuple(asked_to_accept(change, release))
         free = {each.role for each in requests if each.excludes(visit.person.name, visit.persons) is None}
         role_names.setdefault(change.metadata.namespace, set()).update(free)
         item_rows.append((change, requests, free))

@@ -41,8 +41,7 @@ async def current_fixes(
             # A record that went on without the audit trail would never come back to what only that knows.
             continue
         record = production.record()
-        is_deploying = any(each.status.phase and each.status.phase.executing for each in production.promotions)
-        if target is not None and not is_deploying:
+        if target is not None and not production.is_deploying:
             record = production.with_running(record, target.release, target.version)
         if record is not None:
             records[application] = production.trimmed(record)

@@ -12,7 +12,7 @@ from typing import Final
 from lockflight.api.common import ChangeType, Tier
 from lockflight.api.environment import Environment, EnvironmentSpec
 from lockflight.api.fixes import MAX_FIXES, ApplicationFixes, Fix, Successor
-from lockflight.api.promotion import Action, Promotion
+from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.release_record import RecordedPromotion
 from lockflight.api.routes import RouteKind
@@ -28,7 +28,7 @@ _KEPT_FOR_ROLLBACKS: Final = 3
 """How many of the latest fixes stay on record in any case, because a rollback may return to them."""
 _NOTHING: Final = "0.0.0-0"
 """The version after a first deployment was taken back."""
-_LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
+_LONG_AGO: Final = datetime.fromtimestamp(0, UTC)
 _FIX_ROUTES: Final = (RouteKind.EMERGENCY, RouteKind.HOTFIX, RouteKind.STANDARD)
 _ROUTE_OF_CHANGE: Final = {ChangeType.EMERGENCY: RouteKind.EMERGENCY, ChangeType.STANDARD: RouteKind.STANDARD}
 
@@ -57,6 +57,11 @@ class Production:
     promotions: Collection[Promotion]
     """Those into the environment."""
     recorded: Sequence[RecordedPromotion] = ()
+
+    @property
+    def is_deploying(self) -> bool:
+        """Whether what runs is about to change, so that it must not be put on record yet."""
+        return any(each.status.execution is not None and not _has_settled(each) for each in self.promotions)
 
     def record(self) -> ApplicationFixes | None:
         """The record in the environment's status, continued with the promotions since. None if nothing has arrived."""
@@ -117,8 +122,7 @@ class Production:
 
     def _arrival(self, promotion: Promotion, recorded: _Arrival | None) -> _Arrival | None:
         status, name, uid = promotion.status, promotion.spec.release_ref.name, promotion.metadata.uid
-        has_settled = status.verified_at is not None or (status.phase is not None and status.phase.final)
-        if not has_settled or not has_left_changes(promotion):
+        if not _has_settled(promotion) or not has_left_changes(promotion):
             return None
         at = execution_start(promotion)
         if promotion.spec.action is Action.REMOVE:
@@ -192,7 +196,7 @@ class Production:
         kind = release.spec.type if release else arrival.type
         lacks_base = release is not None and Build(release, self.releases).origin.spec.type is ReleaseType.CONFIG
         only_values = code_version(record.version) == code_version(arrival.version) if record else lacks_base
-        shown = release.status.route.kind if release and release.status.route and not arrival.promotion_uid else None
+        shown = release.status.route.kind if release and release.status.route else None
         routes = (arrival.route, shown, RouteKind.HOTFIX if kind is ReleaseType.HOTFIX else None)
         route = next((each for each in routes if each in _FIX_ROUTES), RouteKind.VALUES if only_values else None)
         if route is None:
@@ -225,6 +229,13 @@ def _as_of(fix: Fix, version: str) -> Fix:
     return fix.with_fields(
         included_by=kept(fix.included_by), merged_by=kept(fix.merged_by), undone_by=kept(fix.undone_by)
     )
+
+
+def _has_settled(promotion: Promotion) -> bool:
+    """Whether it no longer works on its target."""
+    status = promotion.status
+    has_ended = status.phase is not None and status.phase.final
+    return has_ended or status.verified_at is not None or status.phase is Phase.AWAITING_VERIFICATION
 
 
 def _revision(promotion: Promotion) -> int:
