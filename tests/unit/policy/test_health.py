@@ -209,6 +209,14 @@ def test_only_evictions_for_exceeding_its_own_limits_are_crashes(status, is_cras
     assert (history[18].state, history[18].interruptions) == ("Healthy", (crashing(1, 8),) if is_crash else ())
 
 
+def test_an_evicted_pod_without_a_time_has_ended_when_the_next_one_was_created():
+    def pods(now):
+        found = [ended(each, each + 1, FULL | {"conditions": []}) for each in range(min(now, 4))]
+        return [*found, Pod(minute(min(now, 4)))]
+
+    assert follow(pods, 5)[4].state == "Crashing"
+
+
 @pytest.mark.parametrize(
     "lives", [[(0, 20), (0, 22), (0, 24)], [(0, 70), (70, 140), (140, 210)], [(-9, -6), (-6, -3), (-3, -1)]]
 )

@@ -30,11 +30,16 @@ class Eviction:
 
 def evicted_pods(pods: Iterable[Manifest]) -> Iterator[Eviction]:
     """The evictions among pods that should always run."""
+    pods = list(pods)
+    births = times(*(at(pod, "metadata", "creationTimestamp") for pod in pods))
     for pod in filter(_exceeded_own_limit, pods):
         containers = at(pod, "status", "containerStatuses") or [{}]
         ends = (at(each, "state", "terminated", "finishedAt") for each in containers)
         created = at(pod, "metadata", "creationTimestamp")
         if known := times(created, condition_of(pod, "Ready").get("lastTransitionTime"), *ends):
+            if len(known) == 1:
+                # Its status does not say when it ended, but that is when the next pod was created.
+                known.append(min((each for each in births if each > known[0]), default=known[0]))
             name, exit_code = containers[0].get("name"), at(containers[0], "state", "terminated", "exitCode")
             yield Eviction(_crash(pod["metadata"]["name"], max(known), name, exit_code or 0), min(known))
 
