@@ -31,7 +31,9 @@ ENTRIES = {
     ),
     "promote": _own("promote", "promote", "Promote a release to an environment."),
     "emergency": _own(
-        "emergency", "emergency", "Roll back or promote a release because of an incident, with a single command."
+        "emergency",
+        "emergency",
+        "Roll back, promote, or remove a release because of an incident, with a single command.",
     ),
     "rollback": _own(
         "rollback", "rollback", "Roll an application back to a verified release that ran in the environment before."

@@ -199,7 +199,7 @@ def ran_before(app: Session, target: Environment, running: TargetStatus) -> Rele
     removal = f"remove {running.application} --env {name}"
     advice = f"deploy a fix, or remove it with {app.command(removal)}"
     if requires_change(target):
-        urgent = app.command(f"emergency {removal} --incident INCIDENT")
+        urgent = app.command(f"emergency remove {running.application} --env {name} --incident INCIDENT")
         advice += f" --reason WHY --assessment RISK; in an incident, run {urgent}"
     raise CliError(f"{msg}, so there is nothing to go back to", advice=advice)
 

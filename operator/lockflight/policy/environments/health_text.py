@@ -59,14 +59,11 @@ def health_lines(environment: Environment | None, digest: str | None) -> Iterato
         cluster = cluster_of(target.namespace)
         yield f"health in {environment.metadata.name}{f' ({cluster})' if cluster else ''}: {describe_health(health)}"
         if health.state is HealthState.CRASHING and (crash := health.last_crash) is not None:
-            kubectl, where = (
-                f"kubectl -n {namespace_in(target.namespace)}",
-                f", in cluster {cluster}" if cluster else "",
-            )
+            namespace, where = namespace_in(target.namespace), f", in cluster {cluster}" if cluster else ""
             if crash.reason == EVICTED:
-                yield f"which limit{where}: {kubectl} get events --field-selector reason={EVICTED}"
+                yield f"which limit{where}: kubectl -n {namespace} get events --field-selector reason={EVICTED}"
             else:
-                yield f"its log{where}: {kubectl} logs {crash.pod} -c {crash.container} --previous"
+                yield f"its log{where}: kubectl -n {namespace} logs {crash.pod} -c {crash.container} --previous"
 
 
 def health_of_promotion(promotion: Promotion, environment: Environment | None) -> Iterator[str]:

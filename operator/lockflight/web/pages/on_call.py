@@ -122,14 +122,16 @@ async def _emergency_form(visit: Visit, values: Values) -> Form:
         if fix:
             release, others = _fix(app, objects, fix, running)
             action, effect = PromotionAction.DEPLOY, _replaces(release, running, environment)
-            plan, command = changes.possible_draft(app, release, target).get("rollbackPlan"), f"deploy {fix}"
+            plan = changes.possible_draft(app, release, target).get("rollbackPlan")
+            command = app.command(f"emergency deploy {fix} --env {environment} --incident INCIDENT")
             warnings = []
         else:
             retreat, others = _way_back(visit, app, target, running, is_emergency=True)
             release, action, effect = retreat.release, retreat.action, _goes_back(retreat, running, environment)
             plan = rollbacks.plan_to_undo(app, rollbacks.RollbackRequest(action, release, target))
-            to = "" if action is PromotionAction.REMOVE else f" --to {release.metadata.name}"
-            command = f"rollback {application}{to}{' --current-values' if current_values else ''}"
+            command = app.command(f"emergency rollback {application} --env {environment} --incident INCIDENT")
+            command += "" if action is PromotionAction.REMOVE else f" --to {release.metadata.name}"
+            command += " --current-values" if current_values else ""
             warnings = _returning_values(visit, retreat)
         fields = [*_incident_fields(visit, objects, release, target), *(() if plan else ROLLBACK_FIELDS)]
 
@@ -176,7 +178,7 @@ async def _emergency_form(visit: Visit, values: Values) -> Form:
             others=actions.other_releases(visit, others, "deploy" if fix else "to"),
             basis=actions.basis_of(app, release, target),
             is_dangerous=True,
-            command=app.command(f"emergency {command} --env {environment} --incident INCIDENT"),
+            command=command,
         )
         paths = {"rollbackPlan": "steps", "rollback_plan": "steps", "freezeOverride": "freezes"}
         return Action(form, lambda app, values: visit.link("promotions", stack, write(app, values)), paths)
