@@ -24,10 +24,12 @@ from lockflight.operations.freezes import (
     read_unmatched,
     same_freeze,
     still_covering,
+    stops_of_train,
     trains_frozen_by,
     wall_clock,
 )
 from lockflight.operations.manifests import Manifest
+from lockflight.policy.calendar.aboard import describe_stop, lift_command
 from lockflight.policy.terms.services import service_of
 
 
@@ -264,6 +266,8 @@ def unhold(app: App, release: str | None, environment: str | None, application: 
         return
     manifest, is_changed = hold_release(app, str(release), None)
     output.show_object(app, manifest, RELEASE.plural, "no longer held" if is_changed else "unchanged")
+    for stop in stops_of_train(app, str(release)):
+        output.note(f"it still cannot take its train: {describe_stop(stop)}; to end that, run {lift_command(stop)}")
 
 
 def _one_of(release: str | None, environment: str | None, application: str | None) -> None:

@@ -28,6 +28,7 @@ from lockflight.operations.errors import ForbiddenError, InputError
 from lockflight.operations.manifests import Manifest
 from lockflight.operations.objects import (
     edit_by_name,
+    get,
     invalid,
     list_all,
     parse,
@@ -35,6 +36,8 @@ from lockflight.operations.objects import (
 from lockflight.operations.session import Session
 from lockflight.operations.stacks import calendars_of_stack, objects_in_root
 from lockflight.policy.approvals.required import merge_role_counts
+from lockflight.policy.calendar.aboard import place_of, stops_in_force
+from lockflight.policy.calendar.boarding import UnknownTrain
 from lockflight.policy.calendar.freezes import ActiveFreeze, describe_frozen_train, freeze_key, frozen_trains, is_lifted
 from lockflight.policy.calendar.recurrence import Span
 from lockflight.policy.calendar.times import InvalidTime
@@ -227,6 +230,21 @@ def hold_release(app: Session, name: str, reason: str | None) -> tuple[Manifest,
     if manifest["spec"].get("hold") == hold:
         return manifest, False
     return edit_by_name(app, RELEASE, manifest, {"hold": hold}), True
+
+
+def stops_of_train(app: Session, name: str) -> Iterator[FreezeWindow]:
+    """The holds of a release's train, and its drop from that. Nothing if the person may not read them."""
+    with suppress(ForbiddenError, InvalidTime, UnknownTrain):
+        stops = list(
+            stops_in_force([*list_all(app, FreezeWindow, app.namespace), *objects_in_root(app, FreezeWindow, app.root)])
+        )
+        if not stops:
+            return
+        release, environments = get(app, Release, name), list_all(app, Environment, app.namespace)
+        names = [each for environment in environments for each in service_of(environment, release).names]
+        for calendar in (each for each in _calendars(app, environments) if each.spec.sprint is not None):
+            place = place_of(release, calendar, app.now(), stops, names)
+            yield from filter(None, (*place.holds, place.drop_from(place.train)))
 
 
 def trains_frozen_by(app: Session, freeze: FreezeWindow) -> Iterator[str]:

@@ -242,7 +242,7 @@ def _unknown_train(deps: Deps, stop: FreezeWindow) -> str:
                 return ""
     return (
         f"no train {stop.spec.train.name} goes to production on the day of spec.start, so nothing is stopped: create "
-        "another one with the name and the day that lockflight train shows"
+        "another one with the name and the day of a train"
     )
 
 

@@ -21,7 +21,7 @@ SERVICES = {team: [f"{team}-{kind}" for kind in _KINDS] for team in ("shop", "ca
 _RELEASER = {f"{verb} {kind}" for verb in ("create", "patch") for kind in ("promotions", "changerequests", "releases")}
 _BOARD = {"approve approvalroles/cab", "review approvalroles/cab"}
 RIGHTS = {
-    "jo": {*_RELEASER, "promote environments"},
+    "jo": {*_RELEASER, "promote environments", "create freezewindows", "patch freezewindows"},
     "quinn": {"sign-off approvalroles/qa"},
     "bea": {"sign-off approvalroles/business"},
     "carl": _BOARD,
@@ -93,6 +93,24 @@ def test_forty_services_go_from_the_cut_off_to_closed_changes_with_few_confirmat
     steer(SERVICES, tmp_path)
 
 
+def test_the_page_shows_who_has_held_the_train_and_dropped_a_service(tmp_path: Path) -> None:
+    fleet = Fleet(tmp_path, {"shop": ["api", "web"]})
+    with browser() as chromium, Background() as background:
+        office = Office(fleet, chromium, background, tmp_path)
+        office.api.work()
+        office.api.work(fleet.approve_rules())
+        office.api.work(fleet.build_all("1.0.0"))
+
+        office.step("jo", "drop", "Take off", 1, {"Reason": "Not ready"}, also=["web-1.0.0"])
+        office.step("jo", "hold", "Hold", 2, {"Reason": "No go"})
+        shown = office.open("quinn", "/trains").inner_text("main")
+        assert "jo put train 2027.01 on hold: No go" in shown
+        assert "jo dropped web from train 2027.01: Not ready" in shown
+
+        office.step("jo", "unhold", "Resume", 2)
+        assert "on hold" not in office.open("quinn", "/trains").inner_text("main")
+
+
 def steer(services, folder: Path) -> None:
     count, fleet = sum(map(len, services.values())), Fleet(folder, services)
     with browser() as chromium, Background() as background:
@@ -132,9 +150,6 @@ def steer(services, folder: Path) -> None:
         for who in ("carl", "cora"):
             page = office.open(who, "/changes/shop/shop-api-1.0.1-production")
             office.confirm(who, page.get_by_role("button", name="Approve", exact=True))
-        page = office.open("jo", "/cancel/shop/shop-api-1.0.0-production")
-        page.get_by_label("Why is it canceled?").fill("1.0.1 has taken its place.")
-        office.confirm("jo", page.get_by_role("button", name="Cancel the change"))
         office.step("quinn", "sign-off", "Sign off", 1, also=["shop-api-1.0.1-system-test"])
         office.step("jo", "promote?env=uat", "Promote", 1)
         office.step("bea", "sign-off", "Sign off", 1, also=["shop-api-1.0.1-uat"])

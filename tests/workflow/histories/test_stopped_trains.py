@@ -66,7 +66,7 @@ async def test_a_hold_stops_a_late_fix_that_joins_afterward_and_says_who_set_it(
     await late_fix(bank)
 
     assert await runs_on(bank, "2027-02-23") == "1.0.0"
-    for line in ("train", f"why {FIX}-production"):
+    for line in ("train", f"why {FIX}-production", f"unhold {FIX}"):
         assert NO_GO in " ".join((await bank.run("jo", line)).split())
     assert await authorized(bank, FIX) == ("False", "TrainHeld")
 

@@ -78,9 +78,8 @@ def to_hold(train: Train, _answers: Answers) -> Iterator[Item]:
 
 def _hold_in_stack(app: Session, view: TrainView, members: Sequence[Member]) -> Iterator[Item]:
     name = view.train.name
-    whole = Item(
-        stack=app.namespace, name=f"train-{name}", text=f"put train {name} on hold, with everything that joins it later"
-    )
+    text = f"put train {name} on hold, with everything that joins it later"
+    whole = Item(stack=app.namespace, name=f"train-{name}", text=text, page=("trains",))
     held = {each: next((stop for stop in each.passenger.stops if stop in view.stops), None) for each in members}
 
     def hold_whole(answers: Answers, chosen: Sequence[Item]) -> str:
@@ -169,7 +168,8 @@ def _unhold(member: Member, members: Sequence[Member], usual_reasons: set[str]) 
 
 
 def _end(app: Session, stop: FreezeWindow, members: Sequence[Member]) -> Item:
-    item = Item(stack=app.namespace, name=stop.metadata.name, text=f"end this: {describe_stop(stop)}")
+    name, page = stop.metadata.name, ("rules", app.namespace, FREEZE_WINDOW.plural, stop.metadata.name)
+    item = Item(stack=app.namespace, name=name, text=f"end this: {describe_stop(stop)}", page=page)
     if app.namespace == app.root:
         return replace(item, text=f"{describe_stop(stop)}; that is for all stacks, so run {lift_command(stop)}")
 
