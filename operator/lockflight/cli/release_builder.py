@@ -178,8 +178,11 @@ def _completed(given: ReleaseSpec, content: Content, runs: WhatRuns, base: Relea
         return finished(given)
     if not content.has_charts:
         given = given.with_fields(requires=given.requires or base.spec.requires, rollback_plan=base.spec.rollback_plan)
-        if given.type is ReleaseType.CONFIG and given.source is None and base.spec.source:
-            given = given.with_fields(source=base.spec.source.with_fields(run_url=None, started_by=None))
+        if given.type is ReleaseType.CONFIG and base.spec.source:
+            told = {name: value for name, value in given.source or () if value}
+            given = given.with_fields(
+                source=base.spec.source.with_fields(**{"run_url": None, "started_by": None, **told})
+            )
     spec = with_inherited_values(given, base.spec, runs.sources_of_values(base.spec))
     if existing is None:
         return finished(spec)

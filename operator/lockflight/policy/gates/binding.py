@@ -7,7 +7,9 @@ from lockflight.api import reasons
 from lockflight.api.address import cluster_of, namespace_in
 from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, TIER_LABEL, Tier
 from lockflight.api.deployer import tool_in
+from lockflight.api.routes import RouteKind
 from lockflight.policy.changes.removals import deleted_data, describe_refusal
+from lockflight.policy.changes.route import route_of
 from lockflight.policy.environments.absence import is_from_before, service_in
 from lockflight.policy.environments.handovers import handed_over_at, is_automatic, may_take_back
 from lockflight.policy.environments.outage import CLUSTER_PROBLEMS
@@ -35,7 +37,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         return denied(s.plan.reason, s.plan.message)
     closed = (
         _check_place(inputs, target, recheck_at)
-        or _check_absence(inputs)
+        or _check_absence(inputs, now)
         or _check_namespace(inputs, target, recheck_at)
         or _check_permissions(inputs, target, recheck_at)
     )
@@ -186,11 +188,11 @@ def _check_place(inputs: GateInput, target: str, recheck_at: datetime) -> Verdic
     )
 
 
-def _check_absence(inputs: GateInput) -> Verdict | None:
+def _check_absence(inputs: GateInput, now: datetime) -> Verdict | None:
     """A removal ends the promotions that waited, and the operator's own do not bring the service back."""
     s, name, service = inputs.snapshot, inputs.effective.name, service_in(inputs.snapshot)
     left = service.retirement if service is not None and not inputs.removal else None
-    if left is None:
+    if left is None or _tests_emergency(inputs, now):
         return None
     meta = s.promotion.metadata
     # Where nothing stamps creators, people look like the operator, which rarely gets here.
@@ -201,6 +203,12 @@ def _check_absence(inputs: GateInput) -> Verdict | None:
     command = promote_command(s.stack, inputs.release.metadata.name, name)
     message = f"{describe_absence(left, name)}, and nobody has asked for it since: to bring it back, run {command}"
     return denied(reasons.NO_LONGER_MANAGED, message)
+
+
+def _tests_emergency(inputs: GateInput, now: datetime) -> bool:
+    """Whether an emergency has to pass here. During a rename, that takes a handover back to the name in production."""
+    is_test = inputs.effective.spec.tier is not Tier.PRODUCTION
+    return is_test and route_of(inputs.snapshot, now).kind is RouteKind.EMERGENCY
 
 
 def _check_existing_objects(inputs: GateInput, target: str, recheck_at: datetime) -> Verdict:

@@ -9,6 +9,7 @@ from lockflight.policy.source.rules import allows_repository
 from lockflight.policy.terms.git_links import repository_name
 from lockflight.policy.terms.git_refs import listed_branches, matches_branch, version_tags
 from lockflight.policy.terms.verdicts import Verdict, denied, waiting
+from lockflight.policy.terms.versions import without_config
 
 
 def refuse_claims(release: Release, releases: Releases, entry: Entry) -> Verdict | None:
@@ -59,7 +60,9 @@ def _refuse_refs(release: Release, entry: Entry) -> Verdict | None:
             f"spec.source.branch is {source.branch or 'missing'}, but only {', '.join(entry.branches)} may enter: "
             f"{advice}",
         )
-    if entry.tagged_only and source.tag not in version_tags(release.spec.application, version):
+    # New values have no commit of their own, so the tag of their base does as well.
+    versions = (version, without_config(version)) if release.spec.type is ReleaseType.CONFIG else (version,)
+    if entry.tagged_only and not any(source.tag in version_tags(release.spec.application, each) for each in versions):
         return denied(
             reasons.NOT_TAGGED,
             f"spec.source.tag is {source.tag or 'missing'} instead of v{version}, and only tagged builds may enter: "
