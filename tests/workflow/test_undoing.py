@@ -110,6 +110,13 @@ async def test_the_record_keeps_what_can_be_undone_and_does_not_grow(running: Fa
     assert await undone(running, await running.release("1.1.0", values={"app": {"timeout": 7}})) == ["cfg-1"]
 
 
+async def test_a_value_that_two_fixes_have_changed_does_not_return_to_what_it_was_at_first(running: FakeWorld) -> None:
+    await configured(running, 1, timeout=30)
+    last = await configured(running, 2, timeout=60)
+    assert await undone(running, await running.release("1.1.0")) == [last]
+    assert await undone(running, await running.release("1.2.0", values={"app": {"timeout": 45}})) == []
+
+
 async def test_more_values_than_fit_are_compared_as_a_whole(running: FakeWorld) -> None:
     limits = {f"limit{number}": number for number in range(MAX_FIXED_VALUES + 1)}
     fix = await configured(running, 1, limits=limits)

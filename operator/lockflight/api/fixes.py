@@ -25,6 +25,7 @@ class FixedValue(Schema):
         (), description="The keys that lead to it. Empty: all values of the component."
     )
     before: _Hash = Field(description="Hash of what it was before the fix.")
+    original: _Hash | None = Field(None, description="Hash of what it was before earlier fixes that changed it, too.")
     after: _Hash = Field(description="Hash of what the fix made it.")
 
 

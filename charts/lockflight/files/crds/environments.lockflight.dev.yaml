@@ -2897,6 +2897,11 @@ spec:
                                   description: Name of the component.
                                   maxLength: 253
                                   type: string
+                                original:
+                                  description: Hash of what it was before earlier
+                                    fixes that changed it, too.
+                                  maxLength: 16
+                                  type: string
                                 path:
                                   description: 'The keys that lead to it. Empty: all
                                     values of the component.'

@@ -17,7 +17,7 @@ from lockflight.api.release import Release, ReleaseType
 from lockflight.api.release_record import RecordedPromotion
 from lockflight.api.routes import RouteKind
 from lockflight.policy.changes.fixes.undoing import Build, Loss, code_version, undone_by, values_in_force
-from lockflight.policy.changes.fixes.values import changed_values
+from lockflight.policy.changes.fixes.values import changed_values, with_originals
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.source.origin import commit_of
 from lockflight.policy.terms.progress import execution_start, has_left_changes
@@ -124,6 +124,9 @@ class Production:
         status, name, uid = promotion.status, promotion.spec.release_ref.name, promotion.metadata.uid
         if not _has_settled(promotion) or not has_left_changes(promotion):
             return None
+        if promotion.rolls_back and status.phase in (Phase.FAILED, Phase.ABORTED):
+            # The fixes may still run. If they do not, the environment's targets say so.
+            return None
         at = execution_start(promotion)
         if promotion.spec.action is Action.REMOVE:
             # Any other removal leaves the fixes on record, for the day on which the application returns.
@@ -205,6 +208,7 @@ class Production:
         commit, earlier_commit = (commit_of(each, self.releases) if each else None for each in (release, earlier))
         # A rebuild of the same commit, such as with a patched base image, is in no history.
         has_own_commit = earlier_commit not in (None, commit)
+        values = changed_values(release, earlier, self.environment.metadata.name) if release and earlier else ()
         values_at = (release.metadata.creation_timestamp if release else None) or built_at
         return Fix(
             release=arrival.release,
@@ -215,7 +219,7 @@ class Production:
             commit=commit if has_own_commit else None,
             is_hotfix=kind is ReleaseType.HOTFIX or None,
             only_values=only_values or None,
-            values=changed_values(release, earlier, self.environment.metadata.name) if release and earlier else (),
+            values=with_originals(values, record.fixes if record else ()),
             is_opaque=(only_values and not (release and earlier)) or None,
         )
 
@@ -243,7 +247,8 @@ def _revision(promotion: Promotion) -> int:
 
 
 def _recorded_arrival(recorded: RecordedPromotion) -> _Arrival | None:
-    if recorded.unreadable or not recorded.left_changes or not (recorded.verified_at or recorded.failed):
+    has_stayed = recorded.verified_at is not None or (recorded.failed and not recorded.is_rollback)
+    if recorded.unreadable or not recorded.left_changes or not has_stayed:
         return None
     return _Arrival(
         release=recorded.release,

@@ -103,7 +103,8 @@ def _loss(
     for value in () if is_merged else values_in_force(fix, running, environment, rules):
         own = hash_in(build.release, value, environment, rules)
         # A third value is a decision, unless it is older than the fix.
-        if own == value.before or (is_unaware and own != value.after):
+        is_as_before = own is not None and own in (value.before, value.original)
+        if own != value.after and (is_as_before or is_unaware):
             reverted.append(value)
     return Loss(fix=fix, values=tuple(reverted))
 

@@ -1,12 +1,12 @@
 """The values that a fix has changed, as hashes, so that they can be compared after its Release was deleted."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from hashlib import sha256
 from json import dumps
 from typing import Any, Final
 
 from lockflight.api.environment import EnvironmentSpec
-from lockflight.api.fixes import MAX_FIXED_VALUES, FixedValue
+from lockflight.api.fixes import MAX_FIXED_VALUES, Fix, FixedValue
 from lockflight.api.release import ChartComponent, Release
 from lockflight.policy.changes.inheritance import counterparts
 from lockflight.policy.plans.release_values import ValuePath, by_path, selects_image, values_in
@@ -23,6 +23,13 @@ def changed_values(fix: Release, earlier: Release, environment: str) -> tuple[Fi
         if len(changed := tuple(_changed(fix, earlier, environment, depth))) <= MAX_FIXED_VALUES:
             return changed
     return tuple(_changed(fix, earlier, environment, 0))
+
+
+def with_originals(values: Iterable[FixedValue], earlier: Iterable[Fix]) -> tuple[FixedValue, ...]:
+    """The values with what they were before ``earlier`` fixes, which regular development may still have."""
+    unmerged = (value for fix in earlier if fix.merged_by is None and fix.undone_by is None for value in fix.values)
+    originals = {(each.component, each.path, each.after): each.original or each.before for each in unmerged}
+    return tuple(each.with_fields(original=originals.get((each.component, each.path, each.before))) for each in values)
 
 
 def _changed(fix: Release, earlier: Release, environment: str, depth: int) -> Iterator[FixedValue]:
