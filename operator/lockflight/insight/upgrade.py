@@ -192,7 +192,7 @@ def _invalid_environments(stack: StackObjects) -> Iterator[Finding]:
 def _undone_fixes(stack: str, root: str, objects: Sequence[AnyObject], now: datetime) -> Iterator[Finding]:
     for change, release, undone in waiting_releases(stack, root, objects, now):
         is_refused = any(each.refused for each in undone)
-        outcome = "be rejected" if is_refused else "wait"
+        outcome = "not be deployed" if is_refused else "wait"
         message = f"it will {outcome} under change {change.metadata.name}: {'; '.join(each.message for each in undone)}"
         reason = reasons.HOTFIX_NOT_INCLUDED if is_refused else reasons.FIX_NOT_INCLUDED
         ways = describe_ways_on(release, undone, change)

@@ -251,12 +251,47 @@ async def test_a_hotfix_is_remembered_after_a_patch_whatever_is_deleted(tmp_path
     await company.restart()
     await company.settle()
 
+    assert await company.gate(PROMOTION, "Version") == "HotfixNotIncluded"
+    await company.run("jo", f"abort {PROMOTION}")
     refusal = await company.run("jo", f"promote {CANDIDATE} --env production", exit_code=1)
     assert f"runs hotfix payments-1.0.1, which {CANDIDATE} does not include" in refusal
     await company.promote(CANDIDATE, "production", name="from-git")
     await company.until("2027-02-23")
     assert await company.gate("from-git", "Version") == "HotfixNotIncluded"
+    assert await company.phase("from-git") == "Rejected"
     assert await runs(company) == "1.0.2"
+
+
+@beginning
+async def overtaken_by_a_hotfix(company: Company) -> None:
+    await approved_candidate(company)
+    await emergency(
+        company, await company.build("payments", "1.0.1", type="Hotfix", basedOn={"name": "payments-1.0.0"})
+    )
+    assert await runs(company) == "1.0.1"
+
+
+async def test_a_candidate_leaves_with_its_train_after_the_hotfix_was_rolled_back(tmp_path):
+    company = await live(tmp_path)
+    await overtaken_by_a_hotfix(company)
+    assert await company.gate(PROMOTION, "Version") == "HotfixNotIncluded"
+    assert "At risk" in company.read("train").output
+
+    await company.run("jo", "rollback payments --env production --reason Worse")
+    assert "runs hotfix" not in company.read("train").output + company.read(f"why {CANDIDATE}").output
+    await company.until("2027-02-23")
+    assert await runs(company) == "1.1.0"
+
+
+async def test_a_candidate_that_lacks_a_hotfix_makes_way_on_the_next_train(tmp_path):
+    company = await live(tmp_path)
+    await overtaken_by_a_hotfix(company)
+    await company.until("2027-02-26")
+    assert await runs(company) == "1.0.1"
+    await company.build("payments", "1.2.0", includes=["payments-1.0.1"])
+    listed = company.read("train").output
+    assert "1.2.0" in listed
+    assert "1.1.0" not in listed
 
 
 async def test_a_hotfix_of_what_runs_does_not_stand_in_for_a_member_of_a_group(tmp_path):

@@ -16,7 +16,7 @@ from lockflight.api.common import ChangeType, Tier, find
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus
-from lockflight.api.reasons import CADENCE, SUCCEEDED
+from lockflight.api.reasons import CADENCE, SUCCEEDED, VERSION
 from lockflight.api.release import Boarded, Release, ReleaseType
 from lockflight.api.releasecalendar import FrozenTrain, ReleaseCalendar, TrainStatus
 from lockflight.insight.views.rule import describe_versions
@@ -426,7 +426,20 @@ def _candidates(
         is_own_train = place.has_boarded(train) or place.has_missed(train)
         return is_own_train, len(release.status.environments), version_order(release.spec.version)
 
-    return [each for each in places if _is_meant(each.release, content, production)] or [max(places, key=progress)]
+    viable = [each for each in places if not _gives_way(each.release, places, content, production)]
+    return [each for each in viable if _is_meant(each.release, content, production)] or [max(viable, key=progress)]
+
+
+def _gives_way(release: Release, places: Sequence[Place], content: StackContent, production: Sequence[str]) -> bool:
+    """Whether it lacks a hotfix and was never tried in production, and a higher version on the train has the hotfix."""
+
+    def lacks_hotfix(candidate: Release) -> bool:
+        return any(each.gate == VERSION and not each.waits for each in candidate.status.obstacles or ())
+
+    if not lacks_hotfix(release) or any(p.status.execution for p in _into(content, release.metadata.name, production)):
+        return False
+    own = version_order(release.spec.version)
+    return any(version_order(each.release.spec.version) > own and not lacks_hotfix(each.release) for each in places)
 
 
 def _is_meant(release: Release, content: StackContent, production: Sequence[str]) -> bool:

@@ -137,7 +137,9 @@ def gates_seen_by_peers(promotion: Promotion) -> tuple[bool, bool]:
 
 
 def _may_run(peer: Promotion) -> bool:
-    """Whether gate Order is open and no gate has denied it. After an internal error, its gates are out of date."""
+    """Whether gate Order is open and no gate has ruled it out. After an internal error, its gates are out of date."""
+    if any(gate.reason == reasons.HOTFIX_NOT_INCLUDED for gate in peer.status.gates):
+        return False
     rows = {gate.name: gate.outcome for gate in peer.status.gates}
     return rows.get(reasons.ORDER) in _OPEN and Outcome.DENIED not in rows.values() and not internal_error_of(peer)
 

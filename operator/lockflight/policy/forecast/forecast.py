@@ -32,8 +32,8 @@ TIMED: Final = frozenset(gates_where(lambda gate: gate.opens_by is Opening.TIME)
 """Gates that depend on time, so they are always evaluated. Others may be assumed to open when somebody acts."""
 _CLOCKED: Final = gates_where(lambda gate: gate.opens_by is not Opening.PEOPLE)
 """Gates whose ``retry_at`` says when they open, not just when to check again."""
-_NEVER: Final = (reasons.NO_MATCHING_CHANGE, reasons.PLAN_MISSING, reasons.RETIRED)
-"""Reasons that nobody can resolve directly: another gate has the cause, or the environment is retired."""
+_NEVER: Final = (reasons.NO_MATCHING_CHANGE, reasons.PLAN_MISSING, reasons.RETIRED, reasons.HOTFIX_NOT_INCLUDED)
+"""Reasons that nobody can resolve directly: another gate has the cause, or it takes another environment or release."""
 _OPERATORS: Final = (
     reasons.PLAN_MISSING,
     reasons.PLAN_CHANGED,

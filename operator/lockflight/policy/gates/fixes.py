@@ -5,9 +5,10 @@ from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.common import Tier
-from lockflight.api.promotion import WaitingFor
+from lockflight.api.promotion import Phase, WaitingFor
 from lockflight.policy.changes.fixes.acceptance import undone_fixes
-from lockflight.policy.snapshot import GateInput
+from lockflight.policy.environments.urgency import is_emergency
+from lockflight.policy.snapshot import GateInput, Snapshot
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import short_digest, version_label
 from lockflight.policy.terms.undone_text import describe_blocking, describe_undone
@@ -33,11 +34,19 @@ def with_fixes(otherwise: Verdict, inputs: GateInput, now: datetime) -> Verdict:
     if not message:
         return passed("; ".join(map(describe_undone, undone))[:_MAX_MESSAGE], reasons.FIX_UNDONE, otherwise.retry_at)
     if any(each.refused for each in undone):
-        return denied(reasons.HOTFIX_NOT_INCLUDED, message)
+        closed = waiting if _outlasts_hotfix(inputs.snapshot) else denied
+        return closed(reasons.HOTFIX_NOT_INCLUDED, message)
     fixes = ", ".join(each.fix for each in undone if each.roles)
     role = next(role for each in undone for role in each.roles or ())
     decision = WaitingFor(who=role, what=f"accept the loss of {fixes}, unless the team replaces the release"[:1024])
     return waiting(reasons.FIX_NOT_INCLUDED, message, waiting_for=[decision])
+
+
+def _outlasts_hotfix(s: Snapshot) -> bool:
+    """Whether the promotion was already waiting, and is still wanted if the hotfix is rolled back. See ADR 0336."""
+    is_urgent = s.change is not None and is_emergency(s.change)
+    status = s.promotion.status
+    return bool(status.gates) and status.phase in (Phase.WAITING, Phase.ON_HOLD) and not is_urgent
 
 
 def _running_without_release(inputs: GateInput) -> str | None:
