@@ -155,6 +155,9 @@ def full(kind: str) -> list[Json]:
             return [*found, more, change(found[0], MEASURED), change(found[0], regions), flaky]
         case "FreezeWindow":
             more = put(found[0], path("spec.lift.reason"), "no longer needed")
+            drop = {"applications": ["web"], "train": {"name": "2027.02", "excluded": ["api"], "drop": True}}
+            times = {"timeZone": "UTC", "start": "2027-02-23T09:00:00"}
+            return [*found, more, put(found[0], path("spec"), {"reason": "Not ready", **times, **drop})]
         case "Release":
             more = put(found[1], path("spec.chart"), found[0]["spec"]["components"][1]["chart"])
             more = put(more, path("spec.source.committedAt"), "2026-12-01T09:00:00Z")

@@ -89,9 +89,13 @@ async def test_a_hold_and_a_new_cadence_in_either_order(bank, sprints, is_held_f
     assert await bank.running("production") == {"app": "1.1.0"}
 
 
-async def test_a_late_fix_finds_its_train_under_a_new_name(bank):
+@pytest.mark.parametrize("is_fixed_first", [True, False])
+async def test_a_late_fix_keeps_or_finds_its_train_under_a_new_name(bank, is_fixed_first):
+    if is_fixed_first:
+        await late_fix(bank)
     await set_cadence(bank, 1)
-    await late_fix(bank)
+    if not is_fixed_first:
+        await late_fix(bank)
     assert await runs_on(bank, "2027-02-23") == "1.1.1"
 
 

@@ -159,7 +159,7 @@ def _as_replacement(
     change: ChangeRequest, release: Release, calendar: ReleaseCalendar, now: datetime
 ) -> Release | None:
     """The release on the train that the change asks for, unless its own is earlier. Raises like place_of."""
-    place = board_late(calendar, change.spec.replaces, now) if change.spec.replaces is not None else None
+    place = board_late(calendar, change.spec.replaces, now, release) if change.spec.replaces is not None else None
     if place is None or place.production > place_of(release, calendar, now).train.production:
         return None
     return release.with_fields(status=release.status.with_fields(trains=(place,)))

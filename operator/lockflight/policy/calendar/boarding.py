@@ -94,9 +94,22 @@ def _first_train_for(calendar_trains: Trains, created: datetime) -> Train:
     return next(train for train in calendar_trains.since(_day(calendar_trains, created)) if created < train.cut_off)
 
 
-def board_late(calendar: ReleaseCalendar, replacement: Replacement, now: datetime) -> Boarded | None:
-    """The place of the candidate that is replaced; None if the calendar has no such train. Raises InvalidTime."""
-    train = trains(calendar).find_train(replacement.train, now) if calendar.spec.sprint is not None else None
+def board_late(
+    calendar: ReleaseCalendar, replacement: Replacement, now: datetime, release: Release | None = None
+) -> Boarded | None:
+    """The place of the candidate that is replaced; None if the calendar has no such train. Raises InvalidTime.
+
+    If ``release`` has taken that place, it keeps it when a new cadence gives the name to another train.
+    """
+    if calendar.spec.sprint is None:
+        return None
+    wanted, rows = (
+        (calendar_key(calendar), replacement.train, replacement.release),
+        release.status.trains if release else (),
+    )
+    if taken := next((row for row in rows if (row.calendar, row.name, row.replaces) == wanted), None):
+        return _follow_move(trains(calendar), calendar, taken).with_fields(name=taken.name, replaces=taken.replaces)
+    train = trains(calendar).find_train(replacement.train, now)
     return _row(calendar, train).with_fields(replaces=replacement.release) if train is not None else None
 
 

@@ -29,7 +29,7 @@ def obstacle_to_replacing(
     if calendar is None or calendar.spec.sprint is None:
         return "production has no release trains"
     try:
-        place = board_late(calendar, wanted, now)
+        place = board_late(calendar, wanted, now, release)
     except InvalidTime as error:
         return f"calendar {calendar_key(calendar)}: {error}"
     if place is None or now >= place.production_until:
@@ -81,7 +81,7 @@ def place_in(
 
 def with_place(release: Release, calendar: ReleaseCalendar, permitted: Replacement | None, now: datetime) -> Release:
     """Return the release with the place that its route permits now, whatever its status says. Raises InvalidTime."""
-    place, key = board_late(calendar, permitted, now) if permitted else None, calendar_key(calendar)
+    place, key = board_late(calendar, permitted, now, release) if permitted else None, calendar_key(calendar)
     stored = next((each for each in release.status.trains if each.calendar == key), None)
     if place == stored or (place is None and stored is not None and stored.replaces is None):
         return release

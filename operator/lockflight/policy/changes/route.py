@@ -296,7 +296,7 @@ def _replacement(request: _Request, now: datetime) -> Route | RouteRequest:
     route = _approved_by(request, destination.routes.replacement_approvals or (), "after the cut-off", now)
     if isinstance(route, RouteRequest):
         return _before_approval(request, route, needs_train=False)
-    place = board_late(destination.calendar, wanted, now) if destination.calendar is not None else None
+    place = board_late(destination.calendar, wanted, now, request.release) if destination.calendar is not None else None
     until = min(filter(None, (route.until, place.production_until if place else None)), default=None)
     return replace(route, replaces=wanted, needs_lead_time=False, until=until)
 
