@@ -160,3 +160,28 @@ async def test_a_bulk_change_names_the_fix_with_its_stack(running: FakeWorld) ->
     assert "payments/cfg-1" in running.cluster.raw("ChangeRequest", ROOT, "all")["status"]["howToAcceptLoss"]
     await accept("payments/cfg-1")
     assert await running.phase(promotion) == "Succeeded"
+
+
+async def test_a_fix_follows_its_service_through_a_rename(running: FakeWorld) -> None:
+    fix = await configured(running, 1, instant=False)
+    await running.edit("Environment", "production", target={"namespaces": {"shop": "payments-production"}})
+    handover = {"action": "Remove", "removal": {"keepRunning": True}}
+    await running.change("leave", fix, "Manual", **handover)
+    await running.settle()
+    await running.approve("leave", "alice")
+    await running.promote(fix, "production", name="leave", **handover)
+    await running.settle()
+    assert await running.phase("leave") == "Succeeded"
+
+    async def shop(version: str, **values: Any) -> str:
+        part = {"name": "app", "chart": running.chart(), "values": {"greeting": version, **values}}
+        components = [part | {"releaseName": "payments-app"}]
+        return await running.release(version, name=f"shop-{version}", application="shop", components=components)
+
+    await running.advance(minutes=1)
+    early = await shop("1.2.0")
+    assert await undone(running, early) == [fix]
+    await running.advance(minutes=1)
+    await live(running, await shop("1.1.0", instant=False))
+    assert [each["application"] for each in (await running.status("Environment", "production"))["fixes"]] == ["shop"]
+    assert [each["fix"] for each in (await running.status("ChangeRequest", f"chg-{early}"))["undoes"]] == [fix]
