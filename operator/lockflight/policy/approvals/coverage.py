@@ -55,11 +55,12 @@ def coverage(  # noqa: PLR0913
     limit: int = MAX_LISTED,
     *,
     absence: Departure | None = None,
+    lacked: Collection[str] = (),
 ) -> Coverage:
     """What ``release`` brings where the versions ``running`` run. ``releases`` are those of its application.
 
     What ``previous`` says about releases that were deleted since is kept. At most ``limit`` versions and work items are
-    listed, but all authors.
+    listed, but all authors. Of the versions in ``lacked``, only the authors are: in doubt, they are barred.
     """
     everything = {**releases, release.metadata.name: release}
     new, old = _lineage(release, everything), [_lineage_of_version(version, everything) for version in running]
@@ -74,6 +75,7 @@ def coverage(  # noqa: PLR0913
     versions = sorted({release.spec.version, *brought}, key=_order, reverse=True)
     highest = {name: version for version in reversed(versions) for name in names_by_version.get(version, ())}
     authors = tuple(Contribution(name=name, versions=(version,)) for name, version in sorted(highest.items()))
+    versions = [version for version in versions if version not in lacked]
     items = _work_items(versions, everything.values(), previous)
     return Coverage(
         environment=environment,
@@ -95,7 +97,7 @@ def contained_releases(release: Release, releases: Mapping[str, Release]) -> lis
     return sorted(others, key=lambda each: _order(each.spec.version), reverse=True)
 
 
-def coverage_of_target(s: Snapshot, change: ChangeRequest) -> Coverage | None:
+def coverage_of_target(s: Snapshot, change: ChangeRequest, lacked: Collection[str] = ()) -> Coverage | None:
     """What the promotion brings under ``change``, according to Helm's storage in all its clusters.
 
     None if it does not deploy the release of the change in one of its environments, or if Helm's storage was not read.
@@ -117,7 +119,7 @@ def coverage_of_target(s: Snapshot, change: ChangeRequest) -> Coverage | None:
         running = tuple(sorted({*others, *previous.since}, key=_order))
     limit = listed_per_environment(stacks * len(change.spec.environments))
     absence = service_of(s.environment, release).absence if s.environment else None
-    return coverage(name, release, s.releases_by_name, running, previous, limit, absence=absence)
+    return coverage(name, release, s.releases_by_name, running, previous, limit, absence=absence, lacked=lacked)
 
 
 def with_coverage(change: ChangeRequest, covers: Coverage | None) -> ChangeRequest:

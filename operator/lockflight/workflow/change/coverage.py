@@ -6,6 +6,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.coverage import Coverage
 from lockflight.api.environment import Environment
 from lockflight.policy.approvals.coverage import coverage, listed_per_environment, running_versions
+from lockflight.policy.changes.fixes.undoing import later_fixes
 from lockflight.policy.changes.risk import used_environments
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.policy.terms.services import service_of
@@ -33,7 +34,8 @@ def covered_releases(
             running = running_versions(*(each.replaced for each in clusters))
             environment = deps.store.get(Environment, release.metadata.namespace, assessment.environment)
             absence = service_of(environment, release).absence if environment else None
-            covers[name] = coverage(name, release, releases, running, covers.get(name), limit, absence=absence)
+            previous, lacked = covers.get(name), later_fixes(release, releases, assessment.environment)
+            covers[name] = coverage(name, release, releases, running, previous, limit, absence=absence, lacked=lacked)
     return tuple(covers[name] for name in dict.fromkeys((*change.spec.environments, *sorted(used))) if name in covers)
 
 

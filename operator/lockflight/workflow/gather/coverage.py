@@ -9,6 +9,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
 from lockflight.policy.approvals.coverage import contributions_to_keep, coverage, running_versions
+from lockflight.policy.changes.fixes.undoing import later_fixes
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.versions import version_order
 from lockflight.workflow.gather.passages import current_targets
@@ -32,7 +33,8 @@ def covered_by_sign_offs(deps: Deps, s: Snapshot) -> Coverage | None:
         targets = [target for each in production for target in current_targets(deps, each)]
     there = {target.version for target in targets if target.application == release.spec.application}
     running = sorted({*here, *there}, key=version_order) if there or not production else []
-    return coverage(s.effective.name, release, s.releases_by_name, running)
+    lacked = later_fixes(release, s.releases_by_name, next(iter(s.production_environments), s.effective.name))
+    return coverage(s.effective.name, release, s.releases_by_name, running, lacked=lacked)
 
 
 def with_covered_releases(deps: Deps, s: Snapshot) -> Snapshot:

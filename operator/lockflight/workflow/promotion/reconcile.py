@@ -49,6 +49,7 @@ from lockflight.policy.approvals.external import pending_steps
 from lockflight.policy.changes.authorization import approvals_of_change, authorization
 from lockflight.policy.changes.bulk import change_name_in_stack, part_for_stack
 from lockflight.policy.changes.emergency import is_emergency, new_debts
+from lockflight.policy.changes.fixes.undoing import later_fixes
 from lockflight.policy.changes.override import overridden_freezes, override_record
 from lockflight.policy.changes.tickets import with_reading_requested
 from lockflight.policy.environments.outage import CLUSTER_PROBLEMS
@@ -331,6 +332,9 @@ async def _start(deps: Deps, read: Gathered, verdicts: tuple[NamedVerdict, ...])
                 await rule_objects.record_use(deps, snapshot.standard_change, change, snapshot.promotion)
             passed_freezes = () if permit.back_out else overridden_freezes(snapshot, now)
             debts = _emergency_debts(snapshot, verdicts, now)
+            lacked = later_fixes(
+                snapshot.release, snapshot.releases_by_name, snapshot.promotion.spec.environment_ref.name
+            )
             change = await changes.record_use(
                 deps,
                 snapshot.bulk_change or change,
@@ -338,7 +342,7 @@ async def _start(deps: Deps, read: Gathered, verdicts: tuple[NamedVerdict, ...])
                 planned.plan.digest,
                 passed_freezes,
                 debts,
-                coverage_of_target(snapshot, change),
+                coverage_of_target(snapshot, change, lacked),
                 approvals_of_change(verdicts),
             )
             for freeze in passed_freezes:

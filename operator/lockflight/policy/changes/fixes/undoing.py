@@ -135,6 +135,20 @@ def stands_in_for(release: Release, listed: Release, releases: Mapping[str, Rele
     return fixed is not None and stands_in_for(fixed, listed, releases, environment=environment)
 
 
+def later_fixes(release: Release | None, releases: Mapping[str, Release], environment: str) -> frozenset[str]:
+    """The versions of the fixes that are newer than ``release``, and that it lacks whatever its own version is."""
+    if release is None or (build := Build(release, releases)).bases[-1].spec.based_on is not None:
+        return frozenset()
+
+    def is_lacked(other: Release) -> bool:
+        route, fix = other.status.route, Build(other, releases)
+        is_fix = other.spec.based_on is not None or (route is not None and route.kind in _NOUNS)
+        is_newer_fix = is_fix and build.precedes(fix.created_at, fix.committed_at)
+        return is_newer_fix and not stands_in_for(release, other, releases, environment=environment)
+
+    return frozenset(each.spec.version for each in releases.values() if is_lacked(each)) - {release.spec.version}
+
+
 def _running_before(release: Release, releases: Mapping[str, Release], environment: str) -> Release | None:
     """The lower version of its application that came to the environment last before it, or so far."""
     own, application = version_order(release.spec.version), release.spec.application
