@@ -15,6 +15,7 @@ from lockflight.operations.objects import create, get
 from lockflight.operations.promotions import change_of, ensure_promotion, has_ended, requires_change
 from lockflight.operations.train.listing import Answers, Item, Member, Train
 from lockflight.operations.train.topics import topics_of
+from lockflight.policy.environments.absence import left_since
 from lockflight.policy.terms.companions import group_of, is_open
 
 _STOPPED = (Phase.ABORTED, Phase.REJECTED, Phase.FAILED, Phase.ROLLED_BACK, Phase.EXPIRED)
@@ -43,6 +44,8 @@ def _promotion(member: Member, environment: str) -> Item:
     has_succeeded = bool(there) and there[-1].status.phase is Phase.SUCCEEDED
     if has_succeeded or any(each.name == environment and each.signed for each in member.release.status.environments):
         return replace(member.item(f"has passed {environment}"), is_done=True)
+    if why := _why_retired(member, environment):
+        return member.item(why)
     topics = [*topics_of(member)]
     if there and (last := there[-1]).status.phase in _STOPPED:
         topics.append(f"promotion {last.metadata.name} has ended as {last.status.phase}")
@@ -53,6 +56,21 @@ def _promotion(member: Member, environment: str) -> Item:
 
     basis = (member.release.metadata.uid, member.release.status.digest)
     return replace(member.item(f"promote to {environment}"), act=act, topics=tuple(topics), basis=basis)
+
+
+def _why_retired(member: Member, environment: str) -> str | None:
+    """Why the train leaves out a release whose service has left that environment, or all of production, since."""
+
+    def left(name: str) -> str | None:
+        return left_since(member.release, _environment(member, name))
+
+    departures = [left(name) for name in member.production]
+    departure = left(environment) or (departures[0] if departures and all(departures) else None)
+    # A removal ends the earlier changes, so somebody has asked for an open one since.
+    if departure is None or any(is_open(each) and environment in each.spec.environments for each in member.changes):
+        return None
+    command = member.app.command(f"plan {member.name} --env {environment}")
+    return f"{departure}, after {member.name} was created: to bring it back, see {command}"
 
 
 def to_raise(train: Train, _answers: Answers) -> Iterator[Item]:
@@ -68,6 +86,8 @@ def _change(member: Member, environment: str) -> Item:
             return replace(member.item(f"has change {change.metadata.name}", name, page), is_done=True)
     for bulk in (each for each in member.release.status.bulk_changes or () if environment in each.environments):
         return replace(member.item(f"has bulk change {bulk.name}", name), is_done=True)
+    if why := _why_retired(member, environment):
+        return member.item(why, name)
     target = _environment(member, environment)
     drafted = changes.possible_draft(app, member.release, target)
     if "rollbackPlan" not in drafted:

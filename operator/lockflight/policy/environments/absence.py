@@ -44,10 +44,11 @@ def why_it_stays_away(
     others = [each.environment for each in stack if each.environment and each.spec.tier is not Tier.LOCAL]
     if any(each.targets_of(application) for each in others if each.metadata.name in effective.promotes_from):
         return None
-    return next(filter(None, (_left_since(release, each) for each in others)), None)
+    return next(filter(None, (left_since(release, each) for each in others)), None)
 
 
-def _left_since(release: Release, environment: Environment) -> str | None:
+def left_since(release: Release, environment: Environment) -> str | None:
+    """How the service has left the environment after the release was created; None if it has not."""
     left = service_of(environment, release).retirement
     is_older = left is not None and is_from_before(release.metadata, left.left_at)
     return describe_absence(left, environment.metadata.name) if left is not None and is_older else None
