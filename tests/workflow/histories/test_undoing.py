@@ -278,7 +278,8 @@ async def test_a_candidate_leaves_with_its_train_after_the_hotfix_was_rolled_bac
     assert "At risk" in company.read("train").output
 
     await company.run("jo", "rollback payments --env production --reason Worse")
-    assert "runs hotfix" not in company.read("train").output + company.read(f"why {CANDIDATE}").output
+    for question in ("train", f"why {CANDIDATE}"):
+        assert "runs hotfix" not in await company.run("jo", question)
     await company.until("2027-02-23")
     assert await runs(company) == "1.1.0"
 

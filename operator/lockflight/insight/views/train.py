@@ -16,7 +16,7 @@ from lockflight.api.common import ChangeType, Tier, find
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus
-from lockflight.api.reasons import CADENCE, SUCCEEDED, VERSION
+from lockflight.api.reasons import CADENCE, CANDIDATE_REPLACED, SUCCEEDED, VERSION
 from lockflight.api.release import Boarded, Release, ReleaseType
 from lockflight.api.releasecalendar import FrozenTrain, ReleaseCalendar, TrainStatus
 from lockflight.insight.views.rule import describe_versions
@@ -102,7 +102,7 @@ class Passenger:
     challengers: tuple[str, ...] = ()
     """The open changes that ask for its place."""
     rejections: tuple[str, ...] = ()
-    """Who has rejected its sign-off, and where, as long as it has not started in production."""
+    """Who has rejected its sign-off, or that of its late fix, and where, until it starts in production."""
 
     stops: tuple[FreezeWindow, ...] = field(default=(), compare=False, repr=False)
     """The holds and the drop that keep it from leaving with this train."""
@@ -473,6 +473,9 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
     last_promotion = _decisive_promotion(promotions, fate)
     status = last_promotion.status if last_promotion is not None else PromotionStatus()
     changes = [change for change in content.changes if _covers(change, release, environment)]
+    challengers = _challengers(content, release) if status.execution is None else []
+    viable = [each for each in challengers if each.rejection is None]
+    rejections = (*_rejections(content, release), *filter(None, (each.rejection for each in challengers)))
 
     def passenger(standing: Standing, why: str, told: Fate | None = None, **more: Any) -> Passenger:
         return Passenger(
@@ -486,8 +489,8 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
             promotion=last_promotion,
             fate=told,
             replaces=row.replaces,
-            challengers=tuple(_challengers(content.changes, release)) if status.execution is None else (),
-            rejections=tuple(_rejections(content, release)) if status.execution is None else (),
+            challengers=tuple(each.change.metadata.name for each in viable),
+            rejections=rejections if status.execution is None else (),
             earlier=_other_setbacks(content.fates.setbacks(*target), told),
             left_behind=None if is_on_later_train or place.has_boarded(train) else _why_left_behind(place, row),
             **more,
@@ -513,6 +516,10 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
         later_train = f"; it is on train {row.name} now" if is_on_later_train else ""
         why = f"did not start in time{later_train}"
         return forecast(Standing.MISSED, why, tasks=_without_deadlines(tasks))
+    was_replaced = not changes and _was_replaced(content, release, promotions)
+    if was_replaced and (late := _way_of_late_fix(train, content, place, environment, viable)) is not None:
+        why = f"its late fix {late.release.metadata.name} has lost this place, and gets it back with these steps"
+        return forecast(Standing.AT_RISK, why, path=late.path, start=late.path.start, tasks=tuple(late.find()))
     if status.phase in _UNSUCCESSFUL and (failed := find(status.conditions, SUCCEEDED)) is not None:
         told = fate if fate is not None and fate.ended_by is last_promotion else None
         return forecast(Standing.AT_RISK, f"the last attempt failed: {failed.message}", told, tasks=tasks)
@@ -520,9 +527,7 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
         return forecast(Standing.AT_RISK, "; ".join(map(describe_stop, place.holds)), tasks=tasks)
     if path.start is None or path.start >= train.production_until:
         return forecast(Standing.AT_RISK, _obstacle(path, train), tasks=_without_deadlines(tasks))
-    if not tasks:
-        return forecast(Standing.READY, "nothing is missing")
-    return forecast(_standing_with(tasks), "", tasks=tasks)
+    return forecast(_standing_with(tasks), "", tasks=tasks) if tasks else forecast(Standing.READY, "nothing is missing")
 
 
 def _why_left_behind(place: Place, boarded: Boarded) -> str:
@@ -542,11 +547,48 @@ def _rejections(content: StackContent, release: Release) -> Iterator[str]:
             yield f"rejected in {promotion.spec.environment_ref.name} by {entry.by or 'somebody'}"
 
 
-def _challengers(changes: Iterable[ChangeRequest], release: Release) -> Iterator[str]:
-    for change in changes:
+@dataclass(frozen=True, slots=True)
+class _Challenger:
+    """An open change that asks for the place of a candidate."""
+
+    change: ChangeRequest
+    release: Release | None
+    rejection: str | None
+    """That the sign-off of its release was rejected, and what to do about it."""
+
+
+def _challengers(content: StackContent, candidate: Release) -> list[_Challenger]:
+    challengers = []
+    for change in content.changes:
         wanted, phase = change.spec.replaces, change.status.phase
-        if wanted is not None and wanted.release == release.metadata.name and not (phase and phase.ended):
-            yield change.metadata.name
+        if wanted is None or wanted.release != candidate.metadata.name or (phase and phase.ended):
+            continue
+        fix = next((each for each in content.releases if each.metadata.name == change.spec.release), None)
+        rejection = next(_rejections(content, fix), None) if fix is not None else None
+        if rejection is not None:
+            cancel = f"lockflight -n {content.name} change cancel {change.metadata.name} --reason REASON"
+            rejection = f"its late fix {change.spec.release} was {rejection}: to do without it, run {cancel}"
+        challengers.append(_Challenger(change, fix, rejection))
+    return challengers
+
+
+def _way_of_late_fix(
+    train: TrainStatus, content: StackContent, place: Place, environment: str, challengers: Iterable[_Challenger]
+) -> TrainTasks | None:
+    """The way of the first challenger that can still make the train."""
+    for change, fix in ((each.change, each.release) for each in challengers if each.release is not None):
+        path = forecast_path(content.gates, fix, environment, place.now)
+        if path.start is not None and path.start < train.production_until:
+            return TrainTasks(place.calendar, train, content.gates, fix, path, [change])
+    return None
+
+
+def _was_replaced(content: StackContent, release: Release, promotions: Iterable[Promotion]) -> bool:
+    """Whether a late fix has ended one of its changes, or one of these promotions."""
+    changes = (each for each in content.changes if each.spec.release == release.metadata.name)
+    reasons = [condition.reason for each in changes for condition in each.status.conditions]
+    reasons += (gate.reason for each in promotions for gate in each.status.gates)
+    return CANDIDATE_REPLACED in reasons
 
 
 def _since_deployment(

@@ -81,10 +81,9 @@ def _replaced(inputs: GateInput, route: Route) -> Verdict | None:
     successor = replaced_by(inputs.snapshot, inputs.release) if is_candidate else None
     if successor is None or successor.status.route is None:
         return None
-    return waiting(
-        reasons.CANDIDATE_REPLACED,
-        f"{successor.metadata.name} {successor.status.route.message}; promote that release instead",
-    )
+    # The message stays in what it ends, even if the successor loses the place again.
+    advice = "the overview of the train shows which release has that place now"
+    return waiting(reasons.CANDIDATE_REPLACED, f"{successor.metadata.name} {successor.status.route.message}; {advice}")
 
 
 def _dropped(inputs: GateInput, route: Route, place: Place) -> Verdict | None:

@@ -1,0 +1,93 @@
+"""A candidate waits for its train, and people take back a late fix, a patch, or the whole service."""
+
+import re
+
+from tests.workflow.company import Company, beginning, live
+from tests.workflow.fixes import NEW
+from tests.workflow.histories.test_undoing import (
+    CANDIDATE,
+    approve_for_production,
+    approved_candidate,
+    patched,
+    runs,
+)
+
+FIX = "payments-1.1.1"
+RISK = "--assessment Tested --security-impact none"
+
+
+def train(company: Company) -> str:
+    """What the command prints, with the lines of each cell joined."""
+    return " ".join(company.read("train").output.split())
+
+
+@beginning
+async def late_fix_in_uat(company: Company) -> None:
+    await approved_candidate(company)
+    await company.build("payments", "1.1.1")
+    await approve_for_production(company, FIX, f"--replaces {CANDIDATE}")
+    await company.run("jo", f"promote {FIX} --env system-test")
+    await company.run("quinn", f"sign-off {FIX}-system-test --role qa")
+    await company.run("jo", f"promote {FIX} --env uat")
+
+
+async def test_the_candidate_goes_after_all_if_its_late_fix_is_rejected(tmp_path):
+    company = await live(tmp_path)
+    await late_fix_in_uat(company)
+    await company.run("bea", f"sign-off {FIX}-uat --role business --reject --comment Worse")
+    assert "promote that release" not in await company.run("jo", f"why {CANDIDATE}")
+    said = train(company)
+    assert f"its late fix {FIX} was rejected in uat by bea" in said
+
+    await company.run("jo", f"change cancel {FIX}-production --reason Worse")
+    await company.run("jo", f"{NEW} {CANDIDATE} --name again")
+    for person in ("carl", "cora"):
+        await company.run(person, "approve again --role cab")
+    await company.run("jo", f"promote {CANDIDATE} --env production")
+    await company.until("2027-02-23", 12)
+    assert await runs(company) == "1.1.0"
+
+
+async def test_the_train_asks_for_the_approvals_that_a_late_fix_has_lost(tmp_path):
+    company = await live(tmp_path)
+    await late_fix_in_uat(company)
+    await company.run("bea", f"sign-off {FIX}-uat --role business")
+    for person in ("carl", "cora"):
+        await company.run(person, f"withdraw {FIX}-production --role cab --comment Doubts")
+    said = train(company)
+    assert f"0 of 2 approvals of {FIX}-production" in said
+    assert not re.search(f"(promote|change for) {CANDIDATE}", said)
+
+    for person in ("carl", "cora"):
+        await company.run(person, f"approve {FIX}-production --role cab")
+    await company.until("2027-02-23", 12)
+    assert await runs(company) == "1.1.1"
+
+
+async def test_a_release_does_not_claim_to_bring_a_patch_that_was_built_after_it(tmp_path):
+    company = await live(tmp_path)
+    await patched(company)
+    await company.run("jo", f"rollback payments --env production --reason Slow {RISK}")
+    assert await runs(company) == "1.0.0"
+    covers = (await company.status("ChangeRequest", f"{CANDIDATE}-production"))["covers"]
+    assert [(each["since"], each["versions"]) for each in covers] == [(["1.0.0"], ["1.1.0"])]
+    await company.run("jo", "bring-back payments")
+    await company.advance(minutes=10)
+    assert (await company.status("Promotion", f"{CANDIDATE}-uat-2"))["covers"]["versions"] == ["1.1.0"]
+
+
+async def test_the_train_leaves_out_a_service_that_was_retired_after_its_release_was_built(tmp_path):
+    company = await live(tmp_path)
+    await company.tested("1.1.0")
+    await company.until("2027-02-12")
+    await company.run("jo", "remove payments --env production --reason Retired --assessment Unused")
+    for person in ("carl", "cora", "chris"):
+        await company.run(person, "approve payments-1.0.0-production-remove --role cab")
+    await company.until("2027-02-18", 12)
+    assert await company.running("production") == {}
+    for step in (f"raise {RISK}", "promote --env production"):
+        said = await company.run("rita", f"train {step}", exit_code=None)
+        assert f"after {CANDIDATE} was created" in " ".join(said.split())
+
+    await company.run("jo", f"{NEW} {CANDIDATE} --name back")
+    assert "created" in await company.run("rita", f"train promote {CANDIDATE} --env production")
