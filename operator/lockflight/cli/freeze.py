@@ -20,6 +20,7 @@ from lockflight.operations.freezes import (
     approvals_for_lifting,
     freeze_spec,
     hold_release,
+    let_go,
     lift_freeze,
     read_unmatched,
     same_freeze,
@@ -265,8 +266,14 @@ def unhold(app: App, release: str | None, environment: str | None, application: 
         _place(app, environment, application, None)
         return
     manifest, is_changed = hold_release(app, str(release), None)
-    output.show_object(app, manifest, RELEASE.plural, "no longer held" if is_changed else "unchanged")
-    for stop in stops_of_train(app, str(release)):
+    stops = list(stops_of_train(app, str(release)))
+    # Scripts end a train's hold for one release this way. Whoever ends the release's own hold does not mean that one.
+    ending = [] if is_changed else [each for each in stops if each.metadata.namespace == app.namespace]
+    for stop in ending:
+        let_go(app, stop, manifest["spec"]["application"])
+        output.note(f"this no longer stops it: {describe_stop(stop)}")
+    output.show_object(app, manifest, RELEASE.plural, "no longer held" if is_changed or ending else "unchanged")
+    for stop in (each for each in stops if each not in ending):
         output.note(f"it still cannot take its train: {describe_stop(stop)}; to end that, run {lift_command(stop)}")
 
 

@@ -44,6 +44,9 @@ from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.windows import Target, critical_freezes, freeze_occurrences, freeze_selects
 from lockflight.policy.terms.services import service_of
 
+END_OF_HOLD: Final = {"lift": {"reason": "The hold has ended."}}
+"""The edit that ends the hold of a train, or a drop."""
+
 _MAX_LISTED: Final = 400
 """Characters of a list of names."""
 
@@ -245,6 +248,19 @@ def stops_of_train(app: Session, name: str) -> Iterator[FreezeWindow]:
         for calendar in (each for each in _calendars(app, environments) if each.spec.sprint is not None):
             place = place_of(release, calendar, app.now(), stops, names)
             yield from filter(None, (*place.holds, place.drop_from(place.train)))
+
+
+def let_go(app: Session, stop: FreezeWindow, application: str) -> None:
+    """End the hold of a train, or a drop, for one application."""
+    manifest = app.api.get(FREEZE_WINDOW, app.namespace, stop.metadata.name)
+    spec = parse(app, FreezeWindow, manifest).spec
+    excluded = set((spec.train.excluded if spec.train else None) or ())
+    if spec.lift is not None or application in excluded:
+        return
+    excluded.add(application)
+    # A single name is that of this service, which may have been renamed since.
+    is_empty = len(spec.applications) == 1 or (bool(spec.applications) and excluded.issuperset(spec.applications))
+    edit_by_name(app, FREEZE_WINDOW, manifest, END_OF_HOLD if is_empty else {"train": {"excluded": sorted(excluded)}})
 
 
 def trains_frozen_by(app: Session, freeze: FreezeWindow) -> Iterator[str]:

@@ -112,13 +112,13 @@ async def test_a_rollback_three_days_after_the_train(company, line):
     await company.until("2027-02-26")
     reader = Reader(company, "payments-1.0.0")
     told = await company.run("jo", line)
-    has_promotion = line.startswith("rollback")
-    assert (" abort " in await company.run("jo", "plan payments-1.0.0 --env production")) == has_promotion
+    assert "can start as soon as people act" in await company.run("jo", "plan payments-1.0.0 --env production")
     await reader.obey(told)
     for text in (told, await company.run("jo", "cab agenda"), await company.run("jo", "why payments-1.0.0")):
         assert "missed" not in text
         assert "with train" not in text
-    await goes_live(company, reader, "1.0.0", "2027-03-03 10:00")
+    await reader.follow()
+    assert await company.running("production") == {"app": "1.0.0"}
 
 
 async def test_a_candidate_that_lacks_the_hotfix_is_told_so_and_its_rebuild_keeps_the_train(company):

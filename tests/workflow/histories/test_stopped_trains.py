@@ -66,9 +66,13 @@ async def test_a_hold_stops_a_late_fix_that_joins_afterward_and_says_who_set_it(
     await late_fix(bank)
 
     assert await runs_on(bank, "2027-02-23") == "1.0.0"
-    for line in ("train", f"why {FIX}-production", f"unhold {FIX}"):
+    await bank.run("jo", f"hold {FIX} --reason Mine")
+    for line in (f"unhold {FIX}", "train", f"why {FIX}-production"):
         assert NO_GO in " ".join((await bank.run("jo", line)).split())
     assert await authorized(bank, FIX) == ("False", "TrainHeld")
+    alone = await bank.copy()
+    assert "no longer held" in await alone.run("jo", f"unhold {FIX}")
+    assert await authorized(alone, FIX) != ("False", "TrainHeld")
 
     await bank.run("jo", "train unhold")
     assert await bank.running("production") == {"app": "1.1.1"}

@@ -15,7 +15,7 @@ from pydantic import ValidationError
 from lockflight.api.freezewindow import FreezeWindow, FreezeWindowSpec
 from lockflight.api.kinds import FREEZE_WINDOW
 from lockflight.insight.views.train import Standing, TrainView
-from lockflight.operations.freezes import hold_release, wall_clock
+from lockflight.operations.freezes import END_OF_HOLD, hold_release, let_go, wall_clock
 from lockflight.operations.objects import create, edit_by_name, invalid, list_all, parse
 from lockflight.operations.promotions import numbered
 from lockflight.operations.session import Session
@@ -27,7 +27,6 @@ _WAITING: Final = (Standing.READY, Standing.ON_TRACK, Standing.AT_RISK)
 _STOPPABLE: Final = (*_WAITING, Standing.MISSED)
 _MAX_NAME: Final = 56
 """Leaves room for a number."""
-_LIFT: Final = {"lift": {"reason": "The hold has ended."}}
 
 
 def not_live(train: Train) -> list[Member]:
@@ -156,7 +155,7 @@ def _unhold(member: Member, members: Sequence[Member], usual_reasons: set[str]) 
             if any((each.stack, each.name) == (app.namespace, stop.metadata.name) for each in chosen):
                 _end_for_chosen(app, stop, members, chosen)
             else:
-                _let_go(app, stop, member.release.spec.application)
+                let_go(app, stop, member.release.spec.application)
         return "the hold has ended"
 
     is_dropped = member.passenger.standing is Standing.DROPPED
@@ -189,22 +188,9 @@ def _end_for_chosen(app: Session, stop: FreezeWindow, members: Sequence[Member],
     manifest = app.api.get(FREEZE_WINDOW, app.namespace, stop.metadata.name)
     current = parse(app, FreezeWindow, manifest).spec
     if current.lift is None and not (kept and kept == sorted(current.applications)):
-        edit_by_name(app, FREEZE_WINDOW, manifest, {"applications": kept} if kept else _LIFT)
+        edit_by_name(app, FREEZE_WINDOW, manifest, {"applications": kept} if kept else END_OF_HOLD)
     return kept
 
 
 def _has_own_stop(member: Member) -> bool:
     return member.release.hold is not None or any(each.spec.applications for each in member.passenger.stops)
-
-
-def _let_go(app: Session, stop: FreezeWindow, application: str) -> None:
-    """End a hold or a drop for one application."""
-    manifest = app.api.get(FREEZE_WINDOW, app.namespace, stop.metadata.name)
-    spec = parse(app, FreezeWindow, manifest).spec
-    excluded = set((spec.train.excluded if spec.train else None) or ())
-    if spec.lift is not None or application in excluded:
-        return
-    excluded.add(application)
-    # A single name is that of this service, which may have been renamed since.
-    is_empty = len(spec.applications) == 1 or (bool(spec.applications) and excluded.issuperset(spec.applications))
-    edit_by_name(app, FREEZE_WINDOW, manifest, _LIFT if is_empty else {"train": {"excluded": sorted(excluded)}})
