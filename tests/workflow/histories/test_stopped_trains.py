@@ -158,6 +158,16 @@ async def test_a_drop_keeps_another_release_of_the_service_off_the_train(bank):
     assert await bank.running("production") == {"app": "1.1.1"}
 
 
+async def test_a_drop_cancels_the_change_of_a_late_fix_that_is_not_approved_yet(bank):
+    await bank.build("payments", "1.1.1")
+    await bank.run("jo", f"{NEW} {FIX} --replaces {CANDIDATE}")
+
+    said = await bank.run("jo", "train drop payments --reason 'Not ready'")
+
+    assert "group" not in said
+    assert (await bank.status("ChangeRequest", f"{FIX}-production"))["phase"] == "Canceled"
+
+
 async def test_the_change_of_a_replaced_candidate_ends_and_wait_agrees_with_the_gates(bank):
     assert await authorized(bank, CANDIDATE) == ("False", "TrainNotDue")
     await bank.build("payments", "1.1.1")

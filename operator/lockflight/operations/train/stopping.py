@@ -48,9 +48,15 @@ def _changes_that_wait_for(member: Member) -> list[tuple[ChangeRequest, frozense
             ),
         )
         for each in changes
-        if not each.status.used_by and each.spec.release not in names
+        if not each.status.used_by and not _takes_the_place(each, names)
     )
     return [(change, group) for change, group in groups if group & names]
+
+
+def _takes_the_place(change: ChangeRequest, names: frozenset[str]) -> bool:
+    """Whether it is for one of these releases, or for a late fix of one, even if that is not approved yet."""
+    replaces = change.spec.replaces
+    return change.spec.release in names or (replaces is not None and replaces.release in names)
 
 
 def _names_of(member: Member) -> frozenset[str]:
@@ -71,7 +77,7 @@ def _drop(member: Member) -> Item:
     changes = [
         each.metadata.name
         for each in member.objects.store.list(ChangeRequest, app.namespace)
-        if each.spec.release in names and not (each.status.phase in ENDED or each.spec.cancel or each.status.used_by)
+        if _takes_the_place(each, names) and not (each.status.phase in ENDED or each.spec.cancel or each.status.used_by)
     ]
     edited = ", ".join(each.metadata.name for each, _ in others)
     application, is_dropped = member.release.spec.application, member.passenger.standing is Standing.DROPPED
