@@ -5,10 +5,11 @@ from typing import Any
 import pytest
 
 from lockflight.api import reasons
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import GateStatus, Outcome, Promotion
 from lockflight.insight.views import promotion as promotion_view
 from lockflight.insight.views.promotion import next_step
-from tests.unit.cli.fakes import promotion
+from tests.unit.cli.fakes import change, promotion
 
 FOUND = Promotion.model_validate(promotion("2.4.0", "production"))
 
@@ -32,6 +33,17 @@ def test_every_reason_with_advice_of_its_own_is_ready_to_type(reason: str) -> No
 def test_a_rollback_without_a_change_gives_the_command_that_raises_one() -> None:
     step = _step(reasons.CHANGE_CONTROL, reasons.BACK_OUT_NOT_COVERED)
     assert "lockflight -n payments change new --release payments-2.4.0 --env production " in step
+
+
+@pytest.mark.parametrize(
+    ("spec", "command"),
+    [({}, "change edit chg-1042 --hotfix DEFECT"), ({"hotfix": {"defect": "PAY-1"}}, "why chg-1042")],
+)
+def test_a_fix_that_has_a_change_is_not_told_to_raise_another_one(spec: dict[str, Any], command: str) -> None:
+    raised = change()
+    gate = GateStatus(name="Source", outcome=Outcome.WAITING, reason=reasons.BRANCH_ONLY_FOR_FIXES, message="")
+    changes = [ChangeRequest.model_validate({**raised, "spec": raised["spec"] | spec})]
+    assert next_step(gate, FOUND, changes).endswith(f"lockflight -n payments {command}")
 
 
 def test_a_command_in_the_message_of_a_gate_is_not_repeated() -> None:

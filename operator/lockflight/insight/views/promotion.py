@@ -10,7 +10,7 @@ from lockflight.api import reasons
 from lockflight.api.address import cluster_of, namespace_in
 from lockflight.api.analysis import AnalysisState, WatchStatus
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import find
+from lockflight.api.common import ChangeType, find
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.failure_log import FAILURE_LOGS, FailureLog
 from lockflight.api.promotion import Action, GateStatus, Outcome, Phase, Promotion
@@ -234,8 +234,8 @@ def next_step(gate: GateStatus, promotion: Promotion, changes: Sequence[ChangeRe
         step = _READ_AGAIN
     if _RAISE in step and (others := _other_open_changes(promotion, changes)):
         step = f"another change is open for this release ({', '.join(others)}); {_how_to_switch(promotion)}"
-    if "--hotfix DEFECT" in step and (claims := _open_hotfix_changes(promotion, changes)):
-        step = f"see what its change lacks: lockflight -n {{stack}} why {claims[0]}"
+    if "--hotfix DEFECT" in step:
+        step = _step_for_open_change(promotion, changes) or step
     incomplete = [other.name for other in promotion.status.gates if other.reason in _NEEDS_EDIT]
     if gate.reason == reasons.APPROVALS_MISSING and incomplete:
         return (
@@ -276,11 +276,17 @@ def _other_open_changes(promotion: Promotion, changes: Iterable[ChangeRequest]) 
     )
 
 
-def _open_hotfix_changes(promotion: Promotion, changes: Iterable[ChangeRequest]) -> list[str]:
-    """The names of the unused changes that call the promotion's release a hotfix, for any environment."""
-    own = (each for each in changes if each.spec.release == promotion.spec.release_ref.name and each.spec.hotfix)
-    unused = (each for each in own if not each.status.used_by)
-    return sorted(each.metadata.name for each in unused if not (each.status.phase and each.status.phase.ended))
+def _step_for_open_change(promotion: Promotion, changes: Iterable[ChangeRequest]) -> str | None:
+    """What to do instead of raising a hotfix's change, if the release has an unused one for any environment."""
+    own = (each for each in changes if each.spec.release == promotion.spec.release_ref.name and not each.spec.removes)
+    unused = [each for each in own if not each.status.used_by and not (each.status.phase and each.status.phase.ended)]
+    if not unused:
+        return None
+    change = min(unused, key=lambda each: (each.spec.hotfix is None, each.metadata.name))
+    spec, name = change.spec, change.metadata.name
+    if spec.type is ChangeType.NORMAL and spec.hotfix is None and spec.replaces is None:
+        return f"if it is a hotfix, say so in its change: lockflight -n {{stack}} change edit {name} --hotfix DEFECT"
+    return f"see what its change lacks: lockflight -n {{stack}} why {name}"
 
 
 def _how_to_switch(promotion: Promotion) -> str:
