@@ -116,7 +116,11 @@ MISTAKES = {
         }
     ),
     "ClusterMissing": Mistake(environment={"target": {"cluster": "nowhere"}}),
-    "Unmanaged": Mistake(component={"name": "web"}, disturbance=_revision("payments-web", HelmStatus.DEPLOYED)),
+    "Unmanaged": Mistake(
+        component={"name": "web"},
+        change={"rollbackPlan": {"strategy": "Manual"}},
+        disturbance=_revision("payments-web", HelmStatus.DEPLOYED),
+    ),
     "HelmLocked": Mistake(disturbance=_revision("payments-app", HelmStatus.PENDING_UPGRADE)),
     "ValuesMissing": _values_from(b""),
     "ValuesUnreadable": _values_from(b"- no mapping"),

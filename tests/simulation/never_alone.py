@@ -81,22 +81,23 @@ NEVER_ALONE = {
     "No history copies a withheld value, or deploys until the adopted revision is gone.": _of(
         Binding="SecretWithheld StartingPointLost"
     ),
-    "No application leaves, and no target moves.": _of(Binding="NoLongerManaged TargetMoved"),
+    "No target moves.": _of(Binding="TargetMoved"),
+    "Nobody damages an audit record.": _of(Evidence="RecordUnreadable", RollbackPlan="RecordUnreadable"),
     "No action makes this mistake.": _of(
-        Binding="ClaimedByOtherApplication ClusterNotListed NotCanonical ReleaseTampered",
+        Binding="ClusterNotListed NotCanonical ReleaseTampered",
         Requires="RequiredByDependent",
         Rules="RulesRejected",
         StandardPattern="CatalogRejected",
         any_gate="EnvironmentMissing",
     ),
     "No fixed seed happens to have it alone. New seeds may, but more fixed ones would make the tests too slow.": _of(
-        Binding="ClusterNotReady DeletesData NothingToRemove PlanChanged RegistryUnreachable",
+        Binding="ClusterNotReady DeletesData NoLongerManaged NothingToRemove PlanChanged RegistryUnreachable",
         Cadence="CandidateReplaced TrainMissed",
-        ChangeControl="AmbiguousChange ApprovalExpired AttemptsExhausted ChangeRejected NoMatchingChange",
+        ChangeControl="AmbiguousChange ApprovalExpired AttemptsExhausted ChangeRejected",
         ChangeWindow="WindowTooShort",
         Concurrency="Measuring MetricsUnavailable Overtaken QueuedBehindPromotion Unhealthy",
         Drift="DriftChanged",
-        Evidence="HistoryDiverged ReviewsNotRead",
+        Evidence="HistoryDiverged ReviewsNotRead ScanOutdated",
         Order="AlreadyManaged NeverVerifiedInEnvironment UpstreamSignOffRejected",
         Provenance="ProvenanceMissing SignaturesUnreadable",
         Requires="BreaksDependent CompanionFailed CompanionGoesFirst CompanionsWithoutOrder "
@@ -107,7 +108,7 @@ NEVER_ALONE = {
         Source="SourceNotRead",
         StandardPattern="CatalogApprovalsMissing NoRunningRelease StandardChangeExpired StandardChangeSuspended",
         Ticket="ChangeSystemUnavailable TicketMissing TicketNotApproved TicketRejected TicketUnreadable",
-        Version="BaseMissing HotfixNotIncluded NotAHotfix RouteNotPermitted",
+        Version="BaseMissing NotAHotfix RouteNotPermitted",
         any_gate="CannotEvaluate",
     ),
 }

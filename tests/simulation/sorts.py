@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from tests.simulation import mixed, stories
 from tests.simulation.history import History
+from tests.simulation.process import pasts
 from tests.simulation.process import stories as process
 
 SORTS: dict[str, Callable[[int], History]] = {
@@ -13,11 +14,22 @@ SORTS: dict[str, Callable[[int], History]] = {
     "group": process.group_history_of,
     "adoption": process.adoption_history_of,
     "advice": process.advised_history_of,
+    "past": pasts.history_of,
     "story": stories.history_of,
     "mixed": mixed.history_of,
     "mistakes": mixed.history_of_mistakes,
 }
-SHARES = {"process": 8, "long": 4, "group": 2, "adoption": 2, "advice": 2, "story": 3, "mixed": 4, "mistakes": 1}
+SHARES = {
+    "process": 8,
+    "long": 4,
+    "group": 2,
+    "adoption": 2,
+    "advice": 2,
+    "past": 4,
+    "story": 3,
+    "mixed": 4,
+    "mistakes": 1,
+}
 """Of the time of a search."""
 
 
@@ -45,7 +57,7 @@ def seeds_in(text: str) -> list[Seed]:
 
 
 FIXED = seeds_in(
-    "process:1511,3047,166,9654,group:0,adoption:21,261408732475,mistakes:0-4,mixed:4,476462006319,849637828473,"
+    "process:1511,3047,166,9654,group:0,adoption:21,261408732475,past:0-11,mistakes:0-4,mixed:4,476462006319,849637828473,"
     "story:1-4,6,7,9-13,17,19-23,25-30,32-38,44,45,47,48,60,68,70,71,129,849637828480"
 )
 """What ``make test`` plays."""

@@ -46,6 +46,31 @@ def test_the_invariants_hold_and_each_is_put_to_the_test(summary):
     assert summary.invariants.keys() == INVARIANTS.keys(), summary.table()
 
 
+@pytest.mark.parametrize(
+    ("invariant", "situation"),
+    [
+        (27, "lost code"),
+        (27, "lost values"),
+        (27, "lost hotfix"),
+        (27, "a start with an accepted loss"),
+        (27, "a start after a fix"),
+        (28, "a held train"),
+        (28, "a dropped service"),
+        (28, "a later removal"),
+        (28, "a start beside a stopped train"),
+        (28, "a start after a stopped train"),
+        (29, "hold on the environment"),
+        (29, "freeze"),
+        (29, "standard: it had a rejected change"),
+        (29, "downgrade"),
+        (29, "a start under a new name"),
+        (29, "a return"),
+    ],
+)
+def test_the_plots_about_the_past_of_a_service_reach_their_stops_and_their_ways_on(summary, invariant, situation):
+    assert summary.situations[invariant, situation]
+
+
 def test_each_reason_is_the_only_obstacle_in_a_fixed_seed_or_the_list_says_why_not(summary):
     listed = [reason for reasons in NEVER_ALONE.values() for reason in reasons]
     assert sorted(all_reasons() - summary.reasons) == sorted(listed), "add a seed, or correct never_alone.py"

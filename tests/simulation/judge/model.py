@@ -28,6 +28,10 @@ INVARIANTS = {
     20: "deleting changes no verdict and no figure",
     21: "releases that belong together wait for each other",
     22: "adopting is no way around the environments",
+    26: "going back is never slower than a hotfix",
+    27: "no fix is undone unseen",
+    28: "a later decision beats an earlier approval",
+    29: "one identity",
 }
 
 PRODUCTION, UAT = "production", "uat"

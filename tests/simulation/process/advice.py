@@ -10,8 +10,8 @@ from datetime import datetime
 from tests.simulation.judge.model import PRODUCTION, UAT
 from tests.simulation.judge.process import checks
 from tests.simulation.judge.process.facts import BOARD, PATH, Release
-from tests.simulation.process.adopting import Adopters
 from tests.simulation.process.people import SIGNERS
+from tests.simulation.process.steering import Steerers
 from tests.simulation.process.terminal import run_as
 from tests.workflow.reader import recommended_in
 
@@ -27,7 +27,7 @@ _FIRST_STEP = {"regular": "", "late": "Replacement", "patch": "Standard", "hotfi
 """By kind of release: the change that says which route it takes."""
 
 
-class ProcessActions(Adopters):
+class ProcessActions(Steerers):
     """Everything that a step can be."""
 
     async def obey(self, release: str, number: int = 0) -> str | None:
@@ -134,6 +134,7 @@ class ProcessActions(Adopters):
         await self._do(self.leave(leaves=False))
         await self._do(self.hold_production(held=False))
         await self._do(self.lift())
+        await self._do(self.unhold_train())
         await self._do(self.approve_rules())
         for label in self.labels:
             for environment in PATH:

@@ -12,6 +12,7 @@ from datetime import timedelta
 from typing import Any
 
 from tests.simulation.judge.model import PRODUCTION, UAT
+from tests.simulation.judge.process import fixes
 from tests.simulation.judge.process.approvals import Reading
 from tests.simulation.judge.process.facts import BOARD, SYSTEM_TEST, Change, Promotion, Release
 from tests.simulation.people import ENDED
@@ -50,6 +51,8 @@ class Team:
     def __init__(self, stage: ProcessStage) -> None:
         self.stage, self.model = stage, stage.model
         self.labels: dict[str, Release] = {}
+        self.new_names: dict[str, str] = {}
+        """By the first name of the service."""
         self._numbers = itertools.count(1)
 
     async def up_to_date(self) -> None:
@@ -91,17 +94,22 @@ class Team:
         base = highest if kind in ("regular", "late") else runs
         if release in self.labels or (base is None and kind != "regular"):
             return None
-        version = _next_version(kind, base, own)
-        name = f"{application}-{version.replace('+', '-')}"
+        version, called = _next_version(kind, base, own), self.new_names.get(application, application)
+        name = f"{called}-{version.replace('+', '-')}"
+        if kind in ("hotfix", "config") and base.called != called:
+            return None
         values = {"image": f"registry.example/app@sha256:{hashlib.sha256(name.encode()).hexdigest()}"}
         if kind == "config":
             values = {**base.values, "limit": next(self._numbers)}
         else:
             values = {**base.values, **values} if kind != "regular" else values | {"feature": version}
+            values = _without_none(values | {"limit": runs.setting if runs and flaw != "forgets values" else None})
         source = {"branch": "main", "tag": f"v{version}", "authors": ["dev"]} | _SOURCES.get(flaw, {})
         component = {"name": "app", "chart": self.stage.world.chart(), "values": values}
+        if self.model.settings.later_name:
+            component["releaseName"] = f"{application}-app"
         spec = {
-            "application": application,
+            "application": called,
             "version": version,
             "source": _without_none(source),
             "components": [component | {"reversible": flaw != "irreversible"}],
@@ -181,15 +189,17 @@ class Team:
         facts = self._existing(release)
         if facts is None or any(each.is_open for each in self._promotions(release, environment)):
             return None
-        if unless_there and self.model.target(facts, environment).runs is facts:
+        target = self.model.target(facts, environment)
+        if unless_there and target.runs is facts and not target.left:
             return None
         change = self._change(release)[0] if names_change and environment == PRODUCTION else None
+        change = None if change and change.is_removal else change
         return await self._promote(facts, environment, change, rollback=rollback)
 
     async def back_out(self, release: str) -> str | None:
         """Roll back to what ran before that release, under its change."""
         started = [each for each in self._promotions(release, PRODUCTION) if each.started and not each.is_rollback]
-        if not started or started[-1].replaces is None or started[-1].replaces.is_deleted:
+        if not started or started[-1].is_removal or started[-1].replaces is None or started[-1].replaces.is_deleted:
             return None
         return await self._promote(started[-1].replaces, PRODUCTION, started[-1].change, rollback=True)
 
@@ -261,6 +271,7 @@ class Team:
         is_simple = (
             all(each.is_reversible for each in (release, *applied)) and release not in applied and not release.adopts
         )
+        is_simple = is_simple and not target.left and (target.runs or release).called == release.called
         strategy = "HelmRollback" if target.verified else "Manual" if applied else "Uninstall"
         plan = {"strategy": strategy if is_simple else "Manual", "steps": ["ask"]}
         return {"risk": {"assessment": "small"}, "impact": {"security": "none"}, "rollbackPlan": plan}
@@ -323,6 +334,15 @@ class Team:
             return None
         return self._decide(release, DEPUTY, onBehalfOf=BOARD[0])
 
+    async def accept_loss(self, release: str) -> str | None:
+        """One member approves, and names the fixes that the release would undo."""
+        await self.up_to_date()
+        change, _ = self._change(release)
+        if change is None or change.uses or change.type == "Emergency" or not (members := self._members_for(change)):
+            return None
+        lost = sorted({each.name for each in fixes.undone_by(self.model, change.release)})
+        return self._decide(release, members[-1], acceptsLossOf=lost) if lost else None
+
     async def confirm(self, release: str) -> str | None:
         await self.up_to_date()
         change, manifest = self._change(release)
@@ -339,13 +359,14 @@ class Team:
             manifest, "approvals", {"role": role, "decision": word, "by": by, "planDigest": digest, **fields}
         )
         details = {"comment": ", only after the backup", "confirms": ", and confirms its condition"}
+        details["acceptsLossOf"] = f", and accepts the loss of {', '.join(fields.get('acceptsLossOf', ()))}"
         details["onBehalfOf"] = f" for {fields.get('onBehalfOf')}"
         return f"{by} {_VERBS[word]} {change.name}{''.join(details[each] for each in fields)}"
 
     async def edit_change(self, release: str, plan: bool = False) -> str | None:
         """Either completes its statements, or changes its rollback plan."""
         change, manifest = self._change(release)
-        if change is None or change.uses:
+        if change is None or change.uses or change.is_removal:
             return None
         number = next(self._numbers)
         fields = self._statements(change.release) | {"title": f"edition {number}"}

@@ -47,6 +47,10 @@ class Rulers(Team):
             day = calendar.business_days_from(calendar.day_of(train.production) + timedelta(days=6), 1)
             move = {"name": train.name, "production": f"{day}T09:00:00", "reason": "an incident"}
             name, fields = CALENDAR, {"movedTrains": [*spec["movedTrains"], move]}
+        elif what == "cadence":
+            if calendar.sprints == 1 or now < calendar.train(0).until:
+                return None
+            name, fields = CALENDAR, self._with_two_week_trains()
         elif what == "soak":
             name, fields = BASELINE, {"soak": "48h" if facts.in_force(BASELINE)["soak"] == "24h" else "24h"}
         elif what == "values":
@@ -54,6 +58,14 @@ class Rulers(Team):
         else:
             name, fields = PATTERN, {"validUntil": str(now.date() + timedelta(days=-3 if "shorter" in what else 300))}
         return f"petra edits the rules: {what}" if await self._edit_rule(name, **fields) else None
+
+    def _with_two_week_trains(self) -> Manifest:
+        """That renumbers the trains, so the moved ones get their new names."""
+        spec, old = self.model.in_force(CALENDAR), self.model.calendar
+        faster = {"train": spec["train"] | {"sprints": 1}, "movedTrains": []}
+        new = self.model.calendar_with(spec | faster)
+        moves = [each | {"name": new.train(old.number_of(each["name"])).name} for each in spec["movedTrains"]]
+        return faster | {"movedTrains": moves}
 
     async def undo_edits(self) -> str | None:
         waiting = {name: rule for name, rule in self.model.rules.items() if rule.waits and rule.in_force}
@@ -100,12 +112,14 @@ class Rulers(Team):
         )
         return "petra puts production on hold" if held else "petra lifts the hold on production"
 
-    async def freeze(self, exempt: bool = False, also_uat: bool = False) -> str | None:
+    async def freeze(self, exempt: bool = False, also_uat: bool = False, one_application: bool = False) -> str | None:
         name, tiers = f"freeze-{next(self._numbers)}", ["Production", *["UAT"] * also_uat]
         spec = {"reason": "stop", "timeZone": "UTC", "start": "2020-01-01T00:00:00", "environments": {"tiers": tiers}}
         spec |= {"exempt": {"changeTypes": ["Emergency"]}} if exempt else {}
+        spec |= {"applications": [self.model.settings.applications[0]]} if one_application else {}
         await self.stage.create("FreezeWindow", name, spec, namespace=ROOT, by="petra")
-        return f"petra declares {name} for {' and '.join(tiers)}{', except for emergencies' * exempt}"
+        scope = " in ".join((*spec.get("applications", ()), " and ".join(tiers)))
+        return f"petra declares {name} for {scope}{', except for emergencies' * exempt}"
 
     async def lift(self) -> str | None:
         names = [name for name, freeze in self.model.freezes.items() if "lift" not in freeze.spec]
@@ -134,7 +148,7 @@ class Rulers(Team):
             return None
         for leavers in (self.model.leavers, self.stage.cluster.leavers):
             (leavers.add if leaves else leavers.discard)(BOARD[0])
-        self.model.count_approvals_of_rules()
+        self.model.count_approvals_of_rules(self.stage.now())
         # No watch reports that; the operator looks at everything every few minutes.
         self.stage.world.process.add_everything()
         return f"{BOARD[0]} {'loses' if leaves else 'regains'} all roles"

@@ -14,7 +14,7 @@ from lockflight.api.promotion import Promotion
 from tests.simulation.hub import HubStage, HubWorld
 from tests.simulation.judge.model import FINAL, PRODUCTION, UAT
 from tests.simulation.judge.process import checks
-from tests.simulation.judge.process.facts import BASELINE, SYSTEM_TEST, Facts, Settings
+from tests.simulation.judge.process.facts import BASELINE, OPERATOR, SYSTEM_TEST, Facts, Settings
 from tests.simulation.stage import Manifest
 from tests.simulation.witness import Attempt, Onlooker
 from tests.workflow.company import Company
@@ -37,6 +37,18 @@ def _generated(settings: Settings) -> Company:
         )
 
 
+def _with_later_name(manifest: Manifest, settings: Settings) -> Manifest:
+    """The first step of docs/renaming-and-moving.md, except that holds and freezes never get the new name."""
+    spec, meta, name = manifest["spec"], manifest["metadata"], settings.later_name
+    if name and manifest["kind"] == "Environment" and meta["namespace"] != ROOT:
+        namespaces = {name: f"{settings.applications[0]}-{meta['name']}"}
+        return manifest | {"spec": spec | {"target": spec.get("target", {}) | {"namespaces": namespaces}}}
+    if name and manifest["kind"] == "StandardChange":
+        pattern = spec["pattern"] | {"applications": [*settings.applications, name]}
+        return manifest | {"spec": spec | {"pattern": pattern}}
+    return manifest
+
+
 def name_in_model(manifest: Manifest) -> str | None:
     """None for the rules of the lower tiers, which need no approval."""
     name = manifest["metadata"]["name"]
@@ -56,7 +68,7 @@ class ProcessStage(HubStage):
         self.cluster.deployers |= company.cluster.deployers
         for manifest in company.cluster.all_raw():
             del manifest["metadata"]["uid"]
-            self.put(manifest, "platform")
+            self.put(_with_later_name(manifest, model.settings), "platform")
         self.failing_tests: set[str] = set()
         """Releases whose next regression test fails."""
         self.without_load_test: set[str] = set()
@@ -127,7 +139,9 @@ class _Witness(Onlooker):
         own = {key: value for key, value in values.items() if key != "replicaCount"}
         adopted = {each.release for each in self.model.promotions.values() if each.is_adoption and each.verified_at}
         deployable = (each for each in self.model.releases.values() if not each.adopts or each in adopted)
-        return next(each.name for each in deployable if each.values == own)
+        names = [each.name for each in deployable if each.values == own]
+        # The same release may exist under two names of its service.
+        return self.promotion.release.name if self.promotion and self.promotion.release.name in names else names[0]
 
     def tested(self, address: str, helm_release: str) -> None:
         """Only the tests that CI reports are judged."""
@@ -141,7 +155,7 @@ class _Witness(Onlooker):
     def _promotion_written(self, obj: Promotion, now: datetime) -> None:
         facts, name, status = self.model, obj.metadata.name, obj.status
         if name not in facts.promotions or facts.promotions[name].is_deleted:
-            facts.written("Promotion", name, obj.spec.dump(), "the operator", now)
+            facts.written("Promotion", name, obj.spec.dump(), OPERATOR, now)
         promotion, phase = facts.promotions[name], status.phase.value if status.phase else "Waiting"
         if phase == "Deploying" and not promotion.started:
             change = facts.changes.get((status.change or "").rpartition("/")[2])

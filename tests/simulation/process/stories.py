@@ -23,7 +23,8 @@ _FIRST_RELEASES = ("2027-01-26", "2027-03-09", "2027-04-27", "2027-10-12", "2027
 _PLACES = (("Europe/Berlin", "DE"), ("Europe/Berlin", "DE"), ("America/New_York", ""), ("Australia/Sydney", ""))
 _KINDS = ("regular", "late", "patch", "hotfix", "config")
 _CHANGES = ("Normal", "Hotfix", "Replacement", "Standard", "Emergency")
-_ARGUMENTS: dict[str, dict[str, tuple[Any, ...]]] = {
+Actions = dict[str, dict[str, tuple[Any, ...]]]
+_ARGUMENTS: Actions = {
     "build": {"kind": _KINDS, "flaw": ("", "", *BUILD_FLAWS), "other": (False, True)},
     "recall": {"back": (0, 1, 2)},
     "load_test": {"result": ("Passed", "Failed")},
@@ -48,7 +49,7 @@ _ARGUMENTS: dict[str, dict[str, tuple[Any, ...]]] = {
     **{each: {} for each in ("drop_change", "recreate")},
 }
 """What an action on a release can be given."""
-_GENERAL: dict[str, dict[str, tuple[Any, ...]]] = {
+_GENERAL: Actions = {
     "edit_rules": {"what": EDITS},
     "approve_rules": {"fewer": (0, 0, 1), "word": ("Approved", "Approved", "Rejected")},
     "hold_production": {"held": (True, False, False), "one_application": (False, True)},
@@ -64,7 +65,7 @@ Steps = list[Step]
 
 
 def history_of(seed: int, plots: int = 2) -> History:
-    return History(settings_of(seed), tuple(_with_twins(_Author(seed).write(plots), seed)))
+    return History(settings_of(seed), tuple(_with_twins(Author(seed).write(plots), seed)))
 
 
 def _with_twins(steps: Steps, seed: int) -> Iterator[Step]:
@@ -91,7 +92,7 @@ def long_history_of(seed: int) -> History:
 
 def group_history_of(seed: int) -> History:
     """The releases of two applications belong together, on the first train and on the next."""
-    author = _Author(seed)
+    author = Author(seed)
     steps = [step("approve_rules"), *author.group(), *author.group(author.pick("", "requires the next"))]
     settings = replace(settings_of(seed), applications=("payments", "ledger"))
     return History(settings, tuple(author.scattered(steps, author.pick(0, 0, 1, 3))))
@@ -99,7 +100,7 @@ def group_history_of(seed: int) -> History:
 
 def adoption_history_of(seed: int) -> History:
     """The application already runs. It is adopted, a release follows, and somebody tries to adopt once more."""
-    author = _Author(seed)
+    author = Author(seed)
     steps = [step("approve_rules"), *(step("deploy_by_hand", environment=each) for each in PATH)]
     steps += [*author.adoption(), *author.pick(*_PLOTS)(author), *author.false_adoption()]
     return History(settings_of(seed), tuple(author.scattered(steps, author.pick(0, 0, 1, 3))))
@@ -109,6 +110,10 @@ def advised_history_of(seed: int) -> History:
     """Another history, in which people ask ``why`` all the time, mostly after trouble, and do what it says."""
     draw = random.Random(f"advice {seed}")  # noqa: S311 - it has to be repeatable
     history = draw.choice((history_of, history_of, history_of, group_history_of, adoption_history_of))(seed)
+    return with_advice(history, draw)
+
+
+def with_advice(history: History, draw: random.Random) -> History:
     steps, releases = [], []
     for each in (each for each in history.steps if each.action != "follow_messages"):
         steps.append(each)
@@ -130,7 +135,11 @@ def step(action: str, /, **arguments: Any) -> Step:
     return Step(action, {name: value for name, value in arguments.items() if value != ""})
 
 
-class _Author:
+class Author:
+    on_releases: Actions = _ARGUMENTS
+    general: Actions = _GENERAL
+    """What is scattered over a history."""
+
     def __init__(self, seed: int) -> None:
         self.random = random.Random(f"process {seed}")  # noqa: S311 - it has to be repeatable
         self.numbers = itertools.count(1)
@@ -167,12 +176,13 @@ class _Author:
 
     def scattered(self, steps: Steps, count: int) -> Steps:
         """Any action, with any arguments, at any place."""
+        actions = self.on_releases | self.general
         for _ in range(count):
             position = self.random.randrange(1, len(steps))
             labels = [each.arguments["release"] for each in steps[: position + 1] if "release" in each.arguments]
-            action = self.pick(*_ARGUMENTS, *_GENERAL)
-            arguments = {name: self.pick(*values) for name, values in (_ARGUMENTS | _GENERAL)[action].items()}
-            if action in _ARGUMENTS:
+            action = self.pick(*actions)
+            arguments = {name: self.pick(*values) for name, values in actions[action].items()}
+            if action in self.on_releases:
                 earlier = labels[-1:] * 3 + labels[-12::4] or ["r1"]
                 arguments["release"] = self.label() if action in ("build", "recall") else self.pick(*earlier)
             steps.insert(position, replace(step(action, **arguments), within=self.pick("", "", *INTERRUPTIBLE)))
@@ -494,12 +504,12 @@ class _Author:
         return begins, [step("obey", release=release)] * 2
 
 
-_PLOTS: tuple[Callable[[_Author], Steps], ...] = (
-    *(_Author.train, _Author.standard, _Author.hotfix, _Author.emergency) * 2,
-    *(_Author.late_fix, _Author.two_applications, _Author.config, _Author.rollback, _Author.new_values),
-    _Author.second_attempt,
+_PLOTS: tuple[Callable[[Author], Steps], ...] = (
+    *(Author.train, Author.standard, Author.hotfix, Author.emergency) * 2,
+    *(Author.late_fix, Author.two_applications, Author.config, Author.rollback, Author.new_values),
+    Author.second_attempt,
 )
-_TWISTS: tuple[Callable[[_Author, str], tuple[Steps, Steps]], ...] = (
-    *(_Author.held, _Author.spoiled, _Author.improper, _Author.told) * 2,
-    *(_Author.frozen, _Author.conditional, _Author.taken_back, _Author.failed, _Author.edited_rules),
+_TWISTS: tuple[Callable[[Author, str], tuple[Steps, Steps]], ...] = (
+    *(Author.held, Author.spoiled, Author.improper, Author.told) * 2,
+    *(Author.frozen, Author.conditional, Author.taken_back, Author.failed, Author.edited_rules),
 )

@@ -74,8 +74,10 @@ class Watchers(Rulers):
         if (facts := self.labels.get(release)) is None:
             return None
         waiting = [each for each in self._promotions(release, environment) if each.is_open and not each.started]
-        promotion = waiting[-1] if waiting else Promotion("", {"environmentRef": {"name": environment}}, facts, 0)
-        if not waiting and self.model.target(facts, environment).runs is facts:
+        supposed = Promotion("", {"environmentRef": {"name": environment}}, facts, 0, self.stage.now())
+        promotion = waiting[-1] if waiting else supposed
+        target = self.model.target(facts, environment)
+        if not waiting and target.runs is facts and not target.left:
             return None
         return await self._wait_until(checks.due_time(self.model, promotion, self.stage.now()))
 

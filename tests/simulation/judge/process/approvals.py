@@ -53,7 +53,9 @@ class Reading:
         setbacks = [each for each in self._setbacks(change.release) if each.spares is not change]
         is_void = (self.is_strict or not goes_back) and any(each.moment > word.moment for each in setbacks)
         # The risk may have risen.
-        is_void |= self.is_strict and word.runs is not facts.target(change.release, PRODUCTION).runs
+        production = facts.target(change.release, PRODUCTION)
+        is_void |= self.is_strict and word.runs is not production.runs
+        is_void |= self.is_strict and any(each.ended > word.moment for each in production.removals)
         return (
             word.decision == "Approved"
             and is_entitled
@@ -65,10 +67,12 @@ class Reading:
         )
 
     def _setbacks(self, release: Release) -> list[Setback]:
+        """Also those that it has had under another name."""
+        setbacks = [setback for each in self.facts.twins(release) for setback in each.setbacks]
         if self.is_strict:
-            return release.setbacks
+            return setbacks
         doubtful = {"jo", *self.facts.leavers, *Reading(self.facts, self.now, is_strict=True).authors(release)}
-        return [each for each in release.setbacks if each.is_certain and each.by not in doubtful]
+        return [each for each in setbacks if each.is_certain and each.by not in doubtful]
 
     def _is_delegated(self, word: Word) -> bool:
         return word.person == word.entry["by"] or any(
@@ -94,7 +98,7 @@ class Reading:
         if change.schedule:
             return change.schedule[1]
         release = change.release
-        if change.type != "Normal" or "hotfix" in change.spec or release.adopts:
+        if change.type != "Normal" or "hotfix" in change.spec or release.adopts or change.is_removal:
             return word.at + VALID_FOR
         with_train = self.facts.calendar.train(word.train).until
         runs = word.runs
@@ -109,16 +113,23 @@ class Reading:
             return ("ecab", 1) if change.type == "Emergency" else ("cab", 0)
         release, target = change.release, self.facts.target(change.release, PRODUCTION)
         may_be_high = self._had_trouble(release) or (target.runs is not None and target.runs.order > release.order)
-        is_high = not release.is_reversible or (self.is_strict and may_be_high)
+        is_high = not release.is_reversible or change.is_removal or (self.is_strict and may_be_high)
         return "cab", self.facts.settings.approvals + is_high
 
     def _had_trouble(self, release: Release) -> bool:
         started = self.facts.target(release, PRODUCTION).started
-        return any(each.is_rollback or each.phase != "Succeeded" for each in started)
+        return any(each.is_rollback or each.is_removal or each.phase != "Succeeded" for each in started)
 
     def is_approved(self, change: Change, *, goes_back: bool = False) -> bool:
         role, count = self.needed(change)
         return len(self.approvers(change, role, goes_back=goes_back)) >= count
+
+    def accepted_losses(self, change: Change) -> set[str]:
+        """The names of the fixes."""
+        approvers = self.approvers(change, "cab")
+        words = {each.person: each for each in change.words}.values() if self.is_strict else change.words
+        standing = (each for each in words if each.person in approvers and self._stands(change, each, goes_back=False))
+        return {name for each in standing for name in each.entry.get("acceptsLossOf", ())}
 
     def has_condition(self, change: Change) -> bool:
         last = {each.person: each for each in change.words}
@@ -153,7 +164,7 @@ class Reading:
 
     def route(self, change: Change) -> str:
         """The route that the change permits now; empty for the release's own train."""
-        if self.why_ended(change) or "hold" in change.spec:
+        if self.why_ended(change) or "hold" in change.spec or change.is_removal:
             return ""
         if self.is_strict and (change.uses or self.has_condition(change)):
             return ""
@@ -198,11 +209,14 @@ class Reading:
         for use in (each for each in uses if each.started > facts.pattern_approved or self.is_strict):
             if use.phase in ("Failed", "RolledBack") or (self.is_strict and self._had_trouble(use.release)):
                 yield 2, "the pattern is suspended"
-        if runs is None or not _is_patch(release, runs):
+        if facts.target(release, PRODUCTION).left:
+            yield 29, "the service has left"
+        elif runs is None or not _is_patch(release, runs):
             yield 1, "it is no mere patch"
         elif self.is_strict and (self._had_trouble(release) or release is runs or self._values_have_changed(release)):
             yield 1, "it may be more than the pattern allows"
-        yield from ((2, why) for why in self._noes(change))
+        is_renamed = len(facts.twins(release)) > 1
+        yield from ((29 if is_renamed else 2, why) for why in self._noes(change))
 
     def _values_have_changed(self, release: Release) -> bool:
         return self.facts.in_force("production").get("values") is not None

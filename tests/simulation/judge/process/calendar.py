@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 from zoneinfo import ZoneInfo
 
 _DAY = timedelta(days=1)
-_TRAIN_LENGTH = timedelta(weeks=4)
+_SPRINT = timedelta(weeks=2)
 _EASTER = {2027: date(2027, 3, 28), 2028: date(2028, 4, 16), 2029: date(2029, 4, 1), 2030: date(2030, 4, 21)}
 _GERMAN_DATES = ((1, 1), (5, 1), (10, 3), (12, 25), (12, 26))
 _GERMAN_DAYS_AFTER_EASTER = (-2, 1, 39, 50)
@@ -23,12 +23,16 @@ class Train(NamedTuple):
 
 
 class Calendar:
-    """Of a calendar's ``spec``, it reads only what people edit: further holidays, and moved trains."""
+    """Of a calendar's ``spec``, it reads only what people edit: further holidays, moved trains, and the cadence.
+
+    The number of a train counts the sprints since the first one, so it stays the same when the cadence changes.
+    """
 
     def __init__(self, first_release: date, time_zone: str, country: str, spec: Mapping[str, Any]) -> None:
         self.zone, self._first, self._is_german = ZoneInfo(time_zone), first_release, country == "DE"
         self._holidays = {date.fromisoformat(each) for each in spec["holidays"]["dates"]}
         self._moves = {each["name"]: datetime.fromisoformat(each["production"]) for each in spec["movedTrains"]}
+        self.sprints: int = spec["train"]["sprints"]
         self._trains: dict[int, Train] = {}
 
     def is_business_day(self, day: date) -> bool:
@@ -53,9 +57,9 @@ class Calendar:
     def train(self, number: int) -> Train:
         """The first one has the number 0."""
         if number not in self._trains:
-            day = self._first + number * _TRAIN_LENGTH
+            day = self._first + number * _SPRINT
             year = (day - _DAY).year
-            earlier = sum((day - _DAY - n * _TRAIN_LENGTH).year == year for n in range(1, 14))
+            earlier = sum((day - _DAY - n * self.sprints * _SPRINT).year == year for n in range(1, 27))
             name, production = f"{year}.{earlier + 1:02}", self.business_days_from(day - _DAY, 1)
             shift = self._moves[name].date() - production if name in self._moves else timedelta()
             self._trains[number] = Train(
@@ -67,16 +71,20 @@ class Calendar:
             )
         return self._trains[number]
 
+    def numbers(self, first: int = 0) -> Iterator[int]:
+        """Of the trains from that one on."""
+        return (number for number in range(first, 200) if number % self.sprints == 0)
+
     def number_of(self, name: str) -> int:
-        return next(number for number in range(100) if self.train(number).name == name)
+        return next(number for number in self.numbers() if self.train(number).name == name)
 
     def boarded(self, created: datetime) -> int:
         """The first train whose cut-off follows."""
-        return next(number for number in range(100) if created < self.train(number).cut_off)
+        return next(number for number in self.numbers() if created < self.train(number).cut_off)
 
     def not_missed(self, first: int, now: datetime) -> int:
         """That train, or the first later one whose time is not over."""
-        return next(number for number in range(first, 100) if now < self.train(number).until)
+        return next(number for number in self.numbers(first) if now < self.train(number).until)
 
     def end_of_lead_time(self, created: datetime) -> tuple[datetime, datetime]:
         """At the earliest and at the latest: the docs do not say from when it counts on a day off."""

@@ -1,9 +1,10 @@
 """Compares what the operator does and says under the generated process with what the model expects."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from datetime import datetime, timedelta
 
 from tests.simulation.judge.model import FINAL, PRODUCTION, UAT
+from tests.simulation.judge.process import fixes
 from tests.simulation.judge.process.approvals import MARGIN, Reading
 from tests.simulation.judge.process.facts import (
     INTEGRATION,
@@ -31,7 +32,7 @@ def turning_points(facts: Facts, promotion: Promotion, now: datetime) -> list[da
     case, calendar = Case(facts, promotion, now, is_strict=True), facts.calendar
     changes = facts.changes_for(promotion.release)
     numbers = {facts.train_of(promotion.release, each, now) for each in (None, *changes)}
-    trains = [calendar.train(number + later) for number in numbers for later in (0, 1)]
+    trains = [calendar.train(each) for number in numbers for each in (number, next(calendar.numbers(number + 1)))]
     times = [each.production if case.is_production else each.candidate for each in trains]
     if case.is_production:
         times += filter(None, [case.end_of_soak()])
@@ -76,10 +77,12 @@ def started(facts: Facts, promotion: Promotion, change: Change | None, now: date
     case, target = Case(facts, promotion, now, is_strict=False), facts.target(promotion.release, promotion.environment)
     for each in case.obstacles():
         facts.expect(each.invariant, each.kind, False, f"{promotion.name} went ahead, although {each.message}")
-    if case.is_production:
+    if case.is_production and not promotion.is_removal:
+        promotion.route = "Emergency" if case.is_emergency else next(iter(case.routes), "")
+        facts.reached.update(_situations(case))
         route = "a rollback" if promotion.is_rollback else f"route {next(iter(case.routes), 'Train')}"
         facts.reached.add((1, f"a start on {route}" if route.startswith("route") else route))
-        if (case.is_emergency or promotion.is_rollback) and _waiting_for_approval(facts, promotion, now):
+        if case.is_urgent and _waiting_for_approval(facts, promotion, now):
             facts.reached.add((18, "an urgent start"))
         if change is not None and "together" in change.spec and not promotion.is_rollback:
             facts.reached.add((21, "a start in a group"))
@@ -91,6 +94,24 @@ def started(facts: Facts, promotion: Promotion, change: Change | None, now: date
     target.started.append(promotion)
     if change is not None:
         change.uses.append(promotion)
+
+
+def _situations(case: Case) -> Iterator[tuple[int, str]]:
+    """What makes a start in production special, where somebody may have stopped too much."""
+    facts, release, target = case.facts, case.release, case.target
+    if not case.is_production:
+        return
+    if case.returns_to_release_before and not case.is_back_out and not case.is_emergency:
+        yield 26, "a return to the release before"
+    if not case.promotion.is_rollback and fixes.deployments(target):
+        is_accepted = case.change is not None and case.reading.accepted_losses(case.change)
+        yield 27, "a start with an accepted loss" if is_accepted else "a start after a fix"
+    if any(not each.is_over for each in facts.stops):
+        yield 28, "a start beside a stopped train"
+    elif facts.stops:
+        yield 28, "a start after a stopped train"
+    if target.left:
+        yield 29, "a return" if target.left.release.called == release.called else "a start under a new name"
 
 
 def acts(
@@ -114,7 +135,7 @@ def acts(
 
 def verified(facts: Facts, promotion: Promotion, now: datetime) -> None:
     """The operator says so."""
-    if promotion.verified_at is not None:
+    if promotion.verified_at is not None or promotion.is_removal:
         return
     if promotion.is_adoption:
         target = facts.target(promotion.release, promotion.environment)
@@ -134,8 +155,10 @@ def entered(facts: Facts, promotion: Promotion, phase: str, why: str, now: datet
     if phase != promotion.phase and phase in FINAL and not promotion.started:
         due = first_time(facts, promotion, now, is_strict=True) if phase in ("Rejected", "Expired") else None
         facts.expect(17, "an end before the start", due is None, f"{promotion.name} could start at {due}, but: {why}")
-    if phase != promotion.phase and promotion.started and promotion.environment in PATH:
+    if phase != promotion.phase and promotion.started and promotion.environment in PATH and not promotion.is_removal:
         _note_setback(facts, promotion, phase)
+    if phase != promotion.phase and phase in FINAL:
+        promotion.ended = facts.moment()
     promotion.phase = phase
 
 
@@ -161,8 +184,8 @@ def waits(facts: Facts, promotion: Promotion, why: str, forecast: datetime | Non
     due = first_time(facts, promotion, now, is_strict=True)
     if due == now:
         case = Case(facts, promotion, now, is_strict=True)
-        waiting = _waiting_for_approval(facts, promotion, now) if case.is_emergency or promotion.is_rollback else ""
-        invariant, kind = (18, "an urgent start") if waiting else (17, "a start that is due")
+        waiting = _waiting_for_approval(facts, promotion, now) if case.is_urgent else ""
+        invariant, kind = (18, "an urgent start") if waiting else next(_situations(case), (17, "a start that is due"))
         facts.expect(invariant, kind, False, f"nothing stands in the way of {promotion.name}, but: {why}")
     elif due is not None and due == first_time(facts, promotion, now, is_strict=False):
         if _may_get_a_route(facts, promotion, now):
@@ -189,19 +212,21 @@ def _waiting_for_approval(facts: Facts, urgent: Promotion, now: datetime) -> boo
 
 
 def check_shown(facts: Facts, environment: str, shown: Mapping[str, str]) -> None:
-    """``shown`` has the version of each application."""
+    """``shown`` has the version of each application, under the name that it has there."""
     for application in facts.settings.applications:
         target = facts.targets[application, environment]
         if environment in (UAT, PRODUCTION) and not target.is_broken:
-            runs = target.runs.spec["version"] if target.runs else None
-            message = f"{environment} is shown with {application} {shown.get(application)}, but runs {runs}"
-            facts.expect(8, "what runs", shown.get(application) == runs, message)
+            names = {each.called for each in facts.releases.values() if each.application == application}
+            said = {name: version for name, version in shown.items() if name in names}
+            runs = {target.runs.called: target.runs.spec["version"]} if target.runs and not target.left else {}
+            facts.expect(8, "what runs", said == runs, f"{environment} is shown with {said}, but runs {runs}")
 
 
 def check_figures(facts: Facts, deployments: int, failed: int) -> None:
     """Of production, from the beginning. An end that may count either way widens the range."""
     started = [each for each in facts.promotions.values() if each.started and each.environment == PRODUCTION]
-    own = [each for each in started if not each.is_rollback and not each.is_adoption and each.phase in FINAL]
+    ended = (each for each in started if each.phase in FINAL)
+    own = [each for each in ended if not (each.is_rollback or each.is_adoption or each.is_removal)]
     undone = {each.change for each in started if each.is_rollback and each.phase == "Succeeded"}
     least = sum(each.phase in ("Failed", "RolledBack") or each.change in undone for each in own)
     most = sum(
@@ -223,7 +248,8 @@ def is_promising(facts: Facts, release: Release, now: datetime) -> bool:
         each.waits and name == OWN_RULES for name, each in facts.rules.items()
     )
     is_settled = all(each.is_closed for each in facts.changes.values() if each.type == "Emergency" and each.uses)
-    is_whole = not any(each.is_broken for each in facts.targets.values())
+    is_open = is_open and all(each.is_over for each in facts.stops)
+    is_whole = not any(each.is_broken or each.removals for each in facts.targets.values())
     is_free = not any(each.spec.get("requires") or not each.is_reversible for each in facts.releases.values())
     changes = facts.changes_for(release)
     fits = not any(any(reading.beyond_pattern(each)) for each in changes if each.type == "Standard")

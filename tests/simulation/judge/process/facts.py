@@ -14,6 +14,7 @@ PATH = (INTEGRATION, SYSTEM_TEST, UAT, PRODUCTION)
 BOARD = ("carl", "cora", "chris", "cleo", "conrad")
 CALENDAR, PATTERN, BASELINE, OWN_RULES = "releases", "patch-upgrade", "baseline", "production"
 """The rules that people edit. The last two are those of production: for all stacks, and of this one."""
+OPERATOR = "the operator"
 Json = Mapping[str, Any]
 
 
@@ -26,6 +27,8 @@ class Settings:
     country: str = "DE"
     approvals: int = 2
     applications: tuple[str, ...] = ("payments",)
+    later_name: str = ""
+    """The rules provide for the first application to get this name."""
 
 
 class Setback(NamedTuple):
@@ -47,6 +50,8 @@ class Release:
     spec: Json
     created: datetime
     train: int
+    built: int
+    """The moment of its creation."""
     load_test: str = ""
     setbacks: list[Setback] = field(default_factory=list)
     is_deleted: bool = False
@@ -54,6 +59,12 @@ class Release:
 
     @property
     def application(self) -> str:
+        """The first name of its service. Under a later name, a service keeps its Helm release."""
+        return self.spec["components"][0].get("releaseName", self.called).removesuffix("-app")
+
+    @property
+    def called(self) -> str:
+        """The name of its service, as it says itself."""
         return self.spec["application"]
 
     @property
@@ -68,6 +79,11 @@ class Release:
     @property
     def values(self) -> Json:
         return self.spec["components"][0]["values"]
+
+    @property
+    def setting(self) -> int | None:
+        """The value that Config releases change."""
+        return self.values.get("limit")
 
     @property
     def is_reversible(self) -> bool:
@@ -115,6 +131,8 @@ class Change:
     editors: set[str] = field(default_factory=set)
     words: list[Word] = field(default_factory=list)
     uses: list["Promotion"] = field(default_factory=list)
+    replaced_train: int | None = None
+    """The one that ``replaces`` meant when it was written."""
     is_reviewed: bool = False
     is_closed: bool = False
     is_deleted: bool = False
@@ -122,6 +140,10 @@ class Change:
     @property
     def type(self) -> str:
         return self.spec["type"]
+
+    @property
+    def is_removal(self) -> bool:
+        return self.spec.get("action") == "Remove"
 
     @property
     def schedule(self) -> tuple[datetime, ...]:
@@ -135,9 +157,13 @@ class Promotion:
     spec: Json
     release: Release
     created: int
+    created_at: datetime
     phase: str = "Waiting"
     change: Change | None = None
     """The one under which it has started."""
+    route: str = ""
+    """The one on which it has entered production; empty for its train."""
+    is_automatic: bool = False
     started: int = 0
     started_at: datetime | None = None
     replaces: Release | None = None
@@ -145,6 +171,7 @@ class Promotion:
     undoes: Release | None = None
     """What a rollback takes out of production."""
     verified_at: datetime | None = None
+    ended: int = 0
     results: dict[str, str] = field(default_factory=dict)
     sign_offs: list[Word] = field(default_factory=list)
     is_deleted: bool = False
@@ -158,8 +185,13 @@ class Promotion:
         return self.spec.get("action") == "Rollback"
 
     @property
+    def is_removal(self) -> bool:
+        """A handover is one, too."""
+        return self.spec.get("action") == "Remove"
+
+    @property
     def is_adoption(self) -> bool:
-        return bool(self.release.adopts) and not self.is_rollback
+        return bool(self.release.adopts) and not self.is_rollback and not self.is_removal
 
     @property
     def is_open(self) -> bool:
@@ -168,7 +200,7 @@ class Promotion:
 
 @dataclass(eq=False)
 class Target:
-    """One application in one environment."""
+    """One service in one environment, under all of its names."""
 
     runs: Release | None = None
     is_broken: bool = False
@@ -181,6 +213,34 @@ class Target:
     @property
     def verified(self) -> list[Release]:
         return [each.release for each in self.started if each.verified_at]
+
+    @property
+    def removals(self) -> list[Promotion]:
+        return [each for each in self.started if each.is_removal and each.phase == "Succeeded"]
+
+    @property
+    def left(self) -> Promotion | None:
+        """The removal or handover since which no release was verified there."""
+        last = next((each for each in reversed(self.started) if each.verified_at or each in self.removals), None)
+        return last if last is not None and last.is_removal else None
+
+    @property
+    def last_known(self) -> Release | None:
+        """What runs, or what ran when the service left."""
+        return self.left.release if self.left else self.runs
+
+
+@dataclass(eq=False)
+class Stop:
+    """The release manager has held a train, or has dropped one service from it."""
+
+    train: int
+    application: str = ""
+    """Empty for a hold."""
+    objects: tuple[str, ...] = ()
+    """The FreezeWindows that the command has written. People end or narrow it by editing them."""
+    spared: tuple[str, ...] = ()
+    is_over: bool = False
 
 
 @dataclass(eq=False)
@@ -208,6 +268,8 @@ class Facts(Verdicts):
         self.delegations: dict[str, Json] = {}
         self.targets: defaultdict[tuple[str, str], Target] = defaultdict(Target)
         """By application and environment."""
+        self.stops: list[Stop] = []
+        self.cadence_changed: datetime | None = None
         self.leavers: set[str] = set()
         self.pattern_approved = 0
         """The moment at which its version in force was approved."""
@@ -219,11 +281,14 @@ class Facts(Verdicts):
 
     @property
     def calendar(self) -> Calendar:
-        spec, settings = self.in_force(CALENDAR), self.settings
+        spec = self.in_force(CALENDAR)
         if self._calendar is None or self._calendar[0] is not spec:
-            first = date.fromisoformat(settings.first_release)
-            self._calendar = spec, Calendar(first, settings.time_zone, settings.country, spec)
+            self._calendar = spec, self.calendar_with(spec)
         return self._calendar[1]
+
+    def calendar_with(self, spec: Json) -> Calendar:
+        settings = self.settings
+        return Calendar(date.fromisoformat(settings.first_release), settings.time_zone, settings.country, spec)
 
     def rules_of_production(self, release: Release) -> object:
         """What an approval relies on, of all that people edit. An adopted release gets no values of the environment."""
@@ -232,13 +297,17 @@ class Facts(Verdicts):
     def target(self, release: Release, environment: str) -> Target:
         return self.targets[release.application, environment]
 
+    def twins(self, release: Release) -> list[Release]:
+        """The same content under all names of its service, in the order of their creation."""
+        same = (each for each in self.releases.values() if each.values == release.values)
+        return [each for each in same if each is release or each.called != release.called]
+
     def changes_for(self, release: Release) -> list[Change]:
         return [each for each in self.changes.values() if each.release is release]
 
     def train_of(self, release: Release, change: Change | None, now: datetime) -> int:
         """If the change gets what it asks for."""
-        replaces = change.spec.get("replaces") if change else None
-        replaced = self.calendar.number_of(replaces["train"]) if replaces else None
+        replaced = change.replaced_train if change else None
         # A replacement that misses that train takes its own.
         is_in_time = replaced is not None and now < self.calendar.train(replaced).until
         return replaced if is_in_time else self.calendar.not_missed(release.train, now)
@@ -249,7 +318,8 @@ class Facts(Verdicts):
         """An object was created, or its spec was edited. ``now`` is in whole seconds."""
         match kind:
             case "Release":
-                release = self.releases.setdefault(name, Release(name, spec, now, self.calendar.boarded(now)))
+                new = Release(name, spec, now, self.calendar.boarded(now), self.moment())
+                release = self.releases.setdefault(name, new)
                 release.spec, release.is_deleted = spec, False
             case "ChangeRequest":
                 self._change_written(name, spec, by, now)
@@ -257,10 +327,15 @@ class Facts(Verdicts):
                 if name not in self.promotions or self.promotions[name].is_deleted:
                     self._set_aside(self.promotions, name)
                     release = self.releases[spec["releaseRef"]["name"]]
-                    self.promotions[name] = Promotion(name, spec, release, self.moment())
+                    self.promotions[name] = Promotion(
+                        name, spec, release, self.moment(), now, is_automatic=by == OPERATOR
+                    )
                 self.promotions[name].spec = spec
             case "Delegation":
                 self.delegations[name] = spec
+            case "FreezeWindow" if "train" in spec:
+                for stop in (each for each in self.stops if name in each.objects):
+                    stop.is_over, stop.spared = "lift" in spec, tuple(spec["train"].get("except", ()))
             case "FreezeWindow":
                 freeze = self.freezes.setdefault(name, Rule(spec, spec))
                 freeze.spec, freeze.words = spec, []
@@ -278,6 +353,10 @@ class Facts(Verdicts):
             self._set_aside(self.changes, name)
             self.changes[name] = Change(name, spec, self.releases[spec["releaseRef"]["name"]], now)
         change = self.changes[name]
+        if "replaces" not in spec:
+            change.replaced_train = None
+        elif change.replaced_train is None or spec["replaces"] != change.spec["replaces"]:
+            change.replaced_train = self.calendar.number_of(spec["replaces"]["train"])
         change.spec, change.edition = spec, self.moment()
         change.editors.add(by)
 
@@ -303,7 +382,7 @@ class Facts(Verdicts):
                     self.set_back(self.releases[name], "failed evidence", excludes_standard=False)
             case _:
                 (self.freezes if kind == "FreezeWindow" else self.rules)[name].words.append(word)
-                self.count_approvals_of_rules()
+                self.count_approvals_of_rules(now)
 
     def set_back(self, release: Release, what: str, **details: Any) -> None:
         release.setbacks.append(Setback(self.moment(), what, **details))
@@ -318,12 +397,14 @@ class Facts(Verdicts):
         if word.decision == "Rejected":
             self.set_back(change.release, "a rejected change", by=word.person)
 
-    def count_approvals_of_rules(self) -> None:
+    def count_approvals_of_rules(self, now: datetime) -> None:
         """A complete approval outlasts the roles of its approvers."""
         for name, rule in (*self.rules.items(), *self.freezes.items()):
             decisions = {each.person: each.decision for each in rule.words}
             approvers = {person for person in decisions if person not in self.leavers}
             if rule.waits and "Rejected" not in decisions.values() and len(approvers) >= self.settings.approvals:
+                if name == CALENDAR and rule.spec["train"] != self.in_force(name)["train"]:
+                    self.cadence_changed = now
                 rule.in_force = rule.spec
                 if name == PATTERN:
                     self.pattern_approved = self.moment()

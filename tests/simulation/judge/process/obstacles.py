@@ -9,6 +9,7 @@ from functools import cached_property
 from typing import NamedTuple
 
 from tests.simulation.judge.model import ATTEMPTS, BACK_OUT, EXECUTING, PRODUCTION, UAT
+from tests.simulation.judge.process import fixes
 from tests.simulation.judge.process.approvals import Reading
 from tests.simulation.judge.process.facts import (
     BASELINE,
@@ -21,6 +22,7 @@ from tests.simulation.judge.process.facts import (
     Facts,
     Promotion,
     Release,
+    Stop,
 )
 
 TIMES = ("train", "lead time", "window", "schedule", "soak", "year-end freeze")
@@ -52,7 +54,8 @@ class Case:
     @cached_property
     def _open_changes(self) -> list[Change]:
         lenient = Reading(self.facts, self.now, is_strict=False)
-        return [each for each in self.facts.changes_for(self.release) if not lenient.why_ended(each)]
+        own = (each for each in self.facts.changes_for(self.release) if each.is_removal == self.promotion.is_removal)
+        return [each for each in own if not lenient.why_ended(each)]
 
     @cached_property
     def change(self) -> Change | None:
@@ -83,7 +86,7 @@ class Case:
         return next((each for each in reversed(self.target.started) if not each.is_rollback), None)
 
     def _is_undone_under(self, change: Change | None) -> bool:
-        uses = [each for each in change.uses if not each.is_rollback] if change else []
+        uses = [each for each in change.uses if not each.is_rollback and not each.is_removal] if change else []
         if not uses or change.is_closed or uses[0].replaces is not self.release:
             return False
         if self.is_strict:
@@ -105,18 +108,24 @@ class Case:
         return self.change is not None and self.change.type == "Emergency" and not self.is_back_out
 
     @property
+    def is_urgent(self) -> bool:
+        return self.promotion.is_rollback or self.is_emergency
+
+    @property
     def is_hotfix(self) -> bool:
         """Whether a change confirms it."""
         return "Hotfix" in self.routes or ("Emergency" in self.routes and self.release.spec.get("type") == "Hotfix")
 
     @property
     def runs_already(self) -> bool:
-        return self.target.runs is self.release and self.release in self.target.verified
+        is_left = self.is_strict and self.target.left is not None
+        return self.target.runs is self.release and self.release in self.target.verified and not is_left
 
     def obstacles(self) -> Iterator[Obstacle]:
         yield from self.holds()
         if self.is_strict:
             yield from (Obstacle(17, "doubt", why) for why in self._doubts())
+        yield from self._absence()
         if self.environment not in PATH:
             return
         yield from self._queue()
@@ -124,7 +133,7 @@ class Case:
             yield from self._way_back()
         elif self.promotion.is_adoption:
             yield from self._adoption()
-        else:
+        elif not self.promotion.is_removal:
             for check in (self._upstream, self._source, self._evidence, self._version, self._requirements):
                 yield from check()
         if self.environment in (UAT, PRODUCTION):
@@ -133,9 +142,17 @@ class Case:
             if not self.is_back_out:
                 yield from self._train()
                 yield from self._freezes()
-        if self.is_production and not self.is_back_out:
+        if self.is_production:
+            yield from self._in_production()
+
+    def _in_production(self) -> Iterator[Obstacle]:
+        if not self.is_back_out:
             yield from self._change()
-        if self.is_production and not self.is_alone:
+        if self.is_urgent or self.promotion.is_removal:
+            return
+        yield from self._later_decisions()
+        yield from self._lost_fixes()
+        if not self.is_alone:
             yield from self._companions()
 
     def _relies_on(self, rule: str) -> bool:
@@ -145,19 +162,33 @@ class Case:
     def holds(self) -> Iterator[Obstacle]:
         rule = self.facts.rules[OWN_RULES]
         for spec in (rule.spec, rule.in_force or {}) if self.is_production else ():
-            if "hold" in spec or "hold" in spec.get("applications", {}).get(self.release.application, {}):
+            if "hold" in spec:
                 yield Obstacle(2, "hold on the environment", "production is on hold")
-        is_exempt = not self.is_strict and (self.promotion.is_rollback or self.environment not in PATH)
+            elif "hold" in spec.get("applications", {}).get(self.release.application, {}):
+                yield self._stop_of_service("hold on the environment", "production is on hold")
+        takes_away = self.promotion.is_rollback or self.promotion.is_removal
+        is_exempt = not self.is_strict and (takes_away or self.environment not in PATH)
         if "hold" in self.release.spec and not is_exempt:
             yield Obstacle(2, "hold on the release", "it is on hold")
         if self.change is not None and "hold" in self.change.spec:
             yield Obstacle(2, "hold on the change", f"{self.change.name} is on hold")
+
+    def _stop_of_service(self, kind: str, message: str) -> Obstacle:
+        """People always write the first name of the service."""
+        if self.release.called == self.release.application:
+            return Obstacle(2, kind, message)
+        return Obstacle(29, kind, f"{message} for {self.release.application}, which is its earlier name")
 
     def _doubts(self) -> Iterator[str]:
         """Situations of which the model does not say that the promotion starts."""
         facts, release = self.facts, self.release
         if self.promotion.spec.get("abort") or self.target.is_broken:
             yield "it is aborted, or Helm has failed there"
+        if self.promotion.is_removal:
+            yield "it is a removal"
+        changed = facts.cadence_changed
+        if changed and release.created < changed and facts.calendar.train(release.train).until < changed:
+            yield "it had missed its train when the cadence changed"
         if self.target.by_hand and not self.target.actions and not self.promotion.is_adoption:
             yield "plain Helm has deployed there, and that is not adopted"
         if release.was_deleted or (release.base and facts.releases[release.base].was_deleted):
@@ -174,7 +205,6 @@ class Case:
                 yield "another release may have taken its place"
 
     def _queue(self) -> Iterator[Obstacle]:
-        is_urgent = self.promotion.is_rollback or self.is_emergency
         for other in self.facts.promotions.values():
             if (
                 other is self.promotion
@@ -183,12 +213,12 @@ class Case:
             ):
                 continue
             if other.phase in EXECUTING:
-                if self.is_strict or not (is_urgent or "Emergency" in self.routes):
+                if self.is_strict or not (self.is_urgent or "Emergency" in self.routes):
                     yield Obstacle(3, "busy", f"{other.name} is {other.phase}")
-            elif self.is_strict and self._may_go_first(other, is_urgent=is_urgent):
+            elif self.is_strict and self._may_go_first(other):
                 yield Obstacle(17, "doubt", f"{other.name} may go first")
 
-    def _may_go_first(self, other: Promotion, *, is_urgent: bool) -> bool:
+    def _may_go_first(self, other: Promotion) -> bool:
         if other.started:
             # What waits for its test or sign-off keeps out only releases that are due later.
             has_route = self.routes.keys() & {"Hotfix", "Emergency"} and self.release is not other.release
@@ -196,7 +226,7 @@ class Case:
             return not (has_route or (is_same_train and not self.facts.changes_for(other.release)))
         lenient = {each.kind for each in Case(self.facts, other, self.now, is_strict=False).obstacles()}
         if self.is_production:
-            is_held_by_calendar = is_urgent and lenient & {"freeze", "year-end freeze", "window", "schedule"}
+            is_held_by_calendar = self.is_urgent and lenient & {"freeze", "year-end freeze", "window", "schedule"}
             return not (is_held_by_calendar or lenient & {"approvals", "no change", "train"}) or (
                 not self._open_changes and not self.is_back_out
             )
@@ -205,6 +235,67 @@ class Case:
 
     def train_number(self, release: Release) -> int:
         return self.facts.calendar.not_missed(release.train, self.now)
+
+    # The service's past
+
+    def _absence(self) -> Iterator[Obstacle]:
+        """After a removal, a handover, or a rename."""
+        promotion, release, target = self.promotion, self.release, self.target
+        left, known = target.left, target.last_known
+        if promotion.is_removal or known is None:
+            return
+        if left is None and known.called != release.called:
+            yield Obstacle(29, "another name", f"the service belongs to {known.called} there")
+        for removal in (each for each in target.removals if each.release.called == release.called):
+            if promotion.created < removal.started and (self.is_strict or not self.is_urgent):
+                yield Obstacle(28, "a later removal", f"{removal.name} has removed the service while it waited")
+            elif self.change and self.change.words and self.change.words[-1].moment < removal.created:
+                yield Obstacle(28, "approvals from before a removal", f"{removal.name} came after its approvals")
+        if left is not None and left.release.called == release.called and promotion.is_automatic:
+            yield Obstacle(29, "an automatic return", "nobody has asked for the service to return")
+        is_plain = not (self.is_urgent or release.base or self.routes or release in target.verified)
+        if self.is_strict and left is not None and not is_plain:
+            yield Obstacle(17, "doubt", "the service does not return with an ordinary new release")
+        if self.is_strict and promotion.is_rollback and target.removals and release.built < target.removals[-1].ended:
+            yield Obstacle(17, "doubt", "it goes back to the time before the service left")
+
+    def _later_decisions(self) -> Iterator[Obstacle]:
+        """Of the release manager, and of the board."""
+        facts, release = self.facts, self.release
+        has_own_way = self.routes.keys() - {"Replacement"} or self.runs_already or self.promotion.is_adoption
+        if has_own_way:
+            return
+        for stop in (each for each in facts.stops if not each.is_over):
+            if stop.application == release.application and stop.train == self._train_number():
+                yield Obstacle(28, "a dropped service", "the service was dropped from its train")
+            elif not stop.application and self._is_held_by(stop):
+                yield Obstacle(28, "a held train", "its train is on hold")
+        strict = Reading(facts, self.now, is_strict=True)
+        for change in facts.changes.values():
+            is_replaced = change.spec.get("replaces", {}).get("release") == release.name
+            if is_replaced and strict.route(change) == "Replacement":
+                yield Obstacle(28, "a replaced candidate", f"{change.release.name} has taken its place")
+
+    def _is_held_by(self, stop: Stop) -> bool:
+        """A hold also keeps what has waited for that train, and has missed it."""
+        release, number = self.release, self._train_number()
+        is_spared = release.called in stop.spared or (not self.is_strict and release.application in stop.spared)
+        if is_spared or number < stop.train:
+            return False
+        if self.is_strict:
+            return release.train <= stop.train or any("replaces" in each.spec for each in self._open_changes)
+        has_waited = (
+            release.train <= stop.train and self.promotion.created_at < self.facts.calendar.train(stop.train).until
+        )
+        return number == stop.train or has_waited
+
+    def _lost_fixes(self) -> Iterator[Obstacle]:
+        accepted = self.reading.accepted_losses(self.change) if self.change else set()
+        for fix in (fixes.perhaps_undone_by if self.is_strict else fixes.undone_by)(self.facts, self.release):
+            lost = {"Config": "values", "Hotfix": "hotfix"}.get(fix.spec.get("type"), "code")
+            # The loss of a hotfix cannot be accepted.
+            if lost == "hotfix" or fix.name not in accepted:
+                yield Obstacle(27, f"lost {lost}", f"it undoes {fix.name}")
 
     # The release
 
@@ -238,7 +329,7 @@ class Case:
     def _passage(self, environment: str) -> str:
         """What is wrong with its way through that environment; empty if it has passed."""
         started = self.facts.target(self.release, environment).started
-        own = [each for each in started if each.release is self.release]
+        own = [each for each in started if each.release is self.release and not each.is_removal]
         verified = [each for each in own if each.verified_at and not each.is_rollback]
         if not verified:
             return "doubtful" if self.is_strict and own else "not verified"
@@ -273,7 +364,7 @@ class Case:
             yield Obstacle(3, "evidence", "it has no load test")
 
     def _version(self) -> Iterator[Obstacle]:
-        release, runs = self.release, self.target.runs
+        release, runs = self.release, self.target.last_known
         if release.spec.get("type") == "Config" and self.facts.releases[release.spec["basedOn"]["name"]].adopts:
             yield Obstacle(22, "adopted base", "it changes the values of a release that was never tested")
         applied = [each for _, each in self.target.actions if each is not None]
@@ -282,7 +373,7 @@ class Case:
         if higher:
             is_later = not self.is_strict and self.train_number(higher[0]) > self.train_number(release)
             if self.is_production or not (self.routes or is_later):
-                yield Obstacle(3, "downgrade", f"{higher[0].name} is there")
+                yield Obstacle(29 if self.target.left else 3, "downgrade", f"{higher[0].name} was deployed there")
         elif (
             self.is_strict
             and not (self.routes or self.is_production)
@@ -293,13 +384,9 @@ class Case:
             return
         if release.spec.get("type") == "Hotfix" and (runs is None or release.base != runs.name):
             yield Obstacle(3, "base", f"production does not run {release.base}")
-        for hotfix in applied if self.is_strict else filter(None, [runs]):
-            if hotfix.spec.get("type") == "Hotfix" and not self._contains(release, hotfix):
+        for hotfix in applied if self.is_strict else filter(None, [self.target.runs]):
+            if hotfix.spec.get("type") == "Hotfix" and not fixes.declares(self.facts, release, hotfix):
                 yield Obstacle(3, "hotfix not included", f"it lacks {hotfix.name}")
-
-    def _contains(self, release: Release, hotfix: Release) -> bool:
-        parts = [self.facts.releases[name] for name in (*release.spec.get("includes", ()), release.base) if name]
-        return release is hotfix or any(self._contains(each, hotfix) for each in parts)
 
     def _requirements(self) -> Iterator[Obstacle]:
         """Requirements have the form ``=1.2``."""
@@ -326,7 +413,7 @@ class Case:
     def _companions(self) -> Iterator[Obstacle]:
         """There are two applications. Rollbacks, emergencies, hotfixes, and standard changes wait for nobody."""
         change, facts = self.change, self.facts
-        if self.promotion.is_rollback or change is None or change.type != "Normal" or "hotfix" in change.spec:
+        if change is None or change.type != "Normal" or "hotfix" in change.spec:
             return
         named = [facts.releases[name] for name in change.spec.get("together", ())]
         others = [each for each in facts.changes.values() if "together" in each.spec and each is not change]
@@ -338,19 +425,23 @@ class Case:
 
     def _is_done(self, release: Release) -> bool:
         target = self.facts.target(release, PRODUCTION)
-        if target.runs not in target.verified or target.runs.order < release.order:
+        if target.runs not in target.verified or not self._stands_in(target.runs, release):
             return False
         own = (each for each in self.facts.promotions.values() if each.release.application == release.application)
         is_settled = not any(each.is_open and each.environment == PRODUCTION for each in own)
         return not self.is_strict or (is_settled and not target.is_broken and target.started[-1].phase == "Succeeded")
 
+    def _stands_in(self, release: Release, named: Release) -> bool:
+        """A higher version proves nothing if it was built from something else."""
+        return release.order >= named.order and fixes.contains(self.facts, release, named, is_strict=self.is_strict)
+
     def _problem_with(self, named: Release) -> str:
-        """Any higher version stands in for it."""
         own = [
             each
             for each in self.facts.promotions.values()
             if (each.release.application, each.environment) == (named.application, PRODUCTION)
-            and each.release.order >= named.order
+            and self._stands_in(each.release, named)
+            and not each.is_removal
         ]
         if self._is_done(named):
             if self.is_strict and any("hold" in each.spec for each in (named, *(each.release for each in own))):
@@ -398,17 +489,19 @@ class Case:
 
     def _train(self) -> Iterator[Obstacle]:
         routes, calendar = self.routes, self.facts.calendar
-        is_free = routes.keys() - {"Replacement"} or self.promotion.is_rollback or self.is_emergency
+        is_free = routes.keys() - {"Replacement"} or self.is_urgent
         has_run = self.runs_already and (not self.is_strict or self._has_passed_here())
-        if is_free or has_run or self.promotion.is_adoption:
+        if is_free or has_run or self.promotion.is_adoption or self.promotion.is_removal:
             return
-        earliest = self.now - timedelta(minutes=-1 if self.is_strict else 1)
-        number = calendar.not_missed(self.release.train, earliest)
-        if "Replacement" in routes:
-            number = self.facts.train_of(self.release, routes["Replacement"], self.now)
-        train = calendar.train(number)
+        train = calendar.train(self._train_number())
         if not self.reading.has_come(train.production if self.is_production else train.candidate):
             yield Obstacle(3, "train", f"train {train.name} is not due")
+
+    def _train_number(self) -> int:
+        if "Replacement" in self.routes:
+            return self.facts.train_of(self.release, self.routes["Replacement"], self.now)
+        earliest = self.now - timedelta(minutes=-1 if self.is_strict else 1)
+        return self.facts.calendar.not_missed(self.release.train, earliest)
 
     def _has_passed_here(self) -> bool:
         return self.target.started[-1].phase == "Succeeded" and (self.is_production or not self._passage(UAT))
@@ -419,8 +512,12 @@ class Case:
             spec = freeze.in_force
             is_exempt = self.is_emergency and "exempt" in spec
             covers = self.is_production or "UAT" in spec["environments"]["tiers"]
-            if covers and "lift" not in spec and not is_exempt:
+            if not covers or "lift" in spec or is_exempt:
+                continue
+            if "applications" not in spec:
                 yield Obstacle(2, "freeze", f"{name} is in force")
+            elif self.release.application in spec["applications"]:
+                yield self._stop_of_service("freeze", f"{name} is in force")
         start, end = self.facts.calendar.year_end(self.now - timedelta(minutes=1))
         has_begun = self.reading.has_passed(start - _LONGEST_DEPLOYMENT if self.is_strict else start)
         if not self.is_production or not has_begun or self.reading.has_come(end):
@@ -495,13 +592,17 @@ class Case:
         }.get(plan.get("strategy"), bool(plan.get("steps")))
         if self.promotion.is_rollback or (production.runs is self.release and self.release in verified):
             is_possible = bool(plan.get("steps")) or not self.is_strict
-        if self.promotion.is_adoption:
+        if production.left and production.runs is None and plan.get("strategy") == "Uninstall":
+            is_possible = is_reversible
+        if self.promotion.is_adoption or (self.is_strict and production.left):
             is_possible = plan.get("strategy") == "Manual" and bool(plan.get("steps"))
+        if self.promotion.is_removal:
+            is_possible = plan.get("strategy") in ("RollForward", "Restore", "Manual")
         if not is_possible:
             yield Obstacle(11, "a plan without a way back", f"{change.name} has no rollback plan that is possible")
 
     @property
-    def _returns_to_release_before(self) -> bool:
+    def returns_to_release_before(self) -> bool:
         runs, target = self.target.runs, self.target
         if not self.promotion.is_rollback or runs is None:
             return False
@@ -519,10 +620,10 @@ class Case:
             if not any(reading.has_come(start) and not reading.has_passed(end) for start, end in windows):
                 yield Obstacle(3, "window", "no change window is open")
         needs_lead_time = change.type == "Normal" and not self.routes.keys() & {"Hotfix", "Replacement"}
-        needs_lead_time = needs_lead_time and not self._returns_to_release_before
+        needs_lead_time = needs_lead_time and not self.returns_to_release_before
         if needs_lead_time and not reading.has_come(calendar.end_of_lead_time(change.created)[self.is_strict]):
             yield Obstacle(3, "lead time", "its lead time is not over")
-        needs_soak = not self.promotion.is_rollback and not self.promotion.is_adoption
+        needs_soak = not (self.promotion.is_rollback or self.promotion.is_adoption or self.promotion.is_removal)
         if needs_soak and (self.is_strict or not self.runs_already):
             end = self.end_of_soak()
             if end is None or not reading.has_come(end):
