@@ -37,7 +37,7 @@ def test_a_rollback_without_a_change_gives_the_command_that_raises_one() -> None
 
 @pytest.mark.parametrize(
     ("spec", "command"),
-    [({}, "change edit chg-1042 --hotfix DEFECT"), ({"hotfix": {"defect": "PAY-1"}}, "why chg-1042")],
+    [({}, "change cancel chg-1042 --reason WHY"), ({"hotfix": {"defect": "PAY-1"}}, "why chg-1042")],
 )
 def test_a_fix_that_has_a_change_is_not_told_to_raise_another_one(spec: dict[str, Any], command: str) -> None:
     raised = change()

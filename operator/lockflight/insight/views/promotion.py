@@ -285,7 +285,10 @@ def _step_for_open_change(promotion: Promotion, changes: Iterable[ChangeRequest]
     change = min(unused, key=lambda each: (each.spec.hotfix is None, each.metadata.name))
     spec, name = change.spec, change.metadata.name
     if spec.type is ChangeType.NORMAL and spec.hotfix is None and spec.replaces is None:
-        return f"if it is a hotfix, say so in its change: lockflight -n {{stack}} change edit {name} --hotfix DEFECT"
+        return (
+            f"change {name} does not call it a hotfix; if it is one, first cancel that change: "
+            f"lockflight -n {{stack}} change cancel {name} --reason WHY"
+        )
     return f"see what its change lacks: lockflight -n {{stack}} why {name}"
 
 
