@@ -6,6 +6,7 @@ import pytest
 
 from lockflight.api.fixes import MAX_FIXED_VALUES
 from tests.workflow.reviews import GitWorld
+from tests.workflow.terminal import run_as
 from tests.workflow.world import PRODUCTION, ROOT, FakeWorld
 
 BOARD = {"normal": {"approvals": [{"role": "cab", "count": 1}]}}
@@ -185,3 +186,22 @@ async def test_a_fix_follows_its_service_through_a_rename(running: FakeWorld) ->
     await live(running, await shop("1.1.0", instant=False))
     assert [each["application"] for each in (await running.status("Environment", "production"))["fixes"]] == ["shop"]
     assert [each["fix"] for each in (await running.status("ChangeRequest", f"chg-{early}"))["undoes"]] == [fix]
+
+
+async def test_a_rollback_that_was_approved_before_a_fix_needs_its_loss_accepted(running: FakeWorld) -> None:
+    await live(running, await running.release("1.1.0"))
+    await running.change("back", "payments-1.0.0", "Manual")
+    await running.settle()
+    await running.approve("back")
+    fix = await running.release("1.1.1", type="Hotfix", basedOn={"name": "payments-1.1.0"})
+    await live(running, fix, is_emergency=True)
+
+    await running.promote(
+        "payments-1.0.0", "production", name="back", action="Rollback", changeRequestRef={"name": "back"}
+    )
+    await running.settle()
+    assert await running.gate("back", "RollbackPlan") == "FixNotIncluded"
+
+    assert (await run_as(running, "alice", ["approve", "back", "--accept-loss", fix], running.stack)).exit_code == 0
+    await running.settle()
+    assert await running.running("production") == {"app": "1.0.0"}

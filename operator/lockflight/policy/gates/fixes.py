@@ -1,10 +1,12 @@
 """The part of gate Version for tier Production: no fix is undone unseen."""
 
+from collections.abc import Sequence
 from datetime import datetime
 from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.common import Tier
+from lockflight.api.fixes import UndoneFix
 from lockflight.api.promotion import Phase, WaitingFor
 from lockflight.policy.changes.fixes.acceptance import undone_fixes
 from lockflight.policy.environments.urgency import is_emergency
@@ -36,10 +38,7 @@ def with_fixes(otherwise: Verdict, inputs: GateInput, now: datetime) -> Verdict:
     if any(each.refused for each in undone):
         closed = waiting if _outlasts_hotfix(inputs.snapshot) else denied
         return closed(reasons.HOTFIX_NOT_INCLUDED, message)
-    fixes = ", ".join(each.fix for each in undone if each.roles)
-    role = next(role for each in undone for role in each.roles or ())
-    decision = WaitingFor(who=role, what=f"accept the loss of {fixes}, unless the team replaces the release"[:1024])
-    return waiting(reasons.FIX_NOT_INCLUDED, message, waiting_for=[decision])
+    return _awaiting_acceptance(undone, message)
 
 
 def _outlasts_hotfix(s: Snapshot) -> bool:
@@ -47,6 +46,20 @@ def _outlasts_hotfix(s: Snapshot) -> bool:
     is_urgent = s.change is not None and is_emergency(s.change)
     status = s.promotion.status
     return bool(status.gates) and status.phase in (Phase.WAITING, Phase.ON_HOLD) and not is_urgent
+
+
+def unaccepted_losses(inputs: GateInput, now: datetime) -> Verdict | None:
+    """For a rollback, which gate Version does not judge: a closed verdict if it is older than a fix that it undoes."""
+    undone = undone_fixes(inputs.snapshot, now)
+    message = describe_blocking(inputs.release, undone, inputs.snapshot.change)
+    return _awaiting_acceptance(undone, message) if message else None
+
+
+def _awaiting_acceptance(undone: Sequence[UndoneFix], message: str) -> Verdict:
+    fixes = ", ".join(each.fix for each in undone if each.roles)
+    role = next(role for each in undone for role in each.roles or ())
+    decision = WaitingFor(who=role, what=f"accept the loss of {fixes}, unless the team replaces the release"[:1024])
+    return waiting(reasons.FIX_NOT_INCLUDED, message, waiting_for=[decision])
 
 
 def _running_without_release(inputs: GateInput) -> str | None:

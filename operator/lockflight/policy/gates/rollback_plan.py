@@ -9,6 +9,7 @@ from lockflight.policy.changes.back_out import back_out, is_covered
 from lockflight.policy.changes.strategies import refuse_strategy, reversal_of
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.way_back import way_back
+from lockflight.policy.gates.fixes import unaccepted_losses
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.plan import Plan
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, not_applicable, passed, waiting
@@ -18,7 +19,7 @@ from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/rollbackplan.md."""
     if inputs.rollback:
-        blocked = _blocked_rollback(inputs, now)
+        blocked = _blocked_rollback(inputs, now) or unaccepted_losses(inputs, now)
         if blocked is not None or inputs.effective.spec.change_control is None or is_covered(inputs.snapshot, now):
             return blocked or passed("everything that was applied since then can be rolled back")
     if inputs.removal and (permission := back_out(inputs.snapshot, now)) is not None:

@@ -23,15 +23,26 @@ def undone_fixes(s: Snapshot, now: datetime) -> tuple[UndoneFix, ...]:
     release, effective = s.release, s.effective
     if release is None or effective is None or s.promotion.spec.action is Action.REMOVE or s.adopts:
         return ()
-    losses = undone_by(release, fixes_of(s), s.releases_by_name, effective.name, effective.spec)
+    record = fixes_of(s)
+    losses = undone_by(release, record, s.releases_by_name, effective.name, effective.spec)
     change = s.change if s.change is not None and s.change.spec.release == release.metadata.name else None
     accepted = _accepted(s, change, accepting_roles(effective), now) if losses and change else {}
     is_urgent = change is not None and is_emergency(change)
     stack = s.stack if s.bulk_change is not None else None
-    return judge_losses(losses, release.metadata.name, effective, accepted, is_emergency=is_urgent, bulk_stack=stack)
+    raised_at = change.metadata.creation_timestamp if change is not None else None
+    is_overtaken = record is not None and raised_at is not None and raised_at < record.at
+    return judge_losses(
+        losses,
+        release.metadata.name,
+        effective,
+        accepted,
+        is_emergency=is_urgent,
+        bulk_stack=stack,
+        is_overtaken=is_overtaken,
+    )
 
 
-def judge_losses(
+def judge_losses(  # noqa: PLR0913
     losses: Iterable[Loss],
     release: str,
     effective: EffectiveEnvironment,
@@ -39,8 +50,12 @@ def judge_losses(
     *,
     is_emergency: bool = False,
     bulk_stack: str | None = None,
+    is_overtaken: bool = False,
 ) -> tuple[UndoneFix, ...]:
-    """Which of the losses hold the release back. ``accepted`` says who has accepted the loss of which fix."""
+    """Which of the losses hold the release back. ``accepted`` says who has accepted the loss of which fix.
+
+    ``is_overtaken``: something was deployed after its change was raised, so whoever approved a rollback may not know.
+    """
 
     def named(name: str) -> str:
         return qualified_name(bulk_stack, name) if bulk_stack else name
@@ -48,7 +63,7 @@ def judge_losses(
     def judged(loss: Loss) -> UndoneFix:
         # An emergency is held to the rule for hotfixes only while production's release is that hotfix.
         is_refused = loss.is_undeclared_hotfix and not (is_emergency and loss.fix.included_by)
-        needs_decision = not (is_refused or is_emergency or loss.is_rollback)
+        needs_decision = not (is_refused or is_emergency or (loss.is_rollback and not is_overtaken))
         person = accepted.get(named(loss.fix.release)) if needs_decision else None
         return UndoneFix(
             environment=named(effective.name),
