@@ -1,5 +1,6 @@
 """What has to hold in every cell. The right answers come from the live objects, never from Lockflight."""
 
+import re
 from pathlib import Path
 
 from tests.pasts.actions import ACTIONS, Done, has_succeeded
@@ -7,6 +8,9 @@ from tests.pasts.pasts import PASTS, service_with
 from tests.pasts.people import WAYS, People, RefusedError
 from tests.pasts.service import DATABASE, ENVIRONMENTS, IMAGE, Deployed, Objects, Service, database_of, image_of
 from tests.workflow.reader import recommended_in
+
+_NOTHING_RUNS = re.compile(r"-|→|\S+ (rejected|rolled back)")
+"""The board then shows at most the version that is coming, or has tried to."""
 
 
 async def check_cell(past: str, action: str, way: str, folder: Path) -> None:
@@ -63,8 +67,9 @@ async def _check_what_runs(service: Service) -> None:
         is_production = environment == "production"
         objects = service.production() if is_production else service.objects_in(service.target(environment))
         workloads = [fields for fields in objects.values() if IMAGE in fields]
-        version = line[heading.index(environment.upper()) :].split()[0].removesuffix("?")
-        expected = [] if version == "-" else [(image_of(version), database_of(environment))]
+        cell = line[heading.index(environment.upper()) :]
+        version = cell.split()[0].removesuffix("?")
+        expected = [] if _NOTHING_RUNS.match(cell) else [(image_of(version), database_of(environment))]
         assert [(each[IMAGE], each[DATABASE]) for each in workloads] == expected, f"{environment}: {line}"
 
 

@@ -109,7 +109,9 @@ class ByCommand(People):
         return release, self.newest("ChangeRequest")
 
     async def promote(self, release, environment):
-        await self.run(f"promote {release} --env {environment}")
+        said = await self.run(f"promote {release} --env {environment}")
+        if environment == "production" and "nothing to deploy" in said:
+            raise RefusedError(said)
 
     async def back_out(self, change, route, strategy, earlier):
         application = self.service.application

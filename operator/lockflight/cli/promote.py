@@ -94,7 +94,10 @@ def note_next_step(app: App, promotion: Promotion) -> None:
 
 def _nothing_to_deploy(promotion: Promotion) -> str:
     release, environment = promotion.spec.release_ref.name, promotion.spec.environment_ref.name
-    return f"nothing to deploy: {release} runs in {environment} since promotion {promotion.metadata.name} succeeded"
+    message = f"nothing to deploy: {release} runs in {environment} since promotion {promotion.metadata.name} succeeded"
+    if promotion.status.adoption:
+        message += "; it was adopted, so new values of the environment only come with a new version"
+    return message
 
 
 def _repeat_if_changed(app: App, deployed: Promotion, change: str | None) -> str:
