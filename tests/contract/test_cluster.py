@@ -204,6 +204,13 @@ async def test_a_list_contains_one_kind_and_namespace(world: World) -> None:
     assert await world.port.list("Environment", here) == ()
 
 
+async def test_a_stream_is_ordered_by_name(world: World) -> None:
+    namespace = world.namespace()
+    for name in ("a-10", "a-02-01", "a-02"):
+        await created(world, namespace, name)
+    assert [o.metadata.name async for o in world.port.stream("FreezeWindow", namespace)] == ["a-02", "a-02-01", "a-10"]
+
+
 async def test_a_status_patch_merges_and_null_removes(world: World) -> None:
     namespace = world.namespace()
     made = await created(world, namespace)

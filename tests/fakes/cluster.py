@@ -3,7 +3,7 @@
 import itertools
 import uuid
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any, cast
@@ -149,18 +149,20 @@ class FakeCluster:
         return self._parsed(raw) if raw is not None else None
 
     async def list(self, kind: str, namespace: str | None = None, selector: str = "") -> Sequence[AnyObject]:
+        return tuple([obj async for obj in self.stream(kind, namespace, selector)])
+
+    async def stream(self, kind: str, namespace: str | None = None, selector: str = "") -> AsyncIterator[AnyObject]:
         self._check_request("list", kind, namespace or "", "")
-        found: list[AnyObject] = []
         key, _, value = selector.partition("=")
         for (_, where, _), raw in sorted(item for item in self._objects.items() if item[0][0] == kind):
             if selector and (raw["metadata"].get("labels") or {}).get(key) != value:
                 continue
             if namespace in (None, where):
                 try:
-                    found.append(self._parsed(raw))
+                    obj = self._parsed(raw)
                 except ValidationError:
                     continue
-        return tuple(found)
+                yield obj
 
     async def create(self, obj: Mapping[str, Any]) -> AnyObject | None:
         raw = _raw(obj)

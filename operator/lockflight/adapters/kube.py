@@ -78,15 +78,21 @@ class KubeCluster:
             if await read_versions(self._client, path) == versions:
                 return known
             self._large_lists.pop(path, None)
-        objects: list[AnyObject] = []
-        async for item in self._client.all_items(path, {"labelSelector": selector} if selector else {}):
-            try:
-                objects.append(_parsed(kind, item))
-            except ValidationError:
-                self.on_unreadable(kind, item)
+        objects = [obj async for obj in self.stream(kind, namespace, selector)]
         if not selector and sum(len(o.status.targets) for o in objects if isinstance(o, Environment)) >= _MANY_TARGETS:
             self._large_lists[path] = tuple(objects)
         return tuple(objects)
+
+    async def stream(self, kind: str, namespace: str | None = None, selector: str = "") -> AsyncIterator[AnyObject]:
+        """The same objects, as their pages arrive."""
+        query = {"labelSelector": selector} if selector else {}
+        async for item in self._client.all_items(_object_path(kind, namespace), query):
+            try:
+                obj = _parsed(kind, item)
+            except ValidationError:
+                self.on_unreadable(kind, item)
+            else:
+                yield obj
 
     async def create(self, obj: Mapping[str, Any]) -> AnyObject | None:
         """Create a Lockflight object; None if the name already exists. Raises PortError."""

@@ -12,7 +12,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.removals import recorded_options
-from lockflight.policy.audit.archive import latest_link
+from lockflight.policy.audit.archive import link_of
 from lockflight.policy.audit.chain import PERSON, REPRESENTED_PERSON, AuditEntry, Finding, Flaw, Head, identity
 from lockflight.policy.records import change_entries, ended_at, promotion_entries
 from lockflight.policy.terms.plan import HelmStatus, Revision, short_digest
@@ -77,6 +77,7 @@ class _RecordedState:
 
     applied: dict[str, AuditRecord] = field(default_factory=dict)
     """By UID of the promotion."""
+    started_at: dict[str, datetime] = field(default_factory=dict)
     ended: set[str] = field(default_factory=set)
     accounted: dict[_HelmReleaseKey, int] = field(default_factory=dict)
     """The highest recorded revision of each Helm release."""
@@ -117,38 +118,71 @@ def compare(records: Sequence[AuditRecord], observed: ActualState) -> tuple[Find
     Ignores everything from before the first record. If the first records are only in the archive, also ignores what
     had ended by then. Raises ValueError if a record does not say what was archived.
     """
-    if not records:
-        return tuple(_unrecorded(_RecordedState(), observed, None))
-    first_record_at, recorded = min(r.spec.instant for r in records), _recorded_state(records)
-    first, link = first_record_at, latest_link(records) if records[0].spec.sequence > 1 else None
-    if link is not None:
-        first, recorded.kept = link.began, link.identities
-        removed = (each for environment in observed.environments for each in environment.status.removed_targets or ())
-        for handover in (each for each in removed if each.removed_at < first_record_at):
-            for kept in handover.kept_running or ():
-                recorded.away.setdefault((handover.namespace, kept.helm_release), []).append(
-                    (handover.removed_at, None)
-                )
-    return (
-        *_unrecorded(recorded, observed, first_record_at),
-        *_missing(recorded, observed),
-        *_objects(recorded, observed, first_record_at, first),
-    )
-
-
-def _recorded_state(records: Iterable[AuditRecord]) -> _RecordedState:
-    recorded = _RecordedState()
+    comparison = ChainComparison(observed)
     for record in records:
+        comparison.add(record)
+    return comparison.findings()
+
+
+class ChainComparison:
+    """The same as ``compare``, one record at a time. It keeps only the records that a finding can name."""
+
+    def __init__(self, observed: ActualState) -> None:
+        self._observed = observed
+        self._has_objects = bool(observed.promotions or observed.changes)
+        self._in_helm = {each.revision.promotion_uid for each in observed.deployed}
+        self._recorded = _RecordedState()
+        self._first_sequence = 0
+        self._first_record_at: datetime | None = None
+        self._link: AuditRecordSpec | None = None
+
+    @property
+    def has_records(self) -> bool:
+        """Whether any record was added."""
+        return self._first_record_at is not None
+
+    def add(self, record: AuditRecord) -> None:
+        """Take in the next record of the chain."""
         spec = record.spec
-        recorded.sealed[identity(spec.subject.uid, spec.action, spec.key)] = record
-        if spec.action is AuditAction.DRIFT_CORRECTED:
-            _note_correction(recorded, spec)
-        if spec.action is AuditAction.RESTORED:
-            for lost in spec.facts.get("lost") or ():
-                recorded.last.pop((str(lost.get("namespace")), str(lost.get("helmRelease"))), None)
-        if spec.subject.kind == "Promotion":
-            _note_promotion(recorded, record)
-    return recorded
+        self._first_sequence = self._first_sequence or spec.sequence
+        self._first_record_at = min(self._first_record_at or spec.instant, spec.instant)
+        if spec.action in (AuditAction.ARCHIVED, AuditAction.IMPORTED):
+            self._link = spec
+        _note_record(self._recorded, record)
+        if self._has_objects:
+            self._recorded.sealed[identity(spec.subject.uid, spec.action, spec.key)] = record
+        elif spec.action is AuditAction.FINISHED and spec.subject.uid not in self._in_helm:
+            self._recorded.applied.pop(spec.subject.uid, None)
+
+    def findings(self) -> tuple[Finding, ...]:
+        """The differences, after the last record was added. Raises ValueError like ``compare``."""
+        recorded, observed, first_record_at = self._recorded, self._observed, self._first_record_at
+        if first_record_at is None:
+            return tuple(_unrecorded(recorded, observed, None))
+        first, link = first_record_at, link_of(self._link) if self._link and self._first_sequence > 1 else None
+        if link is not None:
+            first, recorded.kept = link.began, link.identities
+            removed = (each for place in observed.environments for each in place.status.removed_targets or ())
+            for handover in (each for each in removed if each.removed_at < first_record_at):
+                for kept in handover.kept_running or ():
+                    periods = recorded.away.setdefault((handover.namespace, kept.helm_release), [])
+                    periods.append((handover.removed_at, None))
+        return (
+            *_unrecorded(recorded, observed, first_record_at),
+            *_missing(recorded, observed),
+            *_objects(recorded, observed, first_record_at, first),
+        )
+
+
+def _note_record(recorded: _RecordedState, record: AuditRecord) -> None:
+    spec = record.spec
+    if spec.action is AuditAction.DRIFT_CORRECTED:
+        _note_correction(recorded, spec)
+    if spec.action is AuditAction.RESTORED:
+        for lost in spec.facts.get("lost") or ():
+            recorded.last.pop((str(lost.get("namespace")), str(lost.get("helmRelease"))), None)
+    if spec.subject.kind == "Promotion":
+        _note_promotion(recorded, record)
 
 
 def _note_correction(recorded: _RecordedState, spec: AuditRecordSpec) -> None:
@@ -166,6 +200,7 @@ def _note_promotion(recorded: _RecordedState, record: AuditRecord) -> None:
     spec = record.spec
     if spec.action is AuditAction.APPLIED:
         recorded.applied[spec.subject.uid] = record
+        recorded.started_at[spec.subject.uid] = spec.instant
         # In an environment with several clusters, it can go on after it was verified in one of them.
         recorded.ended.discard(spec.subject.uid)
         for name in spec.facts.get("removes") or ():
@@ -188,8 +223,7 @@ def _note_handover(recorded: _RecordedState, end: AuditRecordSpec, helm_release:
     """A handover begins, or a deployment has ended one."""
     if end.action is not AuditAction.VERIFIED and end.facts.get("phase") != Phase.SUCCEEDED:
         return
-    start = recorded.applied.get(end.subject.uid)
-    at, periods = (start.spec if start else end).instant, recorded.away.get(helm_release, [])
+    at, periods = recorded.started_at.get(end.subject.uid, end.instant), recorded.away.get(helm_release, [])
     if recorded_options(end.facts).keep_running:
         recorded.last.pop(helm_release, None)
         recorded.away[helm_release] = [*periods, (at, None)]
@@ -437,4 +471,7 @@ class FirstDeployments:
 
 def namespaces_in_use(records: Iterable[AuditRecord]) -> frozenset[str]:
     """The namespaces in which something runs, according to the records."""
-    return frozenset(namespace for namespace, _ in _recorded_state(records).last)
+    recorded = _RecordedState()
+    for record in records:
+        _note_record(recorded, record)
+    return frozenset(namespace for namespace, _ in recorded.last)

@@ -1,6 +1,6 @@
 """The Kubernetes API: Lockflight's own objects on the hub, target namespaces, and admission policies."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from datetime import timedelta
@@ -26,6 +26,10 @@ class Hub(Protocol):
 
         ``selector`` is a label with its value, such as ``lockflight.dev/stack=payments``.
         """
+        ...
+
+    def stream(self, kind: str, namespace: str | None = None, selector: str = "") -> AsyncIterator[AnyObject]:
+        """The same objects, ordered by name within a namespace. Only one page of them is in memory at a time."""
         ...
 
     async def create(self, obj: Mapping[str, Any]) -> AnyObject | None:

@@ -247,17 +247,41 @@ def records_to_archive(records: Sequence[AuditRecord], before: datetime) -> tupl
     return tuple(takewhile(lambda record: record.spec.instant < before, records[:-1]))
 
 
+@dataclass(slots=True)
+class ChainSummary:
+    """What an Archived record needs to know of all records of a chain in the cluster, without holding them."""
+
+    link: ArchiveLink | None = None
+    releases: ReleaseRecords = field(default_factory=ReleaseRecords)
+    last_about: dict[str, int] = field(default_factory=dict)
+    """By UID of a subject: the number of its last record."""
+
+    def add(self, spec: AuditRecordSpec) -> None:
+        """Take in the next record. Raises ValueError if it is an invalid link."""
+        self.link = link_of(spec) or self.link
+        self.releases.add(spec)
+        self.last_about[spec.subject.uid] = spec.sequence
+
+
 def archived_entry(
-    records: Sequence[AuditRecord], leaves: Sequence[AuditRecord], living: Mapping[str, datetime | None]
+    records: Sequence[AuditRecord],
+    leaves: Sequence[AuditRecord],
+    living: Mapping[str, datetime | None],
+    summary: ChainSummary | None = None,
 ) -> AuditEntry:
     """The audit entry to seal before the records ``leaves`` are removed from the cluster.
 
-    ``living`` are the objects in the cluster by UID, with their end time. Raises TooMuchKeptError, and
-    ValueError if an earlier link is invalid.
+    ``living`` are the objects in the cluster by UID, with their end time. With a ``summary`` of all records,
+    ``records`` only has to reach the first one that stays. Raises TooMuchKeptError, and ValueError if an earlier link
+    is invalid.
     """
-    link, last_leaving, remaining = latest_link(records), leaves[-1], records[len(leaves) :]
+    if summary is None:
+        summary = ChainSummary()
+        for record in records:
+            summary.add(record.spec)
+    link, last_leaving = summary.link, leaves[-1]
     rules = _rules(link, leaves)
-    kept = _identities_to_keep(link, leaves, remaining, living, rules)
+    kept = _identities_to_keep(summary, leaves, records[len(leaves)].spec, living, rules)
     count = sum(map(len, kept.values()))
     if count > MOST_KEPT:
         msg = f"{count} entries about open objects would have to be kept, but at most {MOST_KEPT} are possible"
@@ -274,7 +298,7 @@ def archived_entry(
         },
         "rules": [{name: getattr(rule, name) for name in SealedRule.__slots__} for rule in rules],
     }
-    if releases := ReleaseRecords(record.spec for record in records).link(last_leaving.spec.sequence):
+    if releases := summary.releases.link(last_leaving.spec.sequence):
         facts["releases"] = releases
     hold = link.hold if link else LegalHold()
     for record in leaves:
@@ -286,20 +310,19 @@ def archived_entry(
 
 
 def _identities_to_keep(
-    link: ArchiveLink | None,
+    summary: ChainSummary,
     leaves: Sequence[AuditRecord],
-    remaining: Sequence[AuditRecord],
+    first_kept: AuditRecordSpec,
     living: Mapping[str, datetime | None],
     rules: Sequence[SealedRule],
 ) -> dict[str, set[bytes]]:
     """By UID of the objects that stay: their archived entries, which must not be sealed again."""
-    first_kept_at = remaining[0].spec.instant
-    remaining_uids = {record.spec.subject.uid for record in remaining}
-    current_rules = {rule.sequence for rule in rules}
+    link, current_rules = summary.link, {rule.sequence for rule in rules}
 
     def stays(uid: str) -> bool:
         ended = living.get(uid)
-        return uid in remaining_uids or (uid in living and (ended is None or ended >= first_kept_at))
+        has_later_record = summary.last_about.get(uid, 0) >= first_kept.sequence
+        return has_later_record or (uid in living and (ended is None or ended >= first_kept.instant))
 
     kept = {uid: set(identities) for uid, identities in (link.kept if link else {}).items() if stays(uid)}
     for record in leaves:

@@ -1,9 +1,10 @@
 """A backup as it is stored in the archive: all objects and the ends of all audit chains, signed by the operator."""
 
 import base64
+import io
 import json
 import zlib
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any, Final, overload
@@ -26,18 +27,30 @@ DIGEST_KEY: Final = "secretsDigest"
 
 
 class Serialized(Sequence[Manifest]):
-    """Objects that are kept as JSON, and parsed on access. All those of a large hub would not fit into memory."""
+    """Objects that are kept as compressed JSON, and parsed on access. Those of a large hub would not fit otherwise."""
 
     def __init__(self, manifests: Sequence[Manifest] = ()) -> None:
-        self.texts: list[bytes] = []
+        self._compressed: list[bytes] = []
         self.extend(manifests)
+
+    @property
+    def texts(self) -> list[bytes]:
+        """The JSON of all objects at once."""
+        return list(self.each_text())
+
+    def each_text(self) -> Iterator[bytes]:
+        """The JSON of one object after the other."""
+        return map(zlib.decompress, self._compressed)
 
     def extend(self, manifests: Sequence[Manifest]) -> None:
         """Add objects at the end."""
-        self.texts += manifests.texts if isinstance(manifests, Serialized) else map(_compact, manifests)
+        if isinstance(manifests, Serialized):
+            self._compressed += manifests._compressed  # noqa: SLF001
+        else:
+            self._compressed += (zlib.compress(_compact(each), zlib.Z_BEST_SPEED) for each in manifests)
 
     def __len__(self) -> int:
-        return len(self.texts)
+        return len(self._compressed)
 
     @overload
     def __getitem__(self, index: int) -> Manifest: ...
@@ -45,8 +58,8 @@ class Serialized(Sequence[Manifest]):
     def __getitem__(self, index: slice) -> Sequence[Manifest]: ...
     def __getitem__(self, index: int | slice) -> Manifest | Sequence[Manifest]:
         if isinstance(index, slice):
-            return [json.loads(text) for text in self.texts[index]]
-        manifest: Manifest = json.loads(self.texts[index])
+            return [self[each] for each in range(len(self))[index]]
+        manifest: Manifest = json.loads(zlib.decompress(self._compressed[index]))
         return manifest
 
 
@@ -113,12 +126,18 @@ def pack(backup: Backup, sign: Callable[[bytes], bytes]) -> bytes:
             "chartValues": dict(backup.chart_values),
         }
     )
-    separated = [part for text in Serialized(backup.objects).texts for part in (b",", text)][1:]
-    parts = [head.removesuffix(b"}"), b',"objects":[', *separated, b"]}"]
-    if sum(map(len, parts)) + _SIGNATURE_BYTES > MAX_BYTES:
+    # The signature covers the content as a whole, so that has to be in memory, but only once.
+    buffer = io.BytesIO()
+    buffer.write(head.removesuffix(b"}") + b',"objects":[')
+    for index, text in enumerate(Serialized(backup.objects).each_text()):
+        buffer.write(b"," + text if index else text)
+        if buffer.tell() > MAX_BYTES:
+            break
+    buffer.write(b"]}")
+    if buffer.tell() + _SIGNATURE_BYTES > MAX_BYTES:
         msg = f"the objects take more than {MAX_BYTES >> 20} MiB: lower retention.objectDays in the operator's chart"
         raise BackupError(msg)
-    content, writer = b"".join(parts), zlib.compressobj(wbits=_GZIP)
+    content, writer = buffer.getvalue(), zlib.compressobj(wbits=_GZIP)
     return writer.compress(content) + writer.compress(b"\n" + base64.b64encode(sign(content)) + b"\n") + writer.flush()
 
 

@@ -17,7 +17,7 @@ import structlog
 from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditRecord, record_name
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import Condition, condition, merge
+from lockflight.api.common import STACK_LABEL, Condition, condition, merge
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import LIVING
 from lockflight.api.promotion import Promotion
@@ -26,6 +26,7 @@ from lockflight.api.restored import server_uid
 from lockflight.policy.audit.archive import (
     ALL_STACKS,
     BrokenChainError,
+    ChainSummary,
     TrailOrders,
     archived_entry,
     imported_entry,
@@ -45,12 +46,15 @@ from lockflight.policy.records import FinishedObjects, ended_at
 from lockflight.ports.audit import Archive, ChainStore, Checkpoints, Span
 from lockflight.ports.errors import PortError, TamperedError
 from lockflight.workflow.audit import trail
+from lockflight.workflow.audit.reading import stream_records
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.status import write_status
 
 log = structlog.get_logger()
 _SLACK: Final = timedelta(days=1)
 """Records are deleted once a day, because each time the whole chain is listed."""
+_MAX_LEAVING: Final = 2_000
+"""How many records of a stack leave the cluster in one round. They are in memory at once."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -191,7 +195,7 @@ class Archiver:
         if legal_hold is not None:
             log.info("audit records are kept because of a legal hold", stack=stack, held=legal_hold)
             return
-        records = await self._records(stack)
+        records, summary = await self._first_records(stack)
         leaves = records_to_archive(records, now - self.retention.cluster)
         # An earlier process may have stopped after recording the deletion, but before it was complete.
         archived = [record for record in leaves if record.spec.sequence <= link]
@@ -200,7 +204,7 @@ class Archiver:
             return
         await self._check_archived(stack, leaves)
         if not archived:
-            await self.trail.seal(stack, archived_entry(records, leaves, self._end_times()))
+            await self.trail.seal(stack, archived_entry(records, leaves, self._end_times(), summary))
         for record in leaves:
             meta = record.metadata
             await self.deps.hub.remove("AuditRecord", meta.namespace, meta.name, meta.uid)
@@ -271,10 +275,15 @@ class Archiver:
             raise BrokenChainError(msg)
         return record
 
-    async def _records(self, stack: str) -> Sequence[AuditRecord]:
-        objects = await self.deps.hub.list("AuditRecord", self.deps.options.root_namespace)
-        records = [record for record in objects if isinstance(record, AuditRecord) and record.spec.stack == stack]
-        return sorted(records, key=lambda record: record.spec.sequence)
+    async def _first_records(self, stack: str) -> tuple[Sequence[AuditRecord], ChainSummary]:
+        """As many records as can leave in one round and one more, with a summary of all."""
+        first: list[AuditRecord] = []
+        summary = ChainSummary()
+        async for record in stream_records(self.deps.hub, self.deps.options.root_namespace, f"{STACK_LABEL}={stack}"):
+            summary.add(record.spec)
+            if len(first) <= _MAX_LEAVING:
+                first.append(record)
+        return first, summary
 
     def _end_times(self) -> Mapping[str, datetime | None]:
         """By UID of every object in the cluster: when it ended."""

@@ -8,13 +8,13 @@ from typing import Final
 import structlog
 
 from lockflight.api.address import cluster_of
-from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL
 from lockflight.api.environment import Environment
 from lockflight.policy.audit.chain import Finding
-from lockflight.policy.record_comparison import ActualState, Deployed, compare, comparison_entry
+from lockflight.policy.record_comparison import ActualState, ChainComparison, Deployed, comparison_entry
 from lockflight.ports.audit import ChainStore, Span
 from lockflight.ports.errors import PortError, RefusedError, UnreachableError
+from lockflight.workflow.audit.reading import stream_records
 from lockflight.workflow.runtime.deps import Deps
 
 log = structlog.get_logger()
@@ -88,12 +88,12 @@ class RecordComparer:
 
     async def _compare(self, stack: str, *, due: bool) -> None:
         head = (await self.trail.spans())[stack].head
-        findings, observed, records = await self._findings(stack)
+        findings, observed, has_records = await self._findings(stack)
         first, before = findings, observed
         if findings:
             # A deployment between reading Helm's storage and the records looks like a difference, but not twice.
             head = (await self.trail.spans())[stack].head
-            findings, observed, records = await self._findings(stack)
+            findings, observed, has_records = await self._findings(stack)
         confirmed = [finding for finding in findings if finding in first]
         # What was read only once was not compared: nothing in it could be confirmed.
         unread = {**before.unread, **observed.unread}
@@ -104,18 +104,18 @@ class RecordComparer:
         if unread:
             self._incomplete[stack] = _Incomplete(self.deps.clock.now(), frozenset(unread))
             log.warning("could not compare all namespaces with the audit trail", stack=stack, unread=unread)
-        if records and (due or previous is None or previous.unread != unread.keys()):
+        if has_records and (due or previous is None or previous.unread != unread.keys()):
             entry = comparison_entry(stack, head, observed, confirmed, self.deps.clock.now())
             await self.trail.seal(stack, entry)
 
-    async def _findings(self, stack: str) -> tuple[Sequence[Finding], ActualState, Sequence[AuditRecord]]:
+    async def _findings(self, stack: str) -> tuple[Sequence[Finding], ActualState, bool]:
+        """The differences, what is in Helm's storage, and whether the stack has records."""
         # Read the records last: those of a deployment are written before Helm starts.
         observed = await self._observed(stack)
-        root, selector = self.deps.options.root_namespace, f"{STACK_LABEL}={stack}"
-        listed = await self.deps.hub.list("AuditRecord", root, selector)
-        audit_records = [record for record in listed if isinstance(record, AuditRecord)]
-        records = sorted(audit_records, key=lambda record: record.spec.sequence)
-        return compare(records, observed), observed, records
+        comparison = ChainComparison(observed)
+        async for record in stream_records(self.deps.hub, self.deps.options.root_namespace, f"{STACK_LABEL}={stack}"):
+            comparison.add(record)
+        return comparison.findings(), observed, comparison.has_records
 
     async def _observed(self, stack: str) -> ActualState:
         """What is in Helm's storage. A namespace that cannot be read does not affect the others."""

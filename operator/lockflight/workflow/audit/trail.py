@@ -14,7 +14,6 @@ from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from operator import attrgetter
 from typing import Any
 
 from lockflight.api.auditrecord import ACTION_LABEL, AuditAction, AuditRecord, AuditRecordSpec, record_name
@@ -69,6 +68,7 @@ from lockflight.ports.audit import Archive, Span
 from lockflight.ports.errors import PortError, UnreachableError
 from lockflight.ports.kubernetes import Hub
 from lockflight.ports.operator import Clock
+from lockflight.workflow.audit.reading import stream_records
 from lockflight.workflow.audit.release_record import seal_adverse_events, seal_events_of_promotion
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Key, key_of
@@ -309,10 +309,8 @@ class AuditTrail:
 
     async def _read(self) -> dict[str, _Chain]:
         chains: dict[str, _Chain] = {}
-        records = await self._hub.list("AuditRecord", self._root)
-        for spec in sorted(
-            (each.spec for each in records if isinstance(each, AuditRecord)), key=attrgetter("sequence")
-        ):
+        async for record in stream_records(self._hub, self._root):
+            spec = record.spec
             if spec.stack not in chains:
                 chains[spec.stack] = _Chain(genesis(spec.stack))
             await self._note_unreadable_before(spec, chains[spec.stack])

@@ -37,6 +37,7 @@ from lockflight.policy.backup.format import (
 from lockflight.policy.backup.orders import LATEST
 from lockflight.ports.audit import Archive, ChainStore, Span, read_archive, stacks_in_archive
 from lockflight.ports.backup import Manifests, SigningKey
+from lockflight.workflow.audit.reading import stream_records
 from lockflight.workflow.runtime.deps import Deps
 
 _LOCKED_FOR: Final = timedelta(days=35)
@@ -143,8 +144,7 @@ class BackupStore:
             for stack in await stacks_in_archive(self.archive)
         }
         # A snapshot of etcd can have records that were not archived yet.
-        listed = await self.deps.hub.list("AuditRecord", self.deps.options.root_namespace)
-        for record in sorted((r for r in listed if isinstance(r, AuditRecord)), key=lambda r: r.spec.sequence):
+        async for record in stream_records(self.deps.hub, self.deps.options.root_namespace):
             chain = chains.setdefault(record.spec.stack, [])
             if record.spec.sequence > len(chain):
                 chain.append(record)

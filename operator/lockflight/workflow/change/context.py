@@ -1,17 +1,18 @@
 """Give the plans of a change their context, without voiding approvals from before there was one."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 
 from pydantic import ValidationError
 
-from lockflight.api.auditrecord import ACTION_LABEL, AuditAction, AuditRecord, AuditRecordSpec
+from lockflight.api.auditrecord import ACTION_LABEL, AuditAction, AuditRecordSpec
 from lockflight.api.changerequest import ChangePlan, ChangeRequest
 from lockflight.api.environment import Environment, EnvironmentSpec
 from lockflight.policy.approvals.context import context_digest, with_added_rules
 from lockflight.policy.changes.change import current_uses
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.workflow.audit.reading import stream_records
 from lockflight.workflow.runtime.deps import Deps
 
 
@@ -50,17 +51,18 @@ async def _rules_when_approved(
     if environment is None or not (was_edited and change.status.approvals):
         return effective.spec
     version = change.metadata.uid, change.metadata.generation, change.status.plan_digest
-    approvals = (
-        spec
-        for spec in await records_of(deps, AuditAction.APPROVED)
-        if (spec.subject.uid, spec.facts.get("generation"), spec.facts.get("planDigest")) == version
+    approvals = await records_of(
+        deps,
+        AuditAction.APPROVED,
+        lambda spec: (spec.subject.uid, spec.facts.get("generation"), spec.facts.get("planDigest")) == version,
     )
-    first = next(approvals, None)
+    first = next(iter(approvals), None)
     if first is None:
         return effective.spec
+    rules = {each.metadata.uid for each in (environment, baseline) if each is not None}
     earlier = {
         spec.subject.uid: spec.facts["spec"]
-        for spec in await records_of(deps, AuditAction.RULES_CHANGED)
+        for spec in await records_of(deps, AuditAction.RULES_CHANGED, lambda spec: spec.subject.uid in rules)
         if "spec" in spec.facts
         and (spec.sequence < first.sequence if spec.stack == first.stack else spec.at <= first.at)
     }
@@ -73,7 +75,9 @@ async def _rules_when_approved(
     return merge_baseline(as_approved(environment), baseline and as_approved(baseline), ()).spec
 
 
-async def records_of(deps: Deps, action: AuditAction) -> list[AuditRecordSpec]:
-    """The records in the cluster with this action, by their number. Raises PortError."""
-    records = await deps.hub.list("AuditRecord", deps.options.root_namespace, f"{ACTION_LABEL}={action}")
-    return sorted((each.spec for each in records if isinstance(each, AuditRecord)), key=lambda spec: spec.sequence)
+async def records_of(
+    deps: Deps, action: AuditAction, is_needed: Callable[[AuditRecordSpec], bool] = lambda _: True
+) -> list[AuditRecordSpec]:
+    """The records in the cluster with this action that are needed, by their number. Raises PortError."""
+    records = stream_records(deps.hub, deps.options.root_namespace, f"{ACTION_LABEL}={action}")
+    return sorted([each.spec async for each in records if is_needed(each.spec)], key=lambda spec: spec.sequence)

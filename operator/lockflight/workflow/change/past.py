@@ -95,9 +95,10 @@ async def _recorded_events(deps: Deps, change: ChangeRequest, releases: Sequence
             subject = rejection_subject(release, environment, name)
             if (marker := await deps.audit.rule(subject.kind, subject.namespace, subject.name)) is None:
                 continue
-            refusals = await records_of(deps, AuditAction.REFUSED) if refusals is None else refusals
+            if refusals is None:
+                refusals = await records_of(deps, AuditAction.REFUSED, lambda spec: spec.subject.kind == change.kind)
             chains = stack, deps.options.root_namespace
-            of_changes = [each for each in refusals if each.subject.kind == change.kind and each.stack in chains]
+            of_changes = [each for each in refusals if each.stack in chains]
             events += recorded_rejections(release, marker.spec, of_changes, change.status.plan_digest)
     return events
 
