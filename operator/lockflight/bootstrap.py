@@ -43,9 +43,10 @@ from lockflight.api.common import Tier
 from lockflight.api.git_servers import describe_git_servers
 from lockflight.api.kinds import AnyObject
 from lockflight.handlers import kopf_runtime, watch
-from lockflight.handlers.controller import Enqueuer, reconcile, urgency
+from lockflight.handlers.controller import Enqueuer, reconcile
 from lockflight.handlers.health import Http, Vitals
 from lockflight.handlers.kopf_runtime import Watches
+from lockflight.handlers.priority import RESTING, rank
 from lockflight.handlers.watch import Intake, Resync
 from lockflight.policy.analysis.servers import DEFAULT_DELAY, describe_servers
 from lockflight.policy.backup.format import DIGEST_KEY
@@ -244,7 +245,8 @@ async def operator(
             concurrency=settings.reconcile_concurrency,
             failed=partial(_failed, metrics),
             group=lambda key: key.namespace,
-            order=partial(urgency, store),
+            order=partial(rank, deps),
+            background=RESTING,
         )
         deps.free_worker = queue.free_worker
         stack.push_async_callback(deps.lookups.close)

@@ -116,7 +116,8 @@ class WorkQueue(Generic[K]):
     """Processes keys after :meth:`run` is called; keys can be added before.
 
     Keys with the lowest number in ``order`` come first. Keys of one ``group`` take turns with those of other groups and
-    never use more than half of the workers. By default, each key is a group of its own.
+    never use more than half of the workers. By default, each key is a group of its own. Keys with the number
+    ``background`` are processed one at a time, so that they take little of the event loop from work that has begun.
 
     ``work`` processes a key once and returns when to do it again, or None. Any exception is a bug: it is passed to
     ``failed`` with the delay before the next attempt. The delay starts at one second and doubles up to five minutes. It
@@ -133,6 +134,7 @@ class WorkQueue(Generic[K]):
         rng: random.Random | None = None,
         group: Callable[[K], Hashable] = lambda key: key,
         order: Callable[[K], int] = lambda _: 0,
+        background: int | None = None,
     ) -> None:
         self._work = work
         self._clock = clock
@@ -141,6 +143,8 @@ class WorkQueue(Generic[K]):
         self._rng = rng or random.Random()  # noqa: S311
         self._group = group
         self._order = order
+        self._background = background
+        self._in_background: K | None = None
         self._ready: defaultdict[int, FairQueue[K]] = defaultdict(FairQueue)
         self._ranks: dict[K, int] = {}
         """By waiting key: its number in ``order`` when it was added."""
@@ -230,11 +234,13 @@ class WorkQueue(Generic[K]):
 
     def _start(self) -> None:
         while len(self._working) < self._concurrency:
-            waiting = (self._ready[rank].next(self._may_start) for rank in sorted(self._ready))
+            ranks = (rank for rank in sorted(self._ready) if rank != self._background or self._in_background is None)
+            waiting = (self._ready[rank].next(self._may_start) for rank in ranks)
             key = next((key for key in waiting if key is not None), None)
             if key is None:
                 return
-            del self._ranks[key]
+            if self._ranks.pop(key) == self._background:
+                self._in_background = key
             self._busy[self._group(key)] += 1
             self._working.add(key)
             # Processing the key determines when to do it again.
@@ -259,6 +265,8 @@ class WorkQueue(Generic[K]):
             changed.cancel()
 
     def _stop_working(self, key: K) -> None:
+        if key == self._in_background:
+            self._in_background = None
         if key in self._working:
             self._working.discard(key)
             self._busy -= Counter([self._group(key)])

@@ -1,4 +1,4 @@
-"""The controller: which objects to reconcile after a change, in which order, and by which function."""
+"""The controller: which objects to reconcile after a change, and by which function."""
 
 import random
 from collections.abc import Collection, Iterable, Iterator, Mapping
@@ -18,10 +18,12 @@ from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezePhase, FreezeWindow
 from lockflight.api.kinds import KINDS, AnyObject
 from lockflight.api.notifier import Notifier
-from lockflight.api.promotion import Outcome, Phase, Promotion
+from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
+from lockflight.handlers.priority import rests
+from lockflight.handlers.priority import urgency as urgency  # Released versions defined it here.
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.analysis.watch import is_monitored
 from lockflight.policy.records import prune_guard, rollback_releases
@@ -43,7 +45,7 @@ from lockflight.workflow.promotion.reconcile import interrupt
 from lockflight.workflow.runtime import internal_errors, unreadable
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import NAMESPACE, Index, Key, key_of, version_in_force
-from lockflight.workflow.runtime.store import Store, is_open
+from lockflight.workflow.runtime.store import is_open
 
 # Adds objects to the queue when the store changes.
 
@@ -60,9 +62,9 @@ DEBOUNCE_CROWDED = timedelta(seconds=30)
 """How long releases and environments may lag behind their promotions while many wait for a deployment slot. Gates do
 not rely on that status. Changes never wait like this: the API server relies on their phase to refuse edits."""
 RESYNC_TURNS = 12
-"""Promotions and changes that wait for a watch event are added by every 12th resync: by default, once an hour."""
+"""Releases at rest, and promotions and changes that wait for a watch event, are added by every 12th resync: by default,
+once an hour."""
 
-_OPEN = (Outcome.PASSED, Outcome.NOT_APPLICABLE)
 _WAITING = (None, Phase.WAITING, Phase.ON_HOLD)
 _WATCHED_REASONS = (
     reasons.EVIDENCE_MISSING,
@@ -93,12 +95,27 @@ class Enqueuer:
         if isinstance(new, Promotion) and not _spec_changed(old, new):
             keys = self._postpone_while_crowded(keys)
         keys |= self._soaks_after(old, new)
+        if old is None:
+            keys |= self._releases_named_by(new)
         if _concerns_itself(old, new):
             keys.add(key)
         elif _was_held_or_released(old, new):
             # It has read itself, but no gate depends on whether it was on hold.
             keys.discard(key)
         self._add(keys, at_once=key if _spec_changed(old, new) else None, started=_started(old, new))
+
+    def _releases_named_by(self, obj: AnyObject | None) -> set[Key]:
+        """After a start, they may still wait behind other releases at rest, and have read nothing yet."""
+        match obj:
+            case Promotion():
+                names = [(obj.metadata.namespace, obj.spec.release_ref.name)]
+            case ChangeRequest():
+                names = [(obj.metadata.namespace, obj.spec.release)]
+                names += [(each.stack, each.name) for each in obj.spec.releases or ()]
+            case _:
+                return set()
+        keys = (Key(Release.__name__, stack, name) for stack, name in names)
+        return {key for key in keys if self._deps.store.find(key) is not None}
 
     def _soaks_after(self, old: AnyObject | None, new: AnyObject | None) -> set[Key]:
         """The promotions whose soak may begin or change. They have ended, so nothing else would reconcile them."""
@@ -178,7 +195,8 @@ class Enqueuer:
         self._add_with_namespaces(
             obj
             for obj in unfinished(self._deps)
-            if not _waits_for_event(obj) or (crc32(obj.metadata.uid.encode()) + self._resyncs) % RESYNC_TURNS == 0
+            if (crc32(obj.metadata.uid.encode()) + self._resyncs) % RESYNC_TURNS == 0
+            or not (_waits_for_event(obj) or rests(self._deps, obj))
         )
 
     def _add_with_namespaces(self, objects: Iterable[AnyObject]) -> None:
@@ -187,18 +205,6 @@ class Enqueuer:
         for namespace in self._deps.store.namespaces.values():
             if STACK_LABEL in namespace.labels:
                 self._queue.add(Key(NAMESPACE, "", namespace.name))
-
-
-def urgency(store: Store, key: Key) -> int:
-    """The order of reconciliations: interrupted deployments, approved promotions, changes, and regular comparisons."""
-    if key.kind == NAMESPACE:
-        return 3
-    obj = store.find(key)
-    if not isinstance(obj, Promotion):
-        return 2
-    if obj.status.phase is not None and obj.status.phase.executing:
-        return 0
-    return 1 if any(gate.name == reasons.CHANGE_CONTROL and gate.outcome in _OPEN for gate in obj.status.gates) else 2
 
 
 def unfinished(deps: Deps) -> Iterator[AnyObject]:

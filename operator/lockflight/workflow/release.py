@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
-from datetime import datetime, timedelta
+from datetime import datetime
 from itertools import chain
 from typing import Final
 
@@ -34,6 +34,7 @@ from lockflight.policy.approvals.lasting import (
     with_earlier_failures,
 )
 from lockflight.policy.audit.facts import UPGRADE_ADVICE, UnreadableRecordError
+from lockflight.policy.changes import rest
 from lockflight.policy.changes.adverse import standard_objection
 from lockflight.policy.changes.automatic import (
     automatic_promotions,
@@ -81,8 +82,6 @@ from lockflight.workflow.runtime.store import is_open
 from lockflight.workflow.scans import keep_scans
 from lockflight.workflow.source import seal_reading, source_request
 
-_NEW_RELEASE_AGE: Final = timedelta(hours=1)
-"""Older releases without an open promotion are not checked, because that means rendering charts."""
 _MAX_MESSAGE: Final = 2048
 _MAX_OBSTACLES: Final = 32
 _MAX_ENVIRONMENTS: Final = 32
@@ -104,9 +103,9 @@ async def set_promotable_condition(
     environments = {e.metadata.name: e for e in deps.store.list(Environment, stack)}
     previous = find(release.status.conditions, reasons.PROMOTABLE)
     skipped = _skipped_as_lower(deps, release, environments, effective_environments)
-    is_moving = _is_moving(release, promotions, now)
+    is_moving = rest.is_moving(release, promotions, now)
     lacked = tuple(each for each in release.status.obstacles if each.gate == reasons.VERSION)
-    is_awaited = _follow_candidate(deps, release, environments) or is_moving or release.status.in_use
+    is_awaited = _follow_candidate(deps, release, effective_environments) or is_moving or release.status.in_use
     is_awaited = is_awaited or _has_open_change(deps, release)
     lacks = tuple(fix_obstacles(deps, release, environments, effective_environments)) if is_awaited or lacked else ()
     state = hash((_promotable_inputs(release, environments), skipped, lacks))
@@ -165,11 +164,6 @@ async def set_promotable_condition(
     return written
 
 
-def _is_moving(release: Release, promotions: Iterable[Promotion], now: datetime) -> bool:
-    created = release.metadata.creation_timestamp
-    return (created is not None and now - created < _NEW_RELEASE_AGE) or any(map(is_open, promotions))
-
-
 def _promotable_inputs(release: Release, environments: Mapping[str, Environment]) -> int:
     """Changes with what the obstacles depend on. One of gate Binding may end when another release runs there."""
     rules = sorted((e.metadata.uid, e.metadata.generation, e.status.in_force) for e in environments.values())
@@ -179,11 +173,9 @@ def _promotable_inputs(release: Release, environments: Mapping[str, Environment]
     return hash((len(release.status.evidence), len(release.status.images), release.status.artifacts, *rules, *running))
 
 
-def _follow_candidate(deps: Deps, release: Release, environments: Mapping[str, Environment]) -> bool:
+def _follow_candidate(deps: Deps, release: Release, environments: Mapping[str, EffectiveEnvironment]) -> bool:
     """Whether it was in UAT and waits for its train. It then follows the promotions of a hotfix that displaces it."""
-    tiers = {environments[each.name].spec.tier for each in release.status.environments if each.name in environments}
-    has_train = any(deps.clock.now() < each.production_until and not each.missed for each in release.status.trains)
-    is_candidate = has_train and Tier.UAT in tiers and Tier.PRODUCTION not in tiers
+    is_candidate = rest.waits_for_train(release, environments, deps.clock.now())
     if is_candidate:
         deps.store.promotions_of(release.metadata.namespace, release.spec.application)
     return is_candidate
@@ -257,7 +249,7 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     kept = kept_contributions(deps, release.with_fields(status=status), effective_environments.values(), runs=running)
     status = status.with_fields(contributions=kept)
     status, due_by = _with_back_merge(deps, release.with_fields(status=status), effective_environments)
-    is_moving = _is_moving(release, promotions, deps.clock.now())
+    is_moving = rest.is_moving(release, promotions, deps.clock.now())
     status = with_losses(deps, release.with_fields(status=status), effective_environments, is_moving=is_moving)
     # Guarded, because this pins the digest, and the new status is computed from the one that was read.
     written = await write_status(deps, release, status, guarded=True)

@@ -32,6 +32,7 @@ class Bench:
     clock: FakeClock = field(default_factory=FakeClock)
     concurrency: int = 256
     urgent: tuple[str, ...] = ()
+    background: int | None = None
     started: list[tuple[str, datetime]] = field(default_factory=list)
     active: dict[str, asyncio.Future[datetime | None]] = field(default_factory=dict)
     canceled: list[str] = field(default_factory=list)
@@ -45,6 +46,7 @@ class Bench:
             failed=self._failed,
             rng=random.Random(7),  # noqa: S311
             order=lambda key: 0 if key in self.urgent else 1,
+            background=self.background,
         )
 
     @asynccontextmanager
@@ -412,3 +414,14 @@ async def test_four_hundred_objects_delay_others_without_groups() -> None:
     async with bench.running():
         await bench.add("b1")
         assert "b1" not in bench.keys
+
+
+async def test_background_keys_go_one_at_a_time_and_delay_no_other() -> None:
+    bench = Bench(urgent=("live",), background=1)
+    async with bench.running():
+        for key in ("old-1", "old-2", "old-3", "live"):
+            await bench.add(key)
+        assert bench.keys == ["old-1", "live"]
+        await bench.fail("old-1", ValueError("a bug"))
+        await bench.end("old-2")
+        assert bench.keys == ["old-1", "live", "old-2", "old-3"]

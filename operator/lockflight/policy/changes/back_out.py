@@ -122,7 +122,7 @@ def changes_for_rollback(
 def back_out(s: Snapshot, now: datetime) -> BackOut | None:
     """Return whether its change covers the rollback; None if it is no rollback, or the change was not used here."""
     change, effective = s.change, s.effective
-    if change is None or not _asks_for_back_out(s.promotion, change):
+    if change is None or not asks_for_back_out(s.promotion, change):
         return None
     if effective is None or effective.spec.change_control is None:
         return None
@@ -161,7 +161,7 @@ def is_covered(s: Snapshot, now: datetime) -> bool:
     return permission is not None and permission.covered
 
 
-def _asks_for_back_out(promotion: Promotion, change: ChangeRequest) -> bool:
+def asks_for_back_out(promotion: Promotion, change: ChangeRequest) -> bool:
     """A removal does only if it is exactly what the change's rollback plan names."""
     spec = promotion.spec
     if spec.action is not Action.REMOVE:

@@ -1,0 +1,108 @@
+"""In which order the queue takes its keys. A lower rank comes first."""
+
+from typing import Final
+
+import structlog
+
+from lockflight.api import reasons
+from lockflight.api.changerequest import ChangePhase, ChangeRequest
+from lockflight.api.environment import Environment
+from lockflight.api.kinds import AnyObject
+from lockflight.api.promotion import Outcome, Promotion
+from lockflight.api.release import Release
+from lockflight.policy.changes.back_out import asks_for_back_out
+from lockflight.policy.changes.rest import is_at_rest
+from lockflight.policy.environments.urgency import is_emergency
+from lockflight.policy.terms.internal_errors import internal_error_of
+from lockflight.workflow.gather.passages import application_history
+from lockflight.workflow.gather.snapshot import effective_environment
+from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.runtime.keys import NAMESPACE, Index, Key
+from lockflight.workflow.runtime.store import Store, is_open
+
+log = structlog.get_logger()
+
+_FIRST: Final = 0
+_APPROVED: Final = 1
+_USUAL: Final = 2
+_COMPARISON: Final = 3
+RESTING: Final = 4
+"""Releases at rest. Each is reconciled once after a start: only that tells the store what it reads, sets its due
+times again, and brings the status of an older operator up to date."""
+
+_OPEN: Final = (Outcome.PASSED, Outcome.NOT_APPLICABLE)
+
+
+def rank(deps: Deps, key: Key) -> int:
+    """Emergencies and rollbacks come first, and releases at rest last. ``urgency`` orders the others."""
+    obj = deps.store.find(key)
+    # A key may be added inside another reconciliation, which does not depend on this.
+    with deps.store.without_tracking():
+        if _is_urgent(deps, obj):
+            return _FIRST
+    return RESTING if rests(deps, obj) else urgency(deps.store, key)
+
+
+def urgency(store: Store, key: Key) -> int:
+    """The order of reconciliations: interrupted deployments, approved promotions, changes, and regular comparisons."""
+    if key.kind == NAMESPACE:
+        return _COMPARISON
+    obj = store.find(key)
+    if not isinstance(obj, Promotion):
+        return _USUAL
+    if obj.status.phase is not None and obj.status.phase.executing:
+        return _FIRST
+    is_approved = any(gate.name == reasons.CHANGE_CONTROL and gate.outcome in _OPEN for gate in obj.status.gates)
+    return _APPROVED if is_approved else _USUAL
+
+
+def rests(deps: Deps, obj: AnyObject | None) -> bool:
+    """Whether it is a release at rest."""
+    if not isinstance(obj, Release) or internal_error_of(obj) is not None:
+        return False
+    store, stack = deps.store, obj.metadata.namespace
+    try:
+        with store.without_tracking():
+            environments = {e.metadata.name: effective_environment(deps, e) for e in store.list(Environment, stack)}
+            changes = _changes_of(deps, stack, obj.metadata.name)
+            return is_at_rest(obj, environments, application_history(deps, obj), changes, deps.clock.now())
+    except Exception:
+        # Its reconciliation shows the error, and other keys still have to be added.
+        log.exception("could not tell whether a release is at rest", stack=stack, release=obj.metadata.name)
+        return False
+
+
+def _is_urgent(deps: Deps, obj: AnyObject | None) -> bool:
+    """Whether it is an emergency, or has to do with a release that an emergency or a rollback waits for."""
+    match obj:
+        case ChangeRequest() if _is_pending_emergency(obj):
+            return True
+        case ChangeRequest():
+            name = obj.spec.release
+        case Promotion() if is_open(obj):
+            name = obj.spec.release_ref.name
+        case Release():
+            name = obj.metadata.name
+        case _:
+            return False
+    stack = obj.metadata.namespace
+    promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, name)
+    changes = _changes_of(deps, stack, name)
+    has_rollback = any(
+        each.rolls_back or any(asks_for_back_out(each, change) for change in changes)
+        for each in filter(is_open, promotions)
+    )
+    return has_rollback or any(map(_is_pending_emergency, changes))
+
+
+def _is_pending_emergency(change: ChangeRequest) -> bool:
+    phase = change.status.phase
+    return is_emergency(change) and (phase is None or not (phase.ended or phase is ChangePhase.REVIEW))
+
+
+def _changes_of(deps: Deps, stack: str, release: str) -> tuple[ChangeRequest, ...]:
+    root = deps.options.root_namespace
+    return (
+        *deps.store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, release),
+        *deps.store.by_index(ChangeRequest, Index.BULK_CHANGES_FOR, root, f"{stack}/{release}"),
+    )
