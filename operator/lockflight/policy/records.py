@@ -25,7 +25,7 @@ from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.artifacts.listing import artifacts_of_start
 from lockflight.policy.audit.chain import AuditEntry, rules_in_force
 from lockflight.policy.audit.deliveries import course_facts, origin_facts
-from lockflight.policy.changes.automatic import higher_version_promoted
+from lockflight.policy.changes.automatic import is_active_or_succeeded
 from lockflight.policy.changes.bulk import change_name_in_stack
 from lockflight.policy.changes.counted import counted_approvals
 from lockflight.policy.changes.tickets import current_ticket
@@ -38,6 +38,7 @@ from lockflight.policy.source.judgment import recorded_reviews
 from lockflight.policy.terms.debts import open_debts
 from lockflight.policy.terms.progress import clusters_with_release, execution_order, has_left_changes
 from lockflight.policy.terms.status_text import describe_analysis
+from lockflight.policy.terms.versions import version_order
 
 _DECISIONS: Final = {
     ("approvals", "Approved"): AuditAction.APPROVED,
@@ -503,6 +504,10 @@ not have it.
 _MANAGERS: Final = ("argocd.argoproj.io", "kustomize.toolkit.fluxcd.io", "helm.toolkit.fluxcd.io", "meta.helm.sh")
 
 
+_Target = tuple[str, str | None]
+"""An environment, and an application; None for promotions whose Release was deleted."""
+
+
 @dataclass(frozen=True, slots=True)
 class FinishedObjects:
     """The objects of one stack, to find those that can be deleted."""
@@ -513,17 +518,22 @@ class FinishedObjects:
 
     def prunable(self, before: datetime) -> Iterator[Promotion | ChangeRequest]:
         """Objects that ended before ``before`` and are no longer needed, promotions first."""
-        promotions = tuple(self._promotions(before))
+        targets = self._targets()
+        highest = {target: self._highest_promoted(promotions) for target, promotions in targets.items()}
+        promotions = tuple(self._promotions(before, targets, highest))
         yield from promotions
-        remaining = [p for p in self.promotions if p not in promotions]
+        leaving = {p.metadata.name for p in promotions}
+        in_use = {name for p in self.promotions if p.metadata.name not in leaving for name in _changes_used(p)}
         for change in self.changes:
-            if _is_older(change, before) and self._change_is_unused(change, remaining):
+            if _is_older(change, before) and change.metadata.name not in in_use and self._is_unused(change, highest):
                 yield change
 
-    def _promotions(self, before: datetime) -> Iterator[Promotion]:
+    def _promotions(
+        self, before: datetime, targets: Mapping[_Target, Sequence[Promotion]], highest: Mapping[_Target, str | None]
+    ) -> Iterator[Promotion]:
         changes = {c.metadata.name: c for c in self.changes}
         used_promotions = {use.promotion_uid for c in self.changes if _change_is_needed(c) for use in c.status.used_by}
-        for promotions in self._targets().values():
+        for promotions in targets.values():
             finished = sorted(
                 (p for p in promotions if p.status.execution is not None),
                 key=lambda p: p.status.execution.started_at if p.status.execution else before,
@@ -537,36 +547,36 @@ class FinishedObjects:
                     and p.metadata.uid not in used_promotions
                     and not (change is not None and _change_is_needed(change))
                     and not _removal_is_needed(p, promotions)
-                    and self._is_replaced(p.spec.release_ref.name, promotions)
+                    and self._is_replaced(p.spec.release_ref.name, p.spec.environment_ref.name, highest)
                 ):
                     yield p
 
-    def _targets(self) -> Mapping[tuple[str, str | None], list[Promotion]]:
+    def _targets(self) -> Mapping[_Target, list[Promotion]]:
         targets = defaultdict(list)
         for p in self.promotions:
             release = self.releases.get(p.spec.release_ref.name)
             targets[p.spec.environment_ref.name, release.spec.application if release else None].append(p)
         return targets
 
-    def _is_replaced(self, release: str, in_environment: Iterable[Promotion]) -> bool:
+    def _highest_promoted(self, promotions: Iterable[Promotion]) -> str | None:
+        """The highest version with a successful or active promotion among these."""
+        releases = (self.releases.get(p.spec.release_ref.name) for p in promotions if is_active_or_succeeded(p))
+        return max((each.spec.version for each in releases if each is not None), key=version_order, default=None)
+
+    def _is_replaced(self, release: str, environment: str, highest: Mapping[_Target, str | None]) -> bool:
         """Whether nothing will promote the release again: it is deleted, or a higher version was promoted."""
         current = self.releases.get(release)
         if current is None:
             return True
-        same_application = [r for r in self.releases.values() if r.spec.application == current.spec.application]
-        return higher_version_promoted(current, tuple(in_environment), same_application)
+        version = highest.get((environment, current.spec.application))
+        return version is not None and version_order(version) > version_order(current.spec.version)
 
-    def _change_is_unused(self, change: ChangeRequest, promotions: Sequence[Promotion]) -> bool:
-        """Whether no remaining promotion refers to the change, and it would not be drafted again."""
-        name, release = change.metadata.name, change.spec.release
-        if _change_is_needed(change) or change.spec.releases or any(_uses_change(p, name) for p in promotions):
+    def _is_unused(self, change: ChangeRequest, highest: Mapping[_Target, str | None]) -> bool:
+        """Whether the change is not needed, and would not be drafted again."""
+        release = change.spec.release
+        if _change_is_needed(change) or change.spec.releases:
             return False
-        targets = self._targets()
-        current = self.releases.get(release)
-        application = current.spec.application if current else None
-        return not release or all(
-            self._is_replaced(release, targets.get((e, application), ())) for e in change.spec.environments
-        )
+        return not release or all(self._is_replaced(release, name, highest) for name in change.spec.environments)
 
 
 def _removal_is_needed(p: Promotion, in_environment: Iterable[Promotion]) -> bool:
@@ -596,9 +606,9 @@ def _change_is_needed(change: ChangeRequest) -> bool:
     return not ended or bool(open_debts(change)) or change.spec.standard_change_ref is not None
 
 
-def _uses_change(promotion: Promotion, change: str) -> bool:
+def _changes_used(promotion: Promotion) -> tuple[str | None, ...]:
     change_ref = promotion.spec.change_request_ref
-    return change in (promotion.status.change, change_ref.name if change_ref else None)
+    return promotion.status.change, change_ref.name if change_ref else None
 
 
 # Keep Argo CD and Flux from deleting an object in use when its file is removed from Git.

@@ -9,6 +9,7 @@ import pytest
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.environment_rules import Debt
 from lockflight.api.promotion import Phase, Promotion
+from lockflight.api.release import ReleaseSpec
 from lockflight.policy.records import KEPT_PROMOTIONS, FinishedObjects
 from tests.unit.policy.builders import NOW, change, promotion, release, use
 
@@ -136,3 +137,23 @@ def test_objects_synced_by_gitops_are_kept(where: str, key: str) -> None:
     managed = first.model_copy(update={"metadata": first.metadata.model_copy(update={where: {key: "x"}})})
     assert leaving(shelf(first, *later())) == {"1.0.0-production"}
     assert leaving(replace(shelf(managed, *later()))) == set()
+
+
+def test_twice_the_history_takes_twice_the_work(monkeypatch: pytest.MonkeyPatch) -> None:
+    looks: list[str] = []
+
+    def counted(self: Any, name: str) -> Any:
+        looks.append(name)
+        return object.__getattribute__(self, name)
+
+    def work(count: int) -> int:
+        versions = [f"1.0.{number}" for number in range(count)]
+        changes = tuple(closed(f"chg-{each}", release_name=f"payments-{each}") for each in versions)
+        objects = shelf(*map(ended, versions), changes=changes, releases=list(map(release, versions)))
+        looks.clear()
+        assert len(list(objects.prunable(BEFORE))) > count
+        return len(looks)
+
+    for model in (Promotion, ReleaseSpec):
+        monkeypatch.setattr(model, "__getattribute__", counted)
+    assert work(200) < 2.2 * work(100)

@@ -346,6 +346,8 @@ class Pruner:
         stacks = {obj.metadata.namespace for kind in (Promotion, ChangeRequest) for obj in self.deps.store.list(kind)}
         for stack in sorted(stacks):
             limit -= await self._prune_stack(stack, orders, limit)
+            # A stack with nothing to delete makes no request, in which other work could go on.
+            await asyncio.sleep(0)
 
     async def _prune_stack(self, stack: str, orders: TrailOrders, limit: int) -> int:
         """Returns the number of deleted objects."""
