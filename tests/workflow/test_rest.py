@@ -1,10 +1,14 @@
 """Old releases are no live work, and emergencies and rollbacks go first."""
 
+import tracemalloc
+
 import pytest
 
+from lockflight.api.kinds import BY_NAME
 from lockflight.handlers.controller import RESYNC_TURNS
 from lockflight.handlers.priority import RESTING, rank
 from lockflight.workflow.runtime.keys import Key
+from lockflight.workflow.runtime.store import Store
 from tests.workflow.test_many_stacks import _resyncs_with
 from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld
 
@@ -99,3 +103,23 @@ async def test_a_rollback_goes_first_with_its_release_and_change(aged: FakeWorld
 
     objects = [("ChangeRequest", "chg-1"), ("Release", OLD), ("Promotion", promotion)]
     assert {rank_of(aged, *each) == 0 for each in objects} == {is_first}
+
+
+async def test_the_store_keeps_all_of_a_release_in_less_memory_than_parsing_takes(aged: FakeWorld) -> None:
+    raw, store = await aged.raw("Release", OLD), Store()
+    copies = [raw | {"metadata": raw["metadata"] | {"name": f"copy-{number}"}} for number in range(100)]
+    tracemalloc.start()
+    try:
+        releases = [BY_NAME["Release"].model.model_validate(each) for each in copies]
+        parsed = tracemalloc.get_traced_memory()[0]
+        for release in releases:
+            store.put(release)
+        stored = tracemalloc.get_traced_memory()[0]
+    finally:
+        tracemalloc.stop()
+
+    assert stored < 0.7 * parsed
+    releases[0].metadata.with_fields(deletion_timestamp=aged.clock.now())
+    original = BY_NAME["Release"].model.model_validate(copies[1])
+    assert store.find(Key("Release", aged.stack, "copy-1")) == original
+    assert releases[1].metadata.model_fields_set == original.metadata.model_fields_set

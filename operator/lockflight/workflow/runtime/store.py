@@ -18,6 +18,7 @@ from lockflight.api.common import STACK_LABEL
 from lockflight.api.kinds import AnyObject
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
+from lockflight.memory.sharing import share_field_sets
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.analysis.watch import is_monitored, without_measurements
 from lockflight.policy.snapshot import ApplicationReleases, TargetPromotions
@@ -90,6 +91,8 @@ class Store:
         previous = bucket.get(key.name)
         if previous is None or not _same(previous, obj):
             stored = bucket[key.name] = _trimmed(obj)
+            if isinstance(stored, Release) or _has_ended(stored):
+                share_field_sets(stored)
             self._index(previous, stored)
             self._listed.pop(key.kind, None)
             self._changes[type(obj), key.namespace] += 1
@@ -371,6 +374,12 @@ def _same(one: AnyObject, other: AnyObject) -> bool:
     """Whether both are the same version of the same object."""
     version = other.metadata.resource_version
     return bool(version) and (one.metadata.uid, one.metadata.resource_version) == (other.metadata.uid, version)
+
+
+def _has_ended(obj: AnyObject) -> bool:
+    if isinstance(obj, ChangeRequest):
+        return obj.status.phase in ENDED
+    return isinstance(obj, Promotion) and not is_open(obj)
 
 
 def _trimmed(obj: AnyObject) -> AnyObject:
