@@ -52,6 +52,8 @@ class KubeApi:
         self.bound: dict[str, list[Manifest]] = {}
         """Target namespaces with the metadata of the Secrets in which Helm stores its releases."""
         self.url = ""
+        self._history: list[tuple[int, tuple[str, str, Manifest]]] = []
+        """The events since the server has started, with their versions."""
         for each in objects:
             self.put(each)
 
@@ -67,7 +69,9 @@ class KubeApi:
 
     def delete(self, kind: str, namespace: str, name: str) -> None:
         """Delete an object."""
-        self._send_event("DELETED", self.objects.pop((kind, namespace, name)))
+        self.version += 1
+        obj = self.objects.pop((kind, namespace, name))
+        self._send_event("DELETED", {**obj, "metadata": {**obj["metadata"], "resourceVersion": str(self.version)}})
 
     def end_watches(self, *, forgotten: bool = False) -> None:
         """End all watches, as an API server does every few minutes. People need the permission to watch again.
@@ -83,6 +87,8 @@ class KubeApi:
         return self.objects[kind, namespace, name]
 
     def _send_event(self, event: str, obj: Manifest) -> None:
+        if self.url:
+            self._history.append((self.version, (event, obj["kind"], obj)))
         for queue in self.watchers:
             queue.put_nowait((event, obj["kind"], obj))
 
@@ -112,7 +118,13 @@ class KubeApi:
     async def _watch(self, request: web.Request, kind: str, namespace: str | None) -> web.StreamResponse:
         answer, queue = web.StreamResponse(), asyncio.Queue[tuple[str, str, Manifest] | None]()
         self.watchers.add(queue)
+        for version, missed in self._history:
+            if version > int(request.query.get("resourceVersion") or self.version):
+                queue.put_nowait(missed)
         await answer.prepare(request)
+        ending = asyncio.get_running_loop().call_later(
+            int(request.query.get("timeoutSeconds", 3600)), queue.put_nowait, None
+        )
         try:
             while (change := await queue.get()) is not None:
                 event, name, obj = change
@@ -122,6 +134,7 @@ class KubeApi:
                 if name == kind and namespace in (None, obj["metadata"]["namespace"]):
                     await answer.write(json.dumps({"type": event, "object": obj}).encode() + b"\n")
         finally:
+            ending.cancel()
             self.watchers.discard(queue)
         return answer
 

@@ -8,6 +8,7 @@ import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from contextvars import ContextVar
+from copy import copy
 from dataclasses import dataclass
 from datetime import datetime
 from email.utils import parsedate_to_datetime
@@ -153,6 +154,7 @@ class KubeClient:
         self._server = server
         self._token = token
         self._max_bytes = max_bytes
+        self._for_watches: ApiClient | None = None
         self.other_connections: WeakSet[_Closable] = WeakSet()
         """Those that were made with ``direct_access``. They are closed together with its own."""
 
@@ -205,7 +207,9 @@ class KubeClient:
     async def _close(self, api: ApiClient) -> None:
         for connection in self.other_connections:
             connection.close()
-        await api.close()  # type: ignore[no-untyped-call]
+        for_watches, self._for_watches = self._for_watches, None
+        for each in filter(None, (api, for_watches)):
+            await each.close()  # type: ignore[no-untyped-call]
 
     async def get(
         self,
@@ -341,7 +345,10 @@ class KubeClient:
         return bytes(received[:limit])
 
     async def events(self, path: str, query: Mapping[str, str], *, silence: float) -> AsyncIterator[Mapping[str, Any]]:
-        """The events of a watch, until it ends or is silent for ``silence`` seconds. Raises PortError."""
+        """The events of a watch, until it ends or is silent for ``silence`` seconds. Raises PortError.
+
+        Watches have connections of their own, so no request waits for one to end. The caller limits their number.
+        """
         headers = {**self._authorization(), "Accept": _JSON, "Content-Type": _JSON}
         target, incomplete = f"{path}?{urlencode(query)}", list[bytes]()
         try:
@@ -349,7 +356,8 @@ class KubeClient:
                 "GET", target, header_params=headers, auth_settings=await self._auth()
             )
             timeout = aiohttp.ClientTimeout(total=None, sock_connect=self._timeout, sock_read=silence)
-            answer = await self._api.call_api(verb, url, sent, payload, _request_timeout=timeout)
+            self._for_watches = self._for_watches or _with_own_connections(self._api)
+            answer = await self._for_watches.call_api(verb, url, sent, payload, _request_timeout=timeout)
             if read_failure(answer.status, answer.response.headers, b""):
                 text = await self._read(answer.response)
                 self._raise_if_failed(answer.status, answer.response.headers, text, f"GET {path}")
@@ -518,6 +526,14 @@ def api_client(configuration: Configuration) -> ApiClient:
         raise PortError(msg) from error
     api.user_agent = "lockflight"
     return api
+
+
+def _with_own_connections(api: ApiClient) -> ApiClient:
+    """A client with the same settings, and any number of connections."""
+    other = copy(api)
+    rest = other.rest_client = copy(api.rest_client)
+    rest.pool_manager, rest.retry_client, rest.maxsize = None, None, 0
+    return other
 
 
 def _has_ca(configuration: Configuration) -> bool:

@@ -2,6 +2,8 @@
 
 import asyncio
 from collections.abc import Collection, Mapping
+from contextlib import nullcontext
+from dataclasses import dataclass
 from typing import Any, Final, Protocol
 
 import structlog
@@ -16,8 +18,8 @@ log = structlog.get_logger()
 _PAGE: Final = "500"
 _WATCH: Final = 300
 """Seconds after which the server ends a watch."""
-_SILENCE: Final = 330.0
-"""Seconds without any event, not even the bookmark that the server sends every minute, after which a watch is dead."""
+_OVERDUE: Final = 30.0
+"""A watch that is silent for so many seconds more than it should last is dead."""
 _PAUSES: Final = (1.0, 2.0, 5.0, 10.0, 30.0)
 
 
@@ -34,12 +36,28 @@ class Receiver(Protocol):
         """Only these objects exist in the namespace, or in all namespaces for None."""
 
 
-async def list_into(client: KubeClient, kind: Kind, namespace: str | None, receiver: Receiver) -> str:
+@dataclass(frozen=True, slots=True)
+class Limits:
+    """How much all feeds that share this do at the same time."""
+
+    requests: asyncio.Semaphore | None = None
+    watches: asyncio.Semaphore | None = None
+    watch_seconds: int = _WATCH
+    """After this time, a watch gives its place to the next one. It continues later from where it has ended."""
+
+
+_UNLIMITED: Final = Limits()
+
+
+async def list_into(
+    client: KubeClient, kind: Kind, namespace: str | None, receiver: Receiver, limits: Limits = _UNLIMITED
+) -> str:
     """Pass on all objects, page by page, and return the version from which to watch. Raises PortError."""
     names: set[tuple[str, str]] = set()
     query = {"limit": _PAGE}
     while True:
-        page = await client.get(_path(kind, namespace), query)
+        async with limits.requests or nullcontext():
+            page = await client.get(_path(kind, namespace), query)
         for item in items_of(page):
             names.add((item["metadata"]["namespace"], item["metadata"]["name"]))
             receiver.put(kind, item)
@@ -50,12 +68,16 @@ async def list_into(client: KubeClient, kind: Kind, namespace: str | None, recei
         query = {"limit": _PAGE, "continue": meta["continue"]}
 
 
-async def follow(client: KubeClient, kind: Kind, namespace: str | None, receiver: Receiver, version: str) -> None:
+async def follow(
+    client: KubeClient, kind: Kind, namespace: str | None, receiver: Receiver, version: str, limits: Limits = _UNLIMITED
+) -> None:
     """Pass on all changes since ``version``, until canceled. Raises RefusedError if the user may not watch anymore."""
     failures = 0
     while True:
         try:
-            version = await _watch(client, kind, namespace, receiver, version)
+            if version:
+                async with limits.watches or nullcontext():
+                    version = await _watch(client, kind, namespace, receiver, version, limits.watch_seconds)
             failures = 0
         except RefusedError:
             raise
@@ -67,7 +89,7 @@ async def follow(client: KubeClient, kind: Kind, namespace: str | None, receiver
             version = version if failures == 1 else ""
         if not version:
             try:
-                version = await list_into(client, kind, namespace, receiver)
+                version = await list_into(client, kind, namespace, receiver, limits)
             except RefusedError:
                 raise
             except PortError as problem:
@@ -76,17 +98,17 @@ async def follow(client: KubeClient, kind: Kind, namespace: str | None, receiver
                 failures += 1
 
 
-async def _watch(client: KubeClient, kind: Kind, namespace: str | None, receiver: Receiver, version: str) -> str:
+async def _watch(
+    client: KubeClient, kind: Kind, namespace: str | None, receiver: Receiver, version: str, seconds: int
+) -> str:
     """The version from which to continue; empty if the server does not remember it."""
-    if not version:
-        return ""
     query = {
         "watch": "true",
         "resourceVersion": version,
         "allowWatchBookmarks": "true",
-        "timeoutSeconds": str(_WATCH),
+        "timeoutSeconds": str(seconds),
     }
-    async for event in client.events(_path(kind, namespace), query, silence=_SILENCE):
+    async for event in client.events(_path(kind, namespace), query, silence=seconds + _OVERDUE):
         obj = event.get("object") or {}
         if event.get("type") == "ERROR":
             return ""

@@ -13,7 +13,8 @@ from typing import Final
 import structlog
 
 from lockflight.adapters.api_client import KubeClient
-from lockflight.adapters.feed import follow, list_into
+from lockflight.adapters.feed import Limits, follow, list_into
+from lockflight.adapters.open_files import raise_open_file_limit
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.kinds import BY_NAME, Kind
 from lockflight.api.promotion import Promotion
@@ -35,6 +36,15 @@ _HEAD_START: Final = 2.0
 _LONGEST_START: Final = 60.0
 """Seconds after which garbage is collected again, even if not everything was read."""
 
+_MAX_REQUESTS: Final = 24
+"""At the same time. The client's other connections stay free for the pages."""
+_MAX_WATCHES: Final = 400
+"""Each takes a connection, and a quarter of a MiB."""
+_OTHER_FILES: Final = 160
+"""Open files that are kept free for requests, browsers, and the program itself."""
+_TURN_SECONDS: Final = 10
+"""How long a watch lasts if there are more than can be open at the same time."""
+
 Versions = Mapping[str | None, str]
 """By namespace, or for None in all namespaces: the version from which to watch."""
 
@@ -52,6 +62,11 @@ class Reading:
         self._client, self._objects, self._sleep = client, objects, sleep
         self._namespaces = tuple(dict.fromkeys(namespaces))
         self._versions: dict[str, Versions] = {}
+        self._requests = asyncio.Semaphore(_MAX_REQUESTS)
+        self._in_cluster = self._in_namespace = Limits(self._requests)
+        places = max(raise_open_file_limit(_MAX_WATCHES + _OTHER_FILES) - _OTHER_FILES, len(WATCHED))
+        if len(self._namespaces) * len(WATCHED) > places:
+            self._in_namespace = Limits(self._requests, asyncio.Semaphore(places), _TURN_SECONDS)
 
     async def begin(self) -> bool:
         """Read what the first page shows at least. Returns False if nothing of it may be read. Raises PortError."""
@@ -78,14 +93,26 @@ class Reading:
     async def _list(self, kind: Kind) -> Versions:
         """Where to continue. Namespaces that may not be read are missing. Raises PortError."""
         versions: dict[str | None, str] = {}
-        try:
-            versions[None] = await list_into(self._client, kind, None, self._objects)
-        except RefusedError:
-            for namespace in self._namespaces:
+        remaining = iter(self._namespaces)
+
+        async def list_remaining() -> None:
+            for namespace in remaining:
                 try:
-                    versions[namespace] = await list_into(self._client, kind, namespace, self._objects)
+                    versions[namespace] = await list_into(
+                        self._client, kind, namespace, self._objects, self._in_namespace
+                    )
                 except RefusedError as problem:
                     log.info("not shown", kind=kind.name, namespace=namespace, problem=str(problem))
+
+        try:
+            versions[None] = await list_into(self._client, kind, None, self._objects, self._in_cluster)
+        except RefusedError:
+            lists = [asyncio.create_task(list_remaining()) for _ in range(_MAX_REQUESTS)]
+            try:
+                await asyncio.gather(*lists)
+            finally:
+                for task in lists:
+                    task.cancel()
         self._versions[kind.name] = versions
         self._objects.complete(kind.name)
         return versions
@@ -108,11 +135,12 @@ class Reading:
 
     async def _follow(self, kind: Kind, namespace: str | None, version: str = "") -> None:
         """Follow a kind until canceled. What may not be read anymore disappears until the right is back."""
+        limits = self._in_cluster if namespace is None else self._in_namespace
         while True:
             try:
-                version = version or await list_into(self._client, kind, namespace, self._objects)
+                version = version or await list_into(self._client, kind, namespace, self._objects, limits)
                 self._objects.missing.pop((kind.name, namespace), None)
-                await follow(self._client, kind, namespace, self._objects, version)
+                await follow(self._client, kind, namespace, self._objects, version, limits)
             except RefusedError as problem:
                 log.warning("not shown anymore", kind=kind.name, namespace=namespace, problem=str(problem))
                 self._objects.lose(kind, namespace)
@@ -142,7 +170,8 @@ class Reading:
         account = Rights(self._client, lambda: datetime.now(UTC))
         rights = [Right(verb, kind.plural, namespace or "") for verb in ("list", "watch")]
         try:
-            return len(await account.may_each(rights)) == len(rights)
+            async with self._requests:
+                return len(await account.may_each(rights)) == len(rights)
         except PortError:
             return False
 

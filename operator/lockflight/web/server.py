@@ -162,7 +162,12 @@ def _live(entrance: Entrance) -> Handler:
 async def serve(app: web.Application, sockets: Iterable[tuple[str, int]]) -> web.AppRunner:
     """Start the server on these addresses. Raises OSError if one is in use."""
     runner = web.AppRunner(
-        app, access_log=None, shutdown_timeout=1.0, handler_cancellation=True, max_field_size=MAX_HEADER_BYTES
+        app,
+        access_log=None,
+        shutdown_timeout=1.0,
+        handler_cancellation=True,
+        max_field_size=MAX_HEADER_BYTES,
+        max_line_size=MAX_HEADER_BYTES,  # An address may name hundreds of stacks.
     )
     await runner.setup()
     for host, port in sockets:

@@ -1,6 +1,7 @@
 """The pages while objects are still being read, and while rights are lost and come back."""
 
 import asyncio
+import resource
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -9,7 +10,10 @@ from aiohttp import CookieJar
 from aiohttp.test_utils import TestClient, TestServer
 
 from lockflight.adapters.api_client import KubeClient
+from lockflight.adapters.open_files import raise_open_file_limit
+from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
+from lockflight.web import reading as reading_module
 from lockflight.web.entrance import LocalEntrance
 from lockflight.web.local import Access, connect
 from lockflight.web.objects import WATCHED, Objects
@@ -110,3 +114,63 @@ async def test_every_page_says_which_right_is_missing(api: KubeApi, opened: Open
 async def test_without_any_permission_reading_does_not_begin(api: KubeApi, client: KubeClient) -> None:
     api.people["jo-token"] = FakeUser("jo", rights=frozenset())
     assert not await Reading(client, Objects(), ["payments"]).begin()
+
+
+def add_teams(api: KubeApi, count: int) -> list[str]:
+    """Stacks with one environment each. Jo has rights in each of them, and none for the whole cluster."""
+    teams, model = [f"team-{number}" for number in range(count)], api.get("Environment", "payments", "production")
+    for team in teams:
+        api.put({**model, "metadata": {**model["metadata"], "namespace": team, "uid": team}})
+    api.people["jo-token"] = FakeUser("jo", rights=READ, only_in=(*teams, ROOT))
+    return teams
+
+
+async def test_pages_open_while_there_are_more_watches_than_connections_for_requests(
+    api: KubeApi, client: KubeClient
+) -> None:
+    teams, objects, entrance = add_teams(api, 16), Objects(), LocalEntrance(client, BASE, lambda: NOW)
+    reading = Reading(client, objects, [*teams, ROOT])
+    assert await reading.begin()
+    await reading.finish()
+    work = asyncio.create_task(reading.run())
+    await until(lambda: len(api.watchers) == 17 * len(WATCHED))
+    site = Site(objects=objects, now=lambda: NOW, base=BASE, root=ROOT)
+    async with TestClient(TestServer(application(site, entrance)), cookie_jar=CookieJar(unsafe=True)) as browser:
+        await browser.get(entrance.path)
+        assert "team-15" in await board(browser)
+    work.cancel()
+
+
+async def test_with_few_open_files_the_watches_take_turns_and_miss_nothing(
+    api: KubeApi, client: KubeClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(reading_module, "raise_open_file_limit", lambda _: 180)
+    teams, objects = add_teams(api, 12), Objects()
+    reading = Reading(client, objects, [*teams, ROOT])
+    assert await reading.begin()
+    await reading.finish()
+    work = asyncio.create_task(reading.run())
+    await until(lambda: len(api.watchers) >= 20)
+    for team in teams:
+        api.delete("Environment", team, "production")
+
+    def has_seen_all() -> bool:
+        assert len(api.watchers) <= 20
+        api.end_watches()
+        return not objects.all(Environment, teams)
+
+    await until(has_seen_all)
+    work.cancel()
+
+
+@pytest.mark.parametrize(
+    ("soft", "hard", "expected"), [(256, resource.RLIM_INFINITY, 560), (256, 300, 300), (1024, 4096, 560)]
+)
+def test_the_limit_on_open_files_is_raised_as_far_as_needed_and_permitted(
+    monkeypatch: pytest.MonkeyPatch, soft: int, hard: int, expected: int
+) -> None:
+    limits = [(soft, hard)]
+    monkeypatch.setattr(resource, "getrlimit", lambda _: limits[-1])
+    monkeypatch.setattr(resource, "setrlimit", lambda _, new: limits.append(new))
+    assert raise_open_file_limit(560) == expected
+    assert limits[-1] == (max(soft, expected), hard)
