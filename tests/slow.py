@@ -34,6 +34,7 @@ SLOW = (
     "tests/unit/web/test_browser*.py",
     "tests/unit/web/test_downloads.py",
     "tests/unit/web/test_forms.py",
+    "tests/unit/web/test_old_builds.py",
     "tests/unit/web/test_pipelines_in_browser.py",
     "tests/unit/web/test_same_refusals.py",
     # The same scenario, again and again with one thing changed.

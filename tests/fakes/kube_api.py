@@ -51,6 +51,8 @@ class KubeApi:
         """The number of decisions after which a token expires."""
         self.bound: dict[str, list[Manifest]] = {}
         """Target namespaces with the metadata of the Secrets in which Helm stores its releases."""
+        self.read: set[tuple[str, str]] = set()
+        """Kind and name of the objects that were requested or listed."""
         self.url = ""
         self._history: list[tuple[int, tuple[str, str, Manifest]]] = []
         """The events since the server has started, with their versions."""
@@ -106,9 +108,9 @@ class KubeApi:
         found = [o for (k, n, _), o in self.objects.items() if k == kind.name and namespace in (None, n)]
         start, limit = int(request.query.get("continue", 0)), int(request.query.get("limit", 500))
         more = {"continue": str(start + limit)} if start + limit < len(found) else {}
-        return web.json_response(
-            {"metadata": {"resourceVersion": str(self.version), **more}, "items": found[start : start + limit]}
-        )
+        items = found[start : start + limit]
+        self.read.update((kind.name, each["metadata"]["name"]) for each in items)
+        return web.json_response({"metadata": {"resourceVersion": str(self.version), **more}, "items": items})
 
     def _check_reader(self, request: web.Request, kind: Kind, namespace: str | None) -> None:
         who = self._user_of(request)
@@ -140,7 +142,9 @@ class KubeApi:
 
     async def _object(self, request: web.Request) -> web.Response:
         self._check_reader(request, BY_PLURAL[request.match_info["plural"]], request.match_info["namespace"])
-        return web.json_response(self._requested_object(request))
+        found = self._requested_object(request)
+        self.read.add((found["kind"], found["metadata"]["name"]))
+        return web.json_response(found)
 
     def _requested_object(self, request: web.Request) -> Manifest:
         info = request.match_info

@@ -1,6 +1,6 @@
 """The release trains of several stacks."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime
 
@@ -14,17 +14,23 @@ def train_views(
     stacks: Iterable[StackObjects], day: str | None, now: datetime, *, needs_forecasts: bool = True
 ) -> tuple[list[TrainView], list[str]]:
     """The train of each calendar that production follows, and what is wrong with the others."""
-    calendars: dict[str, tuple[ReleaseCalendar, list[StackContent]]] = {}
-    for stack in stacks:
-        for uid, calendar in {each.metadata.uid: each for each in stack.train_calendars()}.items():
-            calendars.setdefault(uid, (calendar, []))[1].append(
-                replace(stack.train_content(), needs_forecasts=needs_forecasts)
-            )
+    followers = ((stack, replace(stack.train_content(), needs_forecasts=needs_forecasts)) for stack in stacks)
     views, problems = [], []
-    for calendar, contents in calendars.values():
+    for calendar, contents in by_calendar(followers):
         releases = [release for content in contents for release in content.releases]
         try:
             views.append(train_view(calendar, find_train(calendar, day, now, releases), contents, now))
         except (InvalidTime, NoSuchTrain) as error:
             problems.append(str(error))
     return views, problems
+
+
+def by_calendar(
+    stacks: Iterable[tuple[StackObjects, StackContent]],
+) -> Iterable[tuple[ReleaseCalendar, Sequence[StackContent]]]:
+    """Each calendar that production follows, with the contents of the stacks that follow it."""
+    calendars: dict[str, tuple[ReleaseCalendar, list[StackContent]]] = {}
+    for stack, content in stacks:
+        for uid, calendar in {each.metadata.uid: each for each in stack.train_calendars()}.items():
+            calendars.setdefault(uid, (calendar, []))[1].append(content)
+    return calendars.values()

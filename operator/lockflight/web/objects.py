@@ -7,7 +7,8 @@ import asyncio
 from collections import defaultdict
 from collections.abc import AsyncIterator, Collection, Iterable, Mapping
 from contextlib import suppress
-from typing import Any, Final, TypeVar
+from functools import lru_cache
+from typing import Any, Final, NamedTuple, TypeVar
 
 import structlog
 from pydantic import ValidationError
@@ -48,11 +49,22 @@ _FINAL_PHASES: Final = frozenset(phase.value for phase in Phase if phase.final)
 _ENDED_PHASES: Final = frozenset(phase.value for phase in ChangePhase if phase.ended)
 
 
+class Omitted(NamedTuple):
+    """What a release's details would tell about whether they are worth reading."""
+
+    passages: tuple[str, ...] = ()
+    """The environments in which it has been."""
+    helm_releases: tuple[str, ...] = ()
+    """The names that it gives to Helm releases."""
+    is_irreversible: bool = False
+
+
 class Objects:
     """Lockflight's objects by kind, namespace, and name."""
 
     def __init__(self) -> None:
         self._kinds: dict[str, dict[str, dict[str, AnyObject]]] = defaultdict(lambda: defaultdict(dict))
+        self._omitted: dict[tuple[str, str], Omitted] = {}
         self._versions: dict[str, int] = defaultdict(int)
         self._stacks: dict[str, tuple[int, Stack | None]] = {}
         self._changed: dict[asyncio.Event, set[str]] = {}
@@ -83,6 +95,8 @@ class Objects:
             return
         self.unreadable.pop((kind.name, meta["namespace"], meta["name"]), None)
         self._kinds[kind.name][meta["namespace"]][meta["name"]] = obj
+        if kind.model is Release:
+            self._omitted[meta["namespace"], meta["name"]] = _omitted_from(manifest)
         self._tell(meta["namespace"])
 
     def _put_unreadable(self, kind: Kind, namespace: str, name: str, error: ValidationError | None) -> None:
@@ -99,6 +113,8 @@ class Objects:
 
     def remove(self, kind: Kind, namespace: str, name: str) -> None:
         """Forget an object."""
+        if kind.model is Release:
+            self._omitted.pop((namespace, name), None)
         was_unreadable = self.unreadable.pop((kind.name, namespace, name), None) is not None
         if self._kinds[kind.name][namespace].pop(name, None) is not None or was_unreadable:
             self._tell(namespace)
@@ -122,6 +138,10 @@ class Objects:
     def get(self, model: type[T], namespace: str, name: str) -> T | None:
         """One object."""
         return self._kinds[model.__name__].get(namespace, {}).get(name)  # type: ignore[return-value]
+
+    def omitted(self, release: Release) -> Omitted:
+        """The gist of what the store has left out of a release."""
+        return self._omitted.get((release.metadata.namespace, release.metadata.name), Omitted())
 
     @property
     def persons(self) -> Persons:
@@ -228,6 +248,27 @@ def overview(kind: Kind, manifest: Mapping[str, Any]) -> Mapping[str, Any]:
         status = _without(status, ("plans", "findings"))
     origin = {"restored": manifest["restored"]} if manifest.get("restored") else {}
     return {"metadata": meta, "spec": spec, "status": status, **origin}
+
+
+def _omitted_from(release: Mapping[str, Any]) -> Omitted:
+    components = (release.get("spec") or {}).get("components") or ()
+    passages = (release.get("status") or {}).get("environments") or ()
+    names = (
+        name for each in components for name in (each.get("releaseName"), *(each.get("releaseNames") or {}).values())
+    )
+    return _shared(
+        Omitted(
+            tuple(each.get("name") for each in passages),
+            tuple(filter(None, names)),
+            any(each.get("reversible") is False for each in components),
+        )
+    )
+
+
+@lru_cache(maxsize=1024)
+def _shared(omitted: Omitted) -> Omitted:
+    """One object for the thousands that are equal."""
+    return omitted
 
 
 def _outline_of_release(status: Mapping[str, Any]) -> dict[str, Any]:

@@ -4,10 +4,11 @@ So the API server decides who it was and what that person may do, and the web se
 """
 
 import asyncio
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from itertools import islice
 from typing import Any, Final, TypeVar
 
 from pydantic import ValidationError
@@ -49,7 +50,7 @@ T = TypeVar(
 _RIGHTS_FOR: Final = timedelta(seconds=60)
 _PROMOTERS_FOR: Final = timedelta(minutes=10)
 _AT_ONCE: Final = 8
-"""How many questions about rights are asked at the same time."""
+"""How many questions about rights, or requests for objects, are sent at the same time."""
 _JSON_PATCH: Final = "application/json-patch+json"
 _MANAGER: Final = {"fieldManager": "lockflight-web"}
 
@@ -187,13 +188,29 @@ class Person(Rights):
             return None
         return _parsed(model, content)
 
-    async def list_all(self, model: type[T], namespace: str, selector: str = "") -> list[T]:
-        """All objects of a kind in a namespace, from the API server. Raises PortError."""
+    async def get_each(self, model: type[T], namespace: str, names: Iterable[str]) -> list[T]:
+        """Those of the named objects that a list would have. Raises PortError."""
+        objects: list[T] = []
+        remaining = iter(names)
+        while batch := list(islice(remaining, _AT_ONCE)):
+            paths = (_path(BY_NAME[model.__name__], namespace, name) for name in batch)
+            for answer in await asyncio.gather(*map(self._client.get, paths), return_exceptions=True):
+                if isinstance(answer, GoneError):
+                    continue
+                if isinstance(answer, BaseException):
+                    raise answer
+                with suppress(RefusedError):
+                    objects.append(_parsed(model, answer))
+        return objects
+
+    async def list_all(self, model: type[T], namespace: str, selector: str = "", skip: Container[str] = ()) -> list[T]:
+        """The objects of a kind in a namespace, from the API server, except the names in ``skip``. Raises PortError."""
         objects: list[T] = []
         query = {"labelSelector": selector} if selector else {}
         async for item in self._client.all_items(_path(BY_NAME[model.__name__], namespace), query):
-            with suppress(RefusedError):
-                objects.append(_parsed(model, item))
+            if item["metadata"]["name"] not in skip:
+                with suppress(RefusedError):
+                    objects.append(_parsed(model, item))
         return objects
 
     async def delivery_records(self, root: str, stacks: Sequence[str]) -> dict[str, DeliveryRecords]:

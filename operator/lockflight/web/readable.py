@@ -18,7 +18,7 @@ from lockflight.policy.environments.fates import Fates
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.baselines import baseline_for_tier
 from lockflight.policy.terms.persons import Persons
-from lockflight.web.objects import WATCHED, Objects, T
+from lockflight.web.objects import WATCHED, Objects, Omitted, T
 from lockflight.web.person import Rights
 
 
@@ -60,6 +60,15 @@ class ReadableObjects:
     def get(self, model: type[T], namespace: str, name: str) -> T | None:
         """One object; None if it does not exist, or if the person may not read it."""
         return self._store.get(model, namespace, name) if self.may_list(model, namespace) else None
+
+    def has_all(self, model: type[T], namespace: str) -> bool:
+        """Whether the person may list this kind there, and the pages have not lost the right to."""
+        is_lost = any((model.__name__, scope) in self._store.missing for scope in (None, namespace))
+        return self.may_list(model, namespace) and not is_lost
+
+    def omitted(self, release: Release) -> Omitted:
+        """The gist of what the store has left out of one of these releases."""
+        return self._store.omitted(release)
 
     def unreadable(self, namespaces: Collection[str]) -> dict[tuple[str, str, str], str]:
         """What to do about the objects there that this version cannot read, by kind, namespace, and name."""

@@ -1,6 +1,7 @@
 """A release train: whether each application is ready for it, what is missing, who has to act, and by when."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, date, datetime, timedelta
 from enum import StrEnum
@@ -293,6 +294,14 @@ class StackContent:
         """What became of its releases."""
         return Fates((*self.environments, *self.releases, *self.promotions, *self.changes))
 
+    @cached_property
+    def promotions_by_release(self) -> Mapping[str, Sequence[Promotion]]:
+        """Its promotions, by the name of their release."""
+        found = defaultdict(list)
+        for promotion in self.promotions:
+            found[promotion.spec.release_ref.name].append(promotion)
+        return dict(found)
+
 
 def train_view(
     calendar: ReleaseCalendar, train: TrainStatus, stacks: Iterable[StackContent], now: datetime
@@ -337,10 +346,15 @@ def _unapproved(calendar: ReleaseCalendar) -> str | None:
     return f"calendar {calendar_key(calendar)} was changed and is not approved yet ({summary}): {effect}"
 
 
-def _passengers(
+def _production(content: StackContent) -> list[str]:
+    return [name for name, each in content.gates.effective_environments.items() if each.spec.tier is Tier.PRODUCTION]
+
+
+def possible_passengers(
     calendar: ReleaseCalendar, train: TrainStatus, content: StackContent, now: datetime
-) -> Iterator[Passenger]:
-    production = [name for name, e in content.gates.effective_environments.items() if e.spec.tier is Tier.PRODUCTION]
+) -> Iterator[list[Place]]:
+    """For each application, the releases from which the view chooses. Raises InvalidTime."""
+    production = _production(content)
     stops, by_application = tuple(stops_in_force(content.freezes)), attrgetter("spec.application")
 
     def names_of(release: Release) -> list[str]:
@@ -349,7 +363,15 @@ def _passengers(
 
     for _, releases in groupby(sorted(content.releases, key=by_application), key=by_application):
         places = [place_of(each, calendar, now, stops, names_of(each)) for each in releases]
-        remaining = _listed(train, content, places, production)
+        yield _listed(train, content, places, production)
+
+
+def _passengers(
+    calendar: ReleaseCalendar, train: TrainStatus, content: StackContent, now: datetime
+) -> Iterator[Passenger]:
+    production = _production(content)
+    for listed in possible_passengers(calendar, train, content, now):
+        remaining = listed
         while remaining:
             candidates = _candidates(train, remaining, content, production)
             rows = [
@@ -457,10 +479,8 @@ def _is_meant(release: Release, content: StackContent, production: Sequence[str]
 def _into(content: StackContent, release: str, environments: Sequence[str]) -> list[Promotion]:
     promotions = [
         p
-        for p in content.promotions
-        if p.spec.release_ref.name == release
-        and p.spec.environment_ref.name in environments
-        and p.spec.action is Action.DEPLOY
+        for p in content.promotions_by_release.get(release, ())
+        if p.spec.environment_ref.name in environments and p.spec.action is Action.DEPLOY
     ]
     return sorted(promotions, key=lambda p: str(p.metadata.creation_timestamp or ""))
 
@@ -653,9 +673,7 @@ def decisive_delay(path: ReleasePath, train: TrainStatus) -> Delay | None:
 def _other_changes(train: TrainStatus, stacks: Sequence[StackContent], listed: set[str]) -> Iterator[OtherChange]:
     other_changes = []
     for content in stacks:
-        production = {
-            name for name, e in content.gates.effective_environments.items() if e.spec.tier is Tier.PRODUCTION
-        }
+        production = set(_production(content))
         for change in content.changes:
             schedule, phase = change.spec.schedule, change.status.phase
             unused = phase is not None and phase.ended and not change.status.used_by

@@ -25,6 +25,7 @@ from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.trains import past_trains
 from lockflight.policy.delivery import deployments, recent_figures, recoveries, rollbacks
 from lockflight.ports.errors import PortError
+from lockflight.web.details import with_details
 from lockflight.web.pages.calendar import followed_calendars
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
@@ -141,8 +142,10 @@ async def _read(
         lacking = f"it has no environment {environment}" if environment else "it has no production environment"
         return _Stack(name, note=gaps or lacking, is_troubled=bool(gaps))
     try:
-        # The store has no details of the promotions that have ended.
-        promotions = await visit.person.list_all(Promotion, name)
+        # The figures of trains also count the checks in all other environments.
+        stored = objects.all(Promotion, (name,))
+        counted = {each.metadata.name for each in stored if with_cadence or each.spec.environment_ref.name in chosen}
+        promotions = await with_details(visit.person, objects, Promotion, name, counted)
     except UnauthenticatedError:
         raise
     except PortError as error:

@@ -3,24 +3,13 @@
 import asyncio
 import shlex
 from collections import Counter
-from collections.abc import Iterable, Mapping
-from datetime import datetime
 
 from aiohttp import web
 
-from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
-from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
-from lockflight.api.freezewindow import FreezeWindow
-from lockflight.api.kinds import RELEASE_CALENDAR, AnyObject
-from lockflight.api.promotion import Promotion
-from lockflight.api.release import Release
-from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.api.standardchange import StandardChange
+from lockflight.api.kinds import RELEASE_CALENDAR
 from lockflight.insight.roles import required_roles
-from lockflight.insight.stack_objects import StackObjects
-from lockflight.insight.trains import train_views
 from lockflight.insight.views.headline import who_acts
 from lockflight.insight.views.train import TrainView
 from lockflight.insight.views.train_cause import cause
@@ -31,6 +20,7 @@ from lockflight.web.forms import Line
 from lockflight.web.pages.calendar import followed_calendars
 from lockflight.web.person import Right
 from lockflight.web.readable import ReadableObjects
+from lockflight.web.train_objects import read_trains
 from lockflight.web.visit import Visit
 
 
@@ -46,9 +36,7 @@ async def show(visit: Visit) -> web.Response:
         for stack in ([chosen] if chosen else visible)
         if followed_calendars(readable, root, (stack,), (Tier.PRODUCTION,))
     ]
-    objects = dict(zip(stacks, await asyncio.gather(*(_read(visit, readable, s) for s in stacks)), strict=True))
-    # A forecast for each release takes a while.
-    views, problems = await asyncio.to_thread(_trains, root, objects, visit.now, day)
+    views, problems = await read_trains(visit, readable, stacks, day)
     commands = (f"lockflight -n {stack} train" + (f" {shlex.quote(day)}" if day else "") for stack in stacks)
     return visit.page(
         "trains.html",
@@ -64,27 +52,6 @@ async def show(visit: Visit) -> web.Response:
         who_acts=who_acts,
         command="\n".join(commands) if views else "",
     )
-
-
-async def _read(visit: Visit, readable: ReadableObjects, stack: str) -> list[AnyObject]:
-    namespaces, person = (stack, visit.site.root), visit.person
-    return [
-        *readable.all(Environment, namespaces),
-        *readable.all(ChangeRequest, namespaces),
-        *readable.all(FreezeWindow, namespaces),
-        *readable.all(ReleaseCalendar, namespaces),
-        *readable.all(StandardChange, namespaces),
-        # The store has no details of these.
-        *await person.list_all(Release, stack),
-        *await person.list_all(Promotion, stack),
-        *await person.list_all(Delegation, stack),
-    ]
-
-
-def _trains(
-    root: str, objects: Mapping[str, Iterable[AnyObject]], now: datetime, day: str | None
-) -> tuple[list[TrainView], list[str]]:
-    return train_views((StackObjects(name, root, of_stack, now) for name, of_stack in objects.items()), day, now)
 
 
 async def _offers(visit: Visit, readable: ReadableObjects, view: TrainView) -> list[Line]:
