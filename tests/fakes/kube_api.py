@@ -53,6 +53,8 @@ class KubeApi:
         """Target namespaces with the metadata of the Secrets in which Helm stores its releases."""
         self.read: set[tuple[str, str]] = set()
         """Kind and name of the objects that were requested or listed."""
+        self.questions: list[Manifest] = []
+        """The rights that people have asked about."""
         self.url = ""
         self._history: list[tuple[int, tuple[str, str, Manifest]]] = []
         """The events since the server has started, with their versions."""
@@ -228,6 +230,7 @@ class KubeApi:
 
     async def _may_i(self, request: web.Request) -> web.Response:
         asked = (await request.json())["spec"]["resourceAttributes"]
+        self.questions.append(asked)
         verb = "list" if asked["verb"] == "watch" else asked["verb"]
         who = self._user_of(request)
         allowed = who.may(verb, asked["resource"], asked["name"], asked["namespace"])

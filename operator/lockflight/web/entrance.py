@@ -3,7 +3,7 @@
 import hashlib
 import hmac
 import secrets
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from datetime import datetime, timedelta
 from typing import Final, Protocol
 
@@ -11,7 +11,7 @@ from aiohttp import web
 
 from lockflight.adapters.api_client import KubeClient
 from lockflight.ports.errors import PortError
-from lockflight.web.person import Person
+from lockflight.web.person import Person, Right
 from lockflight.web.protection import go_to
 
 
@@ -59,8 +59,11 @@ class LocalEntrance:
     once, and then a cookie. Cookies are sent to every port of a host, but only to ``base``, which nobody can guess.
     """
 
-    def __init__(self, client: KubeClient, base: str, now: Callable[[], datetime]) -> None:
-        self._client, self._base, self._now = client, base, now
+    def __init__(
+        self, client: KubeClient, base: str, now: Callable[[], datetime], proven: Container[Right] = ()
+    ) -> None:
+        """``proven`` are rights that ``client`` is using."""
+        self._client, self._base, self._now, self._proven = client, base, now, proven
         self._code: str | None = secrets.token_urlsafe(24)
         self._cookie = secrets.token_urlsafe(32)
         self._person: Person | None = None
@@ -77,6 +80,7 @@ class LocalEntrance:
             raise LoginNeeded(msg)
         if self._person is None:
             self._person = await Person.recognize(self._client, self._now)
+            self._person.proven = self._proven
         return self._person
 
     def forget(self, request: web.Request) -> None:

@@ -88,7 +88,7 @@ async def run(  # noqa: PLR0913
             msg = f"you may read nothing in {', '.join(namespaces)}: choose your stack: lockflight -n STACK ui"
             raise RefusedError(msg)
         base = f"/{secrets.token_urlsafe(16)}"
-        entrance = LocalEntrance(client, base, now)
+        entrance = LocalEntrance(client, base, now, reading.rights)
         chosen_port = port or _free_port()
         hosts = {f"{name}:{chosen_port}" for name in (LOOPBACK, "localhost")}
         site = Site(objects=objects, now=now, base=base, root=root, zone=zone)

@@ -75,9 +75,13 @@ class Rights:
         self._client, self._now, self._user, self._member = client, now, user, list(groups)
         self._rights: dict[Right, tuple[datetime, bool]] = {}
         self._asking = asyncio.Semaphore(_AT_ONCE)
+        self.proven: Container[Right] = ()
+        """Rights that the same credentials are using right now, so that nobody has to ask."""
 
     async def may(self, right: Right) -> bool:
         """Whether the API server would permit it. Raises PortError."""
+        if right in self.proven:
+            return True
         asked_at, allowed = self._rights.get(right, (None, False))
         if asked_at is not None and self._now() - asked_at < _RIGHTS_FOR:
             return allowed

@@ -62,6 +62,8 @@ class Reading:
         self._client, self._objects, self._sleep = client, objects, sleep
         self._namespaces = tuple(dict.fromkeys(namespaces))
         self._versions: dict[str, Versions] = {}
+        self.rights: set[Right] = set()
+        """The rights to list in single namespaces that were used at the start, and not refused since."""
         self._requests = asyncio.Semaphore(_MAX_REQUESTS)
         self._in_cluster = self._in_namespace = Limits(self._requests)
         places = max(raise_open_file_limit(_MAX_WATCHES + _OTHER_FILES) - _OTHER_FILES, len(WATCHED))
@@ -101,6 +103,7 @@ class Reading:
                     versions[namespace] = await list_into(
                         self._client, kind, namespace, self._objects, self._in_namespace
                     )
+                    self.rights.add(Right("list", kind.plural, namespace))
                 except RefusedError as problem:
                     log.info("not shown", kind=kind.name, namespace=namespace, problem=str(problem))
 
@@ -129,6 +132,9 @@ class Reading:
             except PortError as problem:
                 log.warning("list failed", kind=kind.name, problem=str(problem))
                 await self._sleep(_TRY_AGAIN)
+        if self._in_namespace.watches is not None:
+            # Hundreds of new connections would delay the first page.
+            await self._objects.wait_until_complete(_LONGEST_START)
         # Without any right, this says which one is missing, and waits for it.
         start_versions = versions or {None: ""}
         await asyncio.gather(*(self._follow(kind, namespace, version) for namespace, version in start_versions.items()))
@@ -143,6 +149,7 @@ class Reading:
                 await follow(self._client, kind, namespace, self._objects, version, limits)
             except RefusedError as problem:
                 log.warning("not shown anymore", kind=kind.name, namespace=namespace, problem=str(problem))
+                self.rights.discard(Right("list", kind.plural, namespace or ""))
                 self._objects.lose(kind, namespace)
                 await self._wait_for_right(kind, namespace)
             except PortError as problem:

@@ -128,8 +128,9 @@ def add_teams(api: KubeApi, count: int) -> list[str]:
 async def test_pages_open_while_there_are_more_watches_than_connections_for_requests(
     api: KubeApi, client: KubeClient
 ) -> None:
-    teams, objects, entrance = add_teams(api, 16), Objects(), LocalEntrance(client, BASE, lambda: NOW)
+    teams, objects = add_teams(api, 16), Objects()
     reading = Reading(client, objects, [*teams, ROOT])
+    entrance = LocalEntrance(client, BASE, lambda: NOW, reading.rights)
     assert await reading.begin()
     await reading.finish()
     work = asyncio.create_task(reading.run())
@@ -138,6 +139,11 @@ async def test_pages_open_while_there_are_more_watches_than_connections_for_requ
     async with TestClient(TestServer(application(site, entrance)), cookie_jar=CookieJar(unsafe=True)) as browser:
         await browser.get(entrance.path)
         assert "team-15" in await board(browser)
+        assert not [each for each in api.questions if each["verb"] == "list" and each["namespace"] in teams]
+        api.people["jo-token"] = FakeUser("jo", rights=READ, only_in=(*teams[:-1], ROOT))
+        api.end_watches()
+        await until(lambda: len(objects.missing) == len(WATCHED))
+        assert not [each for each in reading.rights if each.namespace == "team-15"]
     work.cancel()
 
 
