@@ -11,6 +11,7 @@ from typing import Any
 from aiohttp import web
 
 from lockflight.api.kinds import BY_PLURAL, Kind
+from tests.fakes.labels import is_selected
 
 GROUP = "/apis/lockflight.dev/v1alpha1"
 READ = frozenset(f"list {plural}" for plural in BY_PLURAL if plural != "auditrecords")
@@ -108,6 +109,7 @@ class KubeApi:
         if request.query.get("watch"):
             return await self._watch(request, kind.name, namespace)
         found = [o for (k, n, _), o in self.objects.items() if k == kind.name and namespace in (None, n)]
+        found = [each for each in found if is_selected(each, request.query.get("labelSelector"))]
         start, limit = int(request.query.get("continue", 0)), int(request.query.get("limit", 500))
         more = {"continue": str(start + limit)} if start + limit < len(found) else {}
         items = found[start : start + limit]

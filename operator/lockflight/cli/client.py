@@ -1,7 +1,7 @@
 """Access to the API server with the permissions of the user."""
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Protocol
@@ -123,15 +123,18 @@ class Server:
 
     def list(self, kind: Kind, namespace: str | None, selector: str | None = None) -> Sequence[Manifest]:
         """Objects in a namespace, or in all namespaces for None, read in pages."""
-        items: list[Manifest] = []
+        return [*self.stream(kind, namespace, selector)]
+
+    def stream(self, kind: Kind, namespace: str | None, selector: str | None = None) -> Iterator[Manifest]:
+        """The same, with only one page in memory at a time."""
         query = {"limit": str(PAGE), **({"labelSelector": selector} if selector else {})}
         while True:
             page = self._call("GET", f"{_path(kind, namespace)}?{urlencode(query)}")
             # The API server may omit apiVersion and kind for items in a list.
-            items += ({"apiVersion": API_VERSION, "kind": kind.name, **item} for item in page.get("items", []))
+            yield from ({"apiVersion": API_VERSION, "kind": kind.name, **item} for item in page.get("items", []))
             token = page.get("metadata", {}).get("continue")
             if not token:
-                return items
+                return
             query["continue"] = token
 
     def create(self, kind: Kind, namespace: str, body: Manifest) -> Manifest:

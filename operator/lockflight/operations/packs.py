@@ -30,7 +30,7 @@ from lockflight.operations.errors import (
 from lockflight.operations.reports import AuditReport, check_period, read_custody
 from lockflight.operations.session import Session
 from lockflight.operations.signed_documents import OpenRegistries, collect_documents
-from lockflight.operations.trail import records, stacks
+from lockflight.operations.trail import chosen_stacks, records, stacks
 from lockflight.ports.audit import Archive
 from lockflight.ports.errors import PortError
 from lockflight.writers import markdown
@@ -59,7 +59,7 @@ def evidence_pack(
 
     Signed documents come from the archive, or else from the ``registries``. Raises CliError.
     """
-    chains = _readable_chains(app, root, archive)
+    chains = _readable_chains(app, root, archive, only or chosen_stacks(app))
     selected = _with_records(chains, (*(only or stacks(app, chains)), root))
     objects = {stack: _objects(app, stack) for stack in selected if stack != root}
     custody = read_custody(WHOLE_TRAIL, [r for stack in objects for r in selected[stack]], selected.get(root, ()))
@@ -79,7 +79,7 @@ def pack_of_period(  # noqa: PLR0913
     registries: OpenRegistries | None = None,
 ) -> tuple[dict[str, bytes], Mapping[str, Sequence[AuditRecord]]]:
     """The same for the changes in a scope, with what ``audit_report`` says about them. Raises CliError."""
-    chains = _readable_chains(app, root, archive)
+    chains = _readable_chains(app, root, archive, scope.stacks or chosen_stacks(app, also))
     names = sorted(set(scope.stacks or (*stacks(app, chains), *also)) - {root})
     period = check_period(app, chains, names, scope.begin, scope.end, archive=archive)
     report = AuditReport.of(scope, period, shared_records(chains, root, scope.begin, complete=archive is not None))
@@ -137,8 +137,10 @@ with Helm's storage, can rest on records outside that part. So can the rules tha
 export."""
 
 
-def _readable_chains(app: Session, root: str, archive: Archive | None) -> dict[str, list[AuditRecord]]:
-    chains, unreadable = records(app, root, archive)
+def _readable_chains(
+    app: Session, root: str, archive: Archive | None, only: Sequence[str]
+) -> dict[str, list[AuditRecord]]:
+    chains, unreadable = records(app, root, archive, only)
     if unreadable:
         msg = f"record {unreadable[0].record} {unreadable[0].message}: nothing was exported"
         raise CliError(msg)

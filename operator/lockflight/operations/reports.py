@@ -34,7 +34,7 @@ from lockflight.operations.errors import (
 from lockflight.operations.objects import first_problem, get, list_all
 from lockflight.operations.session import Session
 from lockflight.operations.stacks import calendars_of_stack, objects_in_root, zone_of_calendars
-from lockflight.operations.trail import observe, records, stacks
+from lockflight.operations.trail import chosen_stacks, observe, records, stacks
 from lockflight.policy.audit.chain import Finding, Flaw
 from lockflight.ports.audit import Archive
 from lockflight.writers.csv import write_table
@@ -134,7 +134,7 @@ def _pattern(app: Session, change: ChangeRequest, root: str) -> StandardChange |
 def _records(app: Session, stack: str, root: str, archive: Archive | None) -> Sequence[AuditRecord] | None:
     """The audit records of the stack and of the operator; None if any cannot be read."""
     try:
-        chains, unreadable = records(app, root, archive)
+        chains, unreadable = records(app, root, archive, (stack,))
     except UnreachableError:
         raise
     except CliError:
@@ -171,7 +171,7 @@ def read_period(  # noqa: PLR0913
     also: Sequence[str] = (),
 ) -> tuple[view.Period, SharedRecords]:
     """The checked records of the stacks in ``only``, else of the session's and ``also``; and those of the operator."""
-    chains, unreadable = records(app, root, archive)
+    chains, unreadable = records(app, root, archive, only or chosen_stacks(app, also))
     names = sorted(set(only or (*stacks(app, chains), *also)) - {root})
     recorded = check_period(app, chains, names, begin, finish, unreadable, archive)
     return recorded, shared_records(chains, root, begin, complete=archive is not None)

@@ -1,8 +1,8 @@
 """Whom an operation acts for, and where."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime
-from typing import Any, Protocol
+from typing import Any, Protocol, runtime_checkable
 
 from lockflight.api.kinds import Kind
 from lockflight.operations.manifests import Manifest
@@ -52,6 +52,14 @@ class ObjectApi(Protocol):
 
     def helm_secrets(self, namespace: str) -> Sequence[Mapping[str, Any]]:
         """The metadata of the Secrets in which Helm stores its releases, without their contents."""
+
+
+@runtime_checkable
+class StreamingApi(Protocol):
+    """An ``ObjectApi`` for long lists. Others only have to know selectors of the form ``key=value``."""
+
+    def stream(self, kind: Kind, namespace: str | None, selector: str | None = None) -> Iterator[Manifest]:
+        """Like ``list``, with only one page in memory at a time."""
 
 
 class Session(Protocol):

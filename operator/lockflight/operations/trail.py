@@ -1,8 +1,9 @@
 """Reads audit records, the archive, Helm's storage, and the objects to compare them with."""
 
 import asyncio
+import re
 from collections import defaultdict
-from collections.abc import Coroutine, Sequence
+from collections.abc import Collection, Coroutine, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime
 from typing import Any, TypeVar
@@ -24,8 +25,9 @@ from lockflight.operations.errors import (
     ForbiddenError,
     UnreachableError,
 )
+from lockflight.operations.manifests import Manifest
 from lockflight.operations.objects import first_problem, list_all
-from lockflight.operations.session import Session
+from lockflight.operations.session import Session, StreamingApi
 from lockflight.policy.audit.archive import read_record
 from lockflight.policy.audit.chain import Finding, Flaw, Head
 from lockflight.policy.audit.deliveries import DeliveryRecords
@@ -34,6 +36,9 @@ from lockflight.ports.audit import Archive, read_archive, stacks_in_archive
 from lockflight.ports.errors import PortError
 
 T = TypeVar("T")
+
+_LABEL_VALUE = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
+"""Any other name is not that of a stack, and would make a selector invalid."""
 
 
 def archived(archive: Archive, stack: str) -> tuple[list[AuditRecord], list[Finding]]:
@@ -64,19 +69,27 @@ def _run(coroutine: Coroutine[Any, Any, T]) -> T:
 
 
 def records(
-    app: Session, root: str, archive: Archive | None = None
+    app: Session, root: str, archive: Archive | None = None, only: Collection[str] = (), *, trusts_labels: bool = True
 ) -> tuple[dict[str, list[AuditRecord]], list[Finding]]:
     """The records of every stack in order, and unreadable ones. Raises CliError.
+
+    With ``only``, those of these stacks and of the operator; ``root`` among them stands for all, because its bulk
+    changes are deployed there. The API server selects them by their label, unless ``trusts_labels`` is False.
 
     With ``-n``, unreadable records are those of that stack and of the operator. With an ``archive``, also returns
     records that are only there, and differences from the cluster.
     """
-    chains, findings = _in_cluster(app, root)
+    # The operator's chain has the rules of every stack.
+    wanted = {*only, root} if only and root not in only else set()
+    selectors: Sequence[str | None] = (None,)
+    if wanted and trusts_labels and isinstance(app.api, StreamingApi):
+        names = ",".join(sorted(filter(_LABEL_VALUE.fullmatch, wanted)))
+        selectors = (f"{STACK_LABEL} in ({names})", f"!{STACK_LABEL}")
+    chains, findings = _in_cluster(app, root, selectors, wanted)
     if archive is None:
         return chains, findings
-    # The operator's chain has the rules of every stack.
     chosen = app.chosen_namespace
-    for stack in sorted({chosen, root} if chosen else {*chains, *archived_stacks(archive)}):
+    for stack in sorted(wanted or ({chosen, root} if chosen else {*chains, *archived_stacks(archive)})):
         archived_records, unreadable = archived(archive, stack)
         joined, differing = join_chains(stack, archived_records, chains.get(stack, []))
         chains[stack] = list(joined)
@@ -91,7 +104,7 @@ def delivery_records(app: Session, root: str, archive: Archive | None = None) ->
     """
     stack = app.namespace
     try:
-        chains, unreadable = _in_cluster(app, root, f"{STACK_LABEL}={stack}")
+        chains, unreadable = _in_cluster(app, root, (f"{STACK_LABEL}={stack}",))
     except ForbiddenError:
         if archive is None:
             return None
@@ -107,29 +120,45 @@ def delivery_records(app: Session, root: str, archive: Archive | None = None) ->
     return recorded
 
 
+def _listed(app: Session, root: str, selectors: Sequence[str | None]) -> Iterator[Manifest]:
+    """The records that any of the selectors selects, each once."""
+    read, seen = app.api.stream if isinstance(app.api, StreamingApi) else app.api.list, set[str]()
+    try:
+        for item in (item for selector in selectors for item in read(AUDIT_RECORD, root, selector)):
+            if item["metadata"]["name"] not in seen:
+                seen.add(item["metadata"]["name"])
+                yield item
+    except ForbiddenError as error:
+        raise ForbiddenError(error.problem, advice="auditors get it with the ClusterRole lockflight-auditor") from error
+
+
 def _in_cluster(
-    app: Session, root: str, selector: str | None = None
+    app: Session, root: str, selectors: Sequence[str | None], wanted: Collection[str] = ()
 ) -> tuple[dict[str, list[AuditRecord]], list[Finding]]:
     chains: dict[str, list[AuditRecord]] = defaultdict(list)
     unreadable: list[Finding] = []
-    try:
-        items = app.api.list(AUDIT_RECORD, root, selector)
-    except ForbiddenError as error:
-        raise ForbiddenError(error.problem, advice="auditors get it with the ClusterRole lockflight-auditor") from error
-    for item in items:
+    chosen = app.chosen_namespace
+    concerned = wanted or (() if chosen in (None, root) else (chosen, root))
+    for item in _listed(app, root, selectors):
         name = str(item["metadata"]["name"])
         try:
             record = AuditRecord.model_validate(item)
         except ValidationError as error:
-            if app.chosen_namespace in (None, root) or stack_of_record(name) in (app.chosen_namespace, root):
+            if not concerned or stack_of_record(name) in concerned:
                 what_to_do = advice(AUDIT_RECORD.name, root, name, error, "this lockflight")
                 message = f"cannot be read ({first_problem(error)}): {what_to_do}"
                 unreadable.append(Finding(Flaw.UNREADABLE, name, message))
             continue
-        chains[record.spec.stack].append(record)
+        if not wanted or record.spec.stack in wanted:
+            chains[record.spec.stack].append(record)
     for chain in chains.values():
         chain.sort(key=lambda record: record.metadata.name)
     return dict(chains), unreadable
+
+
+def chosen_stacks(app: Session, also: Sequence[str] = ()) -> Sequence[str]:
+    """For ``records``: the stack chosen with ``-n``, and ``also``. Empty, which stands for all, without ``-n``."""
+    return (app.chosen_namespace, *also) if app.chosen_namespace else ()
 
 
 def stacks(app: Session, chains: dict[str, list[AuditRecord]]) -> Sequence[str]:

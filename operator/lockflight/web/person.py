@@ -233,6 +233,11 @@ class Person(Rights):
                     recorded.has_unreadable = True
         return by_stack
 
+    async def recorded_stacks(self, root: str, besides: Iterable[str]) -> set[str]:
+        """The stacks with audit records, without reading the records of those ``besides``. Raises PortError."""
+        others = await self._metadata(_path(AUDIT_RECORD, root), f"{STACK_LABEL} notin ({','.join((root, *besides))})")
+        return {stack_of_record(meta["name"]) for meta in others}
+
     async def bound_namespaces(self, stack: str) -> list[str]:
         """The target namespaces that are bound to a stack. Raises PortError."""
         selector = f"{STACK_LABEL}={stack},{ENVIRONMENT_LABEL}"

@@ -3,12 +3,12 @@
 import asyncio
 import shlex
 import time
-from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, TypeVar
 
 from lockflight.adapters import api_client
-from lockflight.adapters.api_client import MERGE_PATCH, InvalidError, path_of
+from lockflight.adapters.api_client import MERGE_PATCH, InvalidError, items_of, path_of
 from lockflight.api.common import API_VERSION, GROUP, VERSION
 from lockflight.api.kinds import Kind
 from lockflight.operations.errors import AlreadyExistsError, CliError, ForbiddenError, InputError, NotFoundError
@@ -22,6 +22,7 @@ R = TypeVar("R")
 
 MAX_LISTED: Final = 100_000
 """Objects of one list. The web server holds them in memory for everybody."""
+_PAGE: Final = "500"
 _JSON_PATCH: Final = "application/json-patch+json"
 _MAX_REQUEST_SECONDS: Final = 300.0
 _WATCHED_KINDS: Final = frozenset(model.__name__ for model in WATCHED)
@@ -65,18 +66,23 @@ class PersonApi:
 
     def list(self, kind: Kind, namespace: str | None, selector: str | None = None) -> Sequence[Manifest]:
         """Objects in a namespace, or in all namespaces for None, optionally with a label selector."""
-        return self._wait(self._list(kind, namespace, selector))
+        return [*self.stream(kind, namespace, selector)]
 
-    async def _list(self, kind: Kind, namespace: str | None, selector: str | None) -> Sequence[Manifest]:
-        items, query = [], {"labelSelector": selector} if selector else {}
-        async for item in self._person.client.all_items(_path(kind, namespace), query):
-            items.append({"apiVersion": API_VERSION, "kind": kind.name, **item})
-            if len(items) > MAX_LISTED:
+    def stream(self, kind: Kind, namespace: str | None, selector: str | None = None) -> Iterator[Manifest]:
+        """The same, with only one page in memory at a time."""
+        count, query = 0, {"limit": _PAGE, **({"labelSelector": selector} if selector else {})}
+        while True:
+            page = self._wait(self._person.client.get(_path(kind, namespace), query))
+            count += len(items_of(page))
+            if count > MAX_LISTED:
                 msg = (
                     f"there are more than {MAX_LISTED} {kind.plural}, too many for the web pages: use the command line"
                 )
-                raise RefusedError(msg)
-        return items
+                raise ForbiddenError(msg)
+            yield from ({"apiVersion": API_VERSION, "kind": kind.name, **item} for item in items_of(page))
+            if not (token := page.get("metadata", {}).get("continue")):
+                return
+            query["continue"] = token
 
     def create(self, kind: Kind, namespace: str, body: Manifest) -> Manifest:
         """Create an object. Raises AlreadyExistsError."""

@@ -104,10 +104,15 @@ class _ReadChains(Chains):
         self.unreadable = unreadable
 
 
-async def chains(visit: Visit) -> Chains:
-    """All records in the cluster by stack, in order. Raises PortError, also if the person may not read them."""
+async def chains(visit: Visit, only: Sequence[str] = ()) -> Chains:
+    """The records in the cluster by stack, in order: all, or those of these stacks and of the operator.
+
+    Raises PortError, also if the person may not read them.
+    """
     try:
-        read = await PageSession(visit, None).run(lambda app: records(app, app.root), visit.site.workers.trail)
+        read = await PageSession(visit, None).run(
+            lambda app: records(app, app.root, only=only), visit.site.workers.trail
+        )
     except RefusedError as problem:
         msg = f"{problem}. Auditors may: to become one, ask the platform team for the ClusterRole lockflight-auditor."
         raise RefusedError(msg) from problem

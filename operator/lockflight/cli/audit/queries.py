@@ -35,6 +35,7 @@ from lockflight.insight.views import audit as view
 from lockflight.insight.views.audit import left
 from lockflight.operations.reading import zone_of_stack
 from lockflight.operations.reports import OVERVIEW_SIGNATURES, audit_report
+from lockflight.operations.trail import chosen_stacks
 from lockflight.policy.audit.archive import HOLD_ALL, LEGAL_HOLD_PREFIX, RESTORE_PREFIX, restore_order
 from lockflight.policy.audit.chain import Finding, head_of, verify_records
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone
@@ -83,7 +84,8 @@ def verify(
     detected.
     """
     heads = heads_of(checkpoints, key)
-    chains, unreadable = records(app, root, archive)
+    # No hash covers the labels, so they must not hide a record from this check.
+    chains, unreadable = records(app, root, archive, chosen_stacks(app), trusts_labels=False)
     selected = [app.chosen_namespace] if app.chosen_namespace else sorted({*chains, *heads})
     checked = [
         check(
@@ -260,7 +262,7 @@ def _note_left_out(unreadable: Sequence[Finding]) -> None:
 @pass_app
 def show(app: App, change: str, root: str, archive: Archive | None) -> None:
     """Show who approved a change, on which evidence, and its result."""
-    chains, unreadable = records(app, root, archive)
+    chains, unreadable = records(app, root, archive, (app.namespace,))
     _note_left_out(unreadable)
     # A bulk change is in the operator's namespace, but its promotions are in the stacks.
     selected = chains if app.namespace == root else {app.namespace: chains.get(app.namespace, [])}
@@ -306,7 +308,7 @@ def show(app: App, change: str, root: str, archive: Archive | None) -> None:
 def rules(app: App, environment: str, day: str, root: str, archive: Archive | None) -> None:
     """Show which version of each rule applied to an environment at a given time, and who approved it."""
     instant = parse_time(day, last=True)
-    chains, unreadable = records(app, root, archive)
+    chains, unreadable = records(app, root, archive, (app.namespace,))
     _note_left_out(unreadable)
     # The last record of a rule may only be in the archive.
     missing_records = left({stack: chains.get(stack, []) for stack in dict.fromkeys((app.namespace, root))})

@@ -70,10 +70,13 @@ async def show(visit: Visit) -> web.Response:
     begin, end = quarter_period(quarters[0], visit.now, _UTC)
     days = {"from": str(begin.date()), "to": str(end.date() - timedelta(days=1))}
     query = trail.read_query(visit, {"quarter": quarters[0], "tier": Tier.PRODUCTION.value, **days})
-    all_chains = await trail.chains(visit)
     # A stack without any record is checked, too: something may run there that was never recorded.
-    stacks = sorted({*all_chains, *await visit.stacks()} - {root})
-    scope = replace(query.scope, stacks=tuple(stack for stack in stacks if stack in query.scope.stacks))
+    known = set(await visit.stacks())
+    if query.scope.stacks:
+        known |= await visit.person.recorded_stacks(root, besides=known) - {root}
+    scope = replace(query.scope, stacks=tuple(sorted(known.intersection(query.scope.stacks))))
+    all_chains = await trail.chains(visit, scope.stacks)
+    stacks = sorted({*all_chains, *known} - {root})
     query = replace(query, scope=scope)
     period = await trail.read_period(visit, all_chains, scope.stacks or stacks, scope.begin, scope.end)
 
@@ -151,7 +154,7 @@ async def change(visit: Visit) -> web.Response:
     """``/audit/changes/{stack}/{name}``: who approved a change, on which evidence, and how it ended."""
     await _enter(visit)
     stack, name, root = visit.request.match_info["stack"], visit.request.match_info["name"], visit.site.root
-    all_chains = await trail.chains(visit)
+    all_chains = await trail.chains(visit, (stack,))
     # A bulk change is in the operator's namespace, but its promotions are in the stacks.
     related = [r for each in (all_chains if stack == root else (stack, root)) for r in all_chains.get(each, [])]
 
@@ -200,7 +203,7 @@ async def rules(visit: Visit) -> web.Response:
     await _enter(visit)
     stack, name = visit.request.match_info["stack"], visit.request.match_info["name"]
     day = trail.read_date(visit.request.query.get("on") or str(visit.now.astimezone(UTC).date()))
-    all_chains = await trail.chains(visit)
+    all_chains = await trail.chains(visit, (stack,))
     chains = {namespace: all_chains.get(namespace, []) for namespace in (stack, visit.site.root)}
     records, end = [r for chain in chains.values() for r in chain], trail.midnight(day + timedelta(days=1))
     rule_records = view.rules_for(rules_on(records, end), visit.site.root, stack, name)

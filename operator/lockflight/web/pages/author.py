@@ -14,7 +14,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.insight.views.headline import change_waited_for
 from lockflight.operations import changes
-from lockflight.operations.errors import ForbiddenError
+from lockflight.operations.errors import ForbiddenError, NotFoundError
 from lockflight.operations.objects import get, list_all, parse
 from lockflight.operations.promotions import has_ended
 from lockflight.policy.approvals.required import lacks_submission
@@ -152,7 +152,9 @@ def _strategy_of_helm(app: PageSession, change: ChangeRequest, targets: Sequence
     spec = change.spec
     if spec.activity is not None or spec.removes:
         return None
-    release = next((each for each in list_all(app, Release, app.namespace) if each.metadata.name == spec.release), None)
+    release = None
+    with suppress(NotFoundError):
+        release = get(app, Release, spec.release) if spec.release else None
     strategies = {changes.strategy_of_helm(app, release, target) for target in targets} if release else set()
     if len(strategies) == 1:
         return strategies.pop()
