@@ -91,8 +91,16 @@ def why_deploy_again(
     failed_soak = any(each.state is AnalysisState.FAILED for each in promotion.status.soak or ())
     if failed_watch(promotion) or is_unhealthy or failed_soak:
         return "its metrics were unhealthy, and are measured again"
+    if release is not None and _has_lost_sign_off(promotion, release):
+        return "its sign-off no longer counts, and only a new promotion can be signed off"
     is_deployment = promotion.spec.action is Action.DEPLOY
     return configuration_change(app, promotion, application, environment) if is_deployment else None
+
+
+def _has_lost_sign_off(promotion: Promotion, release: Release) -> bool:
+    """Whether the sign-off that ended this promotion was taken back. That of an earlier one does not matter."""
+    own = (promotion.spec.environment_ref.name, promotion.status.finished_at)
+    return any(each.withdrawn and (each.name, each.signed_off_at) == own for each in release.status.environments)
 
 
 def configuration_change(app: Session, promotion: Promotion, application: str, environment: Environment) -> str | None:

@@ -20,6 +20,7 @@ from lockflight.policy.environments.related_applications import merge_neighbors
 from lockflight.policy.environments.soak_time import with_soak
 from lockflight.policy.environments.targets import running_periods
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
+from lockflight.policy.terms.commands import promote_command
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.policy.terms.progress import execution_order, failed_watch
 from lockflight.policy.terms.rights import AssumedRights
@@ -276,17 +277,22 @@ def check_environment(inputs: GateInput, upstream: str) -> Verdict:
     withdrawn_by = _sign_off_withdrawn_since(inputs, upstream, environment, row)
     if withdrawn_by is not None:
         message = f"the sign-off of {release} in {upstream} was withdrawn: {withdrawn_by}"
-        return waiting(
-            reasons.UPSTREAM_RESULT_WITHDRAWN, f"{message}; promote it to {upstream} again, or another version"
-        )
+        return waiting(reasons.UPSTREAM_RESULT_WITHDRAWN, f"{message}; {_how_to_pass_again(inputs, upstream)}")
     rows = {name: passage for name in s.upstream if (passage := find_passage(s, name)) is not None}
     withdrawn = next(
         withdrawn_results(inputs.release, [upstream], s.upstream, rows, s.sign_offs_owed, s.rights.persons), None
     )
     if withdrawn is not None:
         name, message = withdrawn
-        return waiting(reasons.UPSTREAM_RESULT_WITHDRAWN, f"{message}; promote it to {name} again, or another version")
+        is_evidence = not (rows[name].withdrawn or rows[name].unhealthy)
+        step = "add the evidence again, or promote another version" if is_evidence else _how_to_pass_again(inputs, name)
+        return waiting(reasons.UPSTREAM_RESULT_WITHDRAWN, f"{message}; {step}")
     return passed()
+
+
+def _how_to_pass_again(inputs: GateInput, upstream: str) -> str:
+    command = promote_command(inputs.snapshot.stack, inputs.release.metadata.name, upstream)
+    return f"promote another version, or have this one pass {upstream} again: {command}"
 
 
 def _sign_off_withdrawn_since(

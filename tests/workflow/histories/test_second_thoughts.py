@@ -91,3 +91,19 @@ async def test_the_train_leaves_out_a_service_that_was_retired_after_its_release
 
     await company.run("jo", f"{NEW} {CANDIDATE} --name back")
     assert "created" in await company.run("rita", f"train promote {CANDIDATE} --env production")
+
+
+async def test_a_candidate_takes_its_train_once_a_withdrawn_sign_off_is_given_again(tmp_path):
+    company = await live(tmp_path)
+    await approved_candidate(company)
+    await company.run("bea", f"sign-off {CANDIDATE}-uat --role business --withdraw --comment Doubts")
+    await company.until("2027-02-23", 10)
+    assert await runs(company) == "1.0.0"
+
+    advice = re.search(r"Order UpstreamResultWithdrawn: .*(lockflight .*)", await company.run("jo", f"why {CANDIDATE}"))
+    assert f"{CANDIDATE}-uat-2 created" in await company.run("jo", advice[1])
+    assert f"{CANDIDATE}-uat-2 unchanged" in await company.run("jo", advice[1])
+    assert await runs(company) == "1.0.0"
+    await company.run("bea", f"sign-off {CANDIDATE}-uat-2 --role business")
+    assert f"{CANDIDATE}-uat-2 unchanged" in await company.run("jo", advice[1])
+    assert await runs(company) == "1.1.0", await company.run("jo", f"why {CANDIDATE}")
