@@ -11,7 +11,6 @@ from lockflight.operations.errors import CliError
 from lockflight.operations.objects import get, list_all
 from lockflight.operations.session import Session
 from lockflight.operations.stacks import read_stack
-from lockflight.policy.changes.base_release import has_reached_production
 from lockflight.policy.changes.replacement import obstacle_to_replacing, replaced_by, replacement_of
 from lockflight.policy.forecast.path import forecast_path
 from lockflight.policy.snapshot import Destination, Snapshot
@@ -35,8 +34,6 @@ def find_replacement(
     if destination is None or not destination.routes.replacement_approvals:
         msg = f"{refused}: the rules of {environment} have no spec.routes.replacementApprovals (docs/routes.md)"
         raise CliError(msg, advice=instead)
-    if has_reached_production(s, replaced):
-        raise CliError(f"{refused}, which has reached production", advice=instead)
     wanted, own = (replacement_of(each, destination.calendar, app.now()) for each in (replaced, fix))
     if wanted is None:
         raise CliError(f"{refused}, which is on no release train", advice=instead)

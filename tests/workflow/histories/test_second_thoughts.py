@@ -8,6 +8,8 @@ from tests.workflow.histories.test_undoing import (
     CANDIDATE,
     approve_for_production,
     approved_candidate,
+    emergency,
+    pass_tests,
     patched,
     runs,
 )
@@ -107,3 +109,32 @@ async def test_a_candidate_takes_its_train_once_a_withdrawn_sign_off_is_given_ag
     await company.run("bea", f"sign-off {CANDIDATE}-uat-2 --role business")
     assert f"{CANDIDATE}-uat-2 unchanged" in await company.run("jo", advice[1])
     assert await runs(company) == "1.1.0", await company.run("jo", f"why {CANDIDATE}")
+
+
+@beginning
+async def candidate_went_early(company: Company) -> None:
+    await approved_candidate(company)
+    await company.run("jo", f"abort {CANDIDATE}-production")
+    await emergency(company, CANDIDATE)
+    assert await runs(company) == "1.1.0"
+    await company.build("payments", "1.1.1")
+    assert "has reached production" in await company.run("jo", f"{NEW} {FIX} --replaces {CANDIDATE}", exit_code=1)
+    await company.run("jo", "rollback payments --env production --reason Errors")
+    assert await runs(company) == "1.0.0"
+
+
+async def test_a_late_fix_replaces_a_candidate_that_was_rolled_back(tmp_path):
+    company = await live(tmp_path)
+    await candidate_went_early(company)
+    await approve_for_production(company, FIX, f"--replaces {CANDIDATE}")
+    await company.run("jo", f"promote {FIX} --env system-test")
+    await pass_tests(company, FIX)
+    await company.until("2027-02-23", 10)
+    assert await runs(company) == "1.1.1", await company.run("jo", f"why {FIX}")
+
+
+async def test_a_candidate_that_was_rolled_back_has_no_place_to_give_once_its_train_has_left(tmp_path):
+    company = await live(tmp_path)
+    await candidate_went_early(company)
+    await company.until("2027-02-26")
+    assert "has reached production" in await company.run("jo", f"{NEW} {FIX} --replaces {CANDIDATE}", exit_code=1)

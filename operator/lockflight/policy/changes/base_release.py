@@ -1,6 +1,7 @@
 """How a release relates to what production runs: whether it is based on that, is that, or is older."""
 
 from collections.abc import Iterable, Iterator
+from datetime import datetime
 
 from lockflight.api.release import Release
 from lockflight.policy.snapshot import Snapshot
@@ -86,6 +87,18 @@ def has_reached_production(s: Snapshot, release: Release) -> bool:
     """Return whether the release was ever verified in production."""
     passages = (each for each in release.status.environments if each.name in s.production_environments)
     return any(each.verified_at is not None for each in passages)
+
+
+def was_taken_back(s: Snapshot, release: Release, since: datetime | None = None) -> bool:
+    """Return whether it reached production, not before ``since``, and neither it nor a higher version is there now."""
+    passages = (each for each in release.status.environments if each.name in s.production_environments)
+    arrivals = [each.verified_at for each in passages if each.verified_at is not None]
+    if not arrivals or (since is not None and max(arrivals) < since):
+        return False
+    own, deployed = version_order(release.spec.version), {digest for each in s.destinations for digest in each.deployed}
+    releases = (release, *s.releases_by_name.values())
+    in_place = (each for each in releases if each.status.digest in deployed or _runs_in_production(s, each))
+    return all(version_order(each.spec.version) < own for each in in_place)
 
 
 def is_overtaken(release: Release, environment: str, revisions: Iterable[Revision]) -> bool:

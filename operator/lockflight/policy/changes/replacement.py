@@ -8,7 +8,7 @@ from lockflight.api.routes import Replacement
 from lockflight.policy.calendar.aboard import Place, identify, is_same_train, place_of
 from lockflight.policy.calendar.boarding import UnknownTrain, board_late, calendar_key
 from lockflight.policy.calendar.times import InvalidTime
-from lockflight.policy.changes.base_release import has_reached_production, is_behind_production
+from lockflight.policy.changes.base_release import has_reached_production, is_behind_production, was_taken_back
 from lockflight.policy.changes.route_status import successor_of
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.versions import version_order
@@ -40,14 +40,21 @@ def obstacle_to_replacing(
     candidate = s.releases_by_name.get(wanted.release)
     if candidate is None or version_order(candidate.spec.version) >= version_order(release.spec.version):
         return f"{wanted.release} is no release of {release.spec.application} with a lower version"
-    if has_reached_production(s, candidate):
-        return f"{wanted.release} has reached production, so it is no candidate anymore"
     train = current_train(candidate, calendar, now)
+    if has_reached_production(s, candidate) and not _is_candidate_again(s, candidate, train):
+        return f"{wanted.release} has reached production, so it is no candidate anymore"
     if train is None or not is_same_train(calendar, train, place):
         return f"{wanted.release} is not on train {wanted.train}"
     if train.missed and is_behind_production(s, candidate):
         return f"{wanted.release} missed its train, and production runs a higher version, so it is no candidate anymore"
     return None
+
+
+def _is_candidate_again(s: Snapshot, release: Release, train: Boarded | None) -> bool:
+    """Whether it was taken out of production again, and no train of its own has left since it went live."""
+    if train is None or (train.missed and train.missed_at is None):
+        return False
+    return was_taken_back(s, release, train.missed_at if train.missed else None)
 
 
 def current_train(release: Release, calendar: ReleaseCalendar | None, now: datetime) -> Boarded | None:

@@ -248,6 +248,7 @@ CANDIDATE = built("2.3.9", passed=())
 WANTED = Replacement(release="payments-2.3.9", train=FIRST.name)
 PLACE = board_late(CALENDAR, WANTED, NOW)
 FIX = built(at=FIRST.cut_off)
+GONE = built("2.3.9", passed=(passage("production", "payments-2.3.9", running_since=None),))
 AHEAD = release("2.3.10", passed=(passage("production", "payments-2.3.10"),))
 
 
@@ -265,7 +266,9 @@ AHEAD = release("2.3.10", passed=(passage("production", "payments-2.3.10"),))
         ((), {"release": on_board(FIX, PLACE)}, None),
         ((), {"release": on_board(FIX, PLACE.with_fields(replaces="other"))}, "lower version"),
         ((CANDIDATE,), {"release": CANDIDATE}, "lower version"),
-        ((built("2.3.9", passed=(passage("production"),)),), {}, "has reached production"),
+        ((built("2.3.9", passed=(passage("production", "payments-2.3.9"),)),), {}, "has reached production"),
+        ((GONE,), {}, None),
+        ((GONE, AHEAD), {}, "has reached production"),
         ((built("2.3.9", FIRST.cut_off),), {}, "is not on train"),
         ((built("2.3.9", train="1999.01"),), {}, "is not on train"),
         ((CANDIDATE,), {"now": AFTER, "wanted": WANTED.with_fields(train=NEXT.name)}, None),
