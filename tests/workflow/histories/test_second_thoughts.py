@@ -138,3 +138,27 @@ async def test_a_candidate_that_was_rolled_back_has_no_place_to_give_once_its_tr
     await candidate_went_early(company)
     await company.until("2027-02-26")
     assert "has reached production" in await company.run("jo", f"{NEW} {FIX} --replaces {CANDIDATE}", exit_code=1)
+
+
+async def test_a_handover_waits_for_its_schedule_and_is_raised_again_as_why_says(tmp_path):
+    company = await live(tmp_path)
+    handover = "payments-1.0.0-production-remove"
+    await company.until("2027-02-01")
+    await company.run("jo", f"remove payments --env production --keep-running --reason Renamed {RISK}")
+    for person in ("carl", "cora", "chris"):
+        await company.run(person, f"approve {handover} --role cab")
+    await company.run("petra", "hold --env production --application payments --reason Investigation")
+    await company.until("2027-02-10")
+    advice = re.search(r"raise a new one: (lockflight .*)", await company.run("jo", f"why {handover}", exit_code=None))
+    await company.run("petra", "unhold --env production --application payments")
+    await company.approve_rules()
+
+    await company.run("jo", advice[1].replace("APPLICATION", "payments"))
+    schedule = "--schedule-start 2027-02-23T09:00:00+01:00 --schedule-end 2027-03-02T09:00:00+01:00"
+    await company.run("jo", f"change edit {handover}-2 {schedule}")
+    for person in ("carl", "cora", "chris"):
+        assert "hand over" in await company.run(person, f"approve {handover}-2 --role cab")
+    await company.until("2027-02-22")
+    assert await company.phase(f"{handover}-2") == "Waiting"
+    await company.until("2027-02-23", 10)
+    assert await company.phase(f"{handover}-2") == "Succeeded"

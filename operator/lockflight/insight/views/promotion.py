@@ -1,6 +1,7 @@
 """What a promotion is waiting for, what to do about each closed gate, and when it can start."""
 
 import re
+import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import tzinfo
@@ -15,7 +16,7 @@ from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.failure_log import FAILURE_LOGS, FailureLog
 from lockflight.api.promotion import Action, GateStatus, Outcome, Phase, Promotion
 from lockflight.api.release import Release
-from lockflight.api.removals import Effect
+from lockflight.api.removals import Effect, RemovalOptions
 from lockflight.insight.views.board import running_version
 from lockflight.insight.views.wording import when
 from lockflight.policy.approvals.replaced import describe_replacement, replaced_results
@@ -106,9 +107,7 @@ _BY_REASON = {
     "{environment}",
     reasons.REQUIRED_BY_DEPENDENT: "first remove what requires it: lockflight -n {stack} remove APPLICATION --env "
     "{environment}",
-    reasons.CHANGE_FOR_ANOTHER_ACTION: f"raise a change for this action: {_RAISE}; or, for a removal: "
-    "lockflight -n {stack} remove {application} --env {environment} --reason WHY --assessment RISK "
-    "--security-impact IMPACT",
+    reasons.CHANGE_FOR_ANOTHER_ACTION: f"raise a change for this action: {_RAISE}",
     reasons.UPSTREAM_RETIRED: "the platform team removes it from promotesFrom of {environment}",
     reasons.UNSUPPORTED_BY_TOOL: f"change the chart or its values as the message says; {_ANOTHER_VERSION}; or the "
     "platform team chooses Helm in spec.deployer of {environment}",
@@ -249,7 +248,7 @@ def next_step(gate: GateStatus, promotion: Promotion, changes: Sequence[ChangeRe
         stack=stack,
         application=application,
         change_namespace=change_namespace,
-        create_change=create_change_command(stack, release, environment),
+        create_change=_raise_command(promotion, application),
         create_release=create_release_command(stack, application),
         review=review_command(stack, "CHANGE"),
         name=promotion.metadata.name,
@@ -258,6 +257,24 @@ def next_step(gate: GateStatus, promotion: Promotion, changes: Sequence[ChangeRe
         change=change,
         lift=f"lockflight -n {freeze_namespace} freeze lift {freeze} --reason WHY",
     )
+
+
+def _raise_command(promotion: Promotion, application: str) -> str:
+    """The command that raises a normal change for what the promotion does."""
+    stack, spec = promotion.metadata.namespace, promotion.spec
+    if spec.action is Action.REMOVE:
+        return (
+            f"lockflight -n {stack} remove {application} --env {spec.environment_ref.name} --reason WHY "
+            "--assessment RISK --security-impact IMPACT"
+        ) + (_removal_options(spec.removal) if spec.removal else "")
+    return create_change_command(stack, spec.release_ref.name, spec.environment_ref.name)
+
+
+def _removal_options(removal: RemovalOptions) -> str:
+    if removal.left_in:
+        return f" --left-in {removal.left_in}"
+    writers = "".join(f" --writer {shlex.quote(line)}" for line in removal.writers or ())
+    return f" --keep-running{writers}"
 
 
 def _other_open_changes(promotion: Promotion, changes: Iterable[ChangeRequest]) -> list[str]:

@@ -154,8 +154,8 @@ def _claimed(inputs: GateInput, subject: str, owner: str, recheck_at: datetime) 
     return waiting(
         reasons.CLAIMED_BY_OTHER_APPLICATION,
         f"{problem}: correct releaseName in a new version or, to rename {owner} to {inputs.release.spec.application}, "
-        f"run lockflight -n {inputs.snapshot.stack} remove {owner} --keep-running --env {inputs.effective.name}"
-        f"{for_change}",
+        f"wait for its handover; if none is open, run lockflight -n {inputs.snapshot.stack} remove {owner} "
+        f"--keep-running --env {inputs.effective.name}{for_change}",
         recheck_at,
     )
 
