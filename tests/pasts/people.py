@@ -99,7 +99,9 @@ class ByCommand(People):
 
     async def raise_change(self, release, route):
         await self._with_rollback_plan(f"change new --release {release} --env production {_ROUTES[route].options}")
-        return self.newest("ChangeRequest")
+        change = self.newest("ChangeRequest")
+        await self.correct_rollback_plan(change)
+        return change
 
     async def raise_emergency(self, version, base):
         """One command."""
@@ -210,6 +212,11 @@ class AsYaml(People):
         release = await self.build_fix(version, base)
         change = await self.raise_change(release, "emergency")
         await self.promote(release, "production", changeRequestRef={"name": change})
+        # It gets there by itself, unless a higher version has been there.
+        if (await self.service.raw("Promotion", self.newest("Promotion", "system-test")))["spec"]["releaseRef"][
+            "name"
+        ] != release:
+            await self.promote(release, "system-test")
         return release, change
 
     async def promote(self, release, environment, **spec):

@@ -98,7 +98,8 @@ RULES = {
         (
             "release-manager",
             {(GROUP, kind, "", verb) for kind in ("releases", "promotions", "changerequests") for verb in WRITE}
-            | {(GROUP, "approvalroles", "requester", "submit"), (GROUP, "freezewindows", "", "create")}
+            | {(GROUP, "approvalroles", "requester", "submit")}
+            | {(GROUP, "freezewindows", "", verb) for verb in ("create", "patch")}
             | {(GROUP, "changerequests/status", "", verb) for verb in STATUS},
         ),
         ("approver", CHANGE | FREEZE | MAILS),

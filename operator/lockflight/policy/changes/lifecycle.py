@@ -308,6 +308,9 @@ def _missing_in_spec(
         yield reasons.ASSESSMENT_MISSING, MissingStatement(field="spec.risk.assessment", message=message)
     if spec.rollback_plan is None:
         message = "spec.rollbackPlan is missing: describe how to roll back"
+        if reversals:
+            meta = change.metadata
+            message += f": {edit_strategy_command(meta.namespace, meta.name, advised_strategy(reversals))}"
         yield reasons.NO_ROLLBACK_PLAN, MissingStatement(field="spec.rollbackPlan", message=message)
     elif (refusal := _refuse_rollback_plan(change, reversals)) is not None:
         yield refusal.reason, MissingStatement(field="spec.rollbackPlan", message=refusal.message[:MAX_MESSAGE])
