@@ -165,7 +165,7 @@ async def known_by_its_old_name(people):
     people.service.known_as = "payments"
 
 
-@past("installed", refuses=("rollback",))
+@past("installed")
 async def moved(people):
     service = people.service
     service.cluster.put_namespace("payments-live", **_PRODUCTION)

@@ -138,7 +138,8 @@ class ByCommand(People):
         await self.run(f"hold --env production --application {application} --reason Audit", "petra")
 
     async def hold_train(self, application):
-        await self.run(f"train hold {application} --reason 'No go'")
+        """The steps of a train take the names that they list."""
+        await self.run(f"train hold {self.service.application} --reason 'No go'")
 
     async def freeze(self, application):
         await self.run(f"freeze now --env production --application {application} --reason Audit", "petra")

@@ -25,6 +25,7 @@ SAMPLE = (
     ("moved", "removal", "command"),
     ("left_and_returned", "revert_of_drift", "command"),
     ("in_two_clusters", "emergency", "yaml"),
+    ("in_two_clusters", "removal", "yaml"),
     ("deployed_by_argo_cd", "rollback", "yaml"),
     ("deployed_by_flux", "new_values", "yaml"),
 )

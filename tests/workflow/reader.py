@@ -73,7 +73,7 @@ class Reader:
 def recommended_in(text: str, more: Mapping[str, str] | None = None) -> list[tuple[str, str]]:
     """The name of each command, and its line with the placeholders filled in, also from ``more``."""
     lines, typed = [], {**_TYPED, **(more or {})}
-    for words in commands_in(text, ("payments",)):
+    for words in commands_in(text, ("payments", "invoices")):
         if words[:2] == ["lockflight", "-n"] and words[3] not in _LEFT_OUT:
             assert problem_of(words) is None, f"{shlex.join(words)}: {problem_of(words)}"
             lines.append((words[3], shlex.join(PLACEHOLDER.sub(lambda found: typed[found[0]], w) for w in words)))

@@ -93,6 +93,7 @@ from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, target_value
 from lockflight.workflow.runtime.status import truncate
+from lockflight.workflow.runtime.store import is_open
 
 _SUMMARY = 2048
 
@@ -172,7 +173,9 @@ async def assess(  # noqa: PLR0913
     if not environment.clusters:
         return assessed[0]
     found = dict(zip(environment.clusters, assessed, strict=True))
-    unknown = [e for e in environment.by_cluster() if isinstance(found[e.cluster], PlanProblem) and not removes]
+    if removes:
+        return _combine(found, {}, _removed_so_far(deps, environment, ignored_promotions))
+    unknown = [e for e in environment.by_cluster() if isinstance(found[e.cluster], PlanProblem)]
     lost = [e for e in unknown if problem_with_cluster(deps, e) is not None]
     recorded = {e.cluster: each for e in lost if (each := _recorded(deps, e, release)) is not None}
     combined = _combine(found, recorded)
@@ -190,18 +193,32 @@ def _recorded(deps: Deps, environment: Environment, release: Release) -> Recorde
     return recorded_deployment(environment, release, promotions, deps.store.siblings(stack, application))
 
 
+def _removed_so_far(deps: Deps, environment: Environment, own_promotions: Collection[str]) -> dict[str, str]:
+    """The plan digests of the clusters that a removal under way has emptied. Its approvals still cover those."""
+    promotions = filter(None, map(deps.store.promotion, own_promotions))
+    under_way = (
+        each for each in promotions if is_open(each) and each.spec.environment_ref.name == environment.metadata.name
+    )
+    return {
+        wave.cluster: wave.plan_digest for each in under_way for wave in each.status.waves if wave.state != "Pending"
+    }
+
+
 def _combine(
-    found: Mapping[str, Assessment | PlanProblem], recorded: Mapping[str, RecordedDeployment]
+    found: Mapping[str, Assessment | PlanProblem],
+    recorded: Mapping[str, RecordedDeployment],
+    removed: Mapping[str, str] | None = None,
 ) -> Assessment | PlanProblem:
     """One assessment of all clusters. Its digest is the one that a promotion to them has.
 
-    ``recorded``: clusters that do not answer, and in which nothing is left to do.
+    ``recorded``: clusters that do not answer, and in which nothing is left to do. ``removed``: see ``_removed_so_far``.
     """
     needed = without_nothing_to_remove({c: a for c, a in found.items() if c not in recorded})
     rows = {cluster: a for cluster, a in needed.items() if isinstance(a, Assessment)}
     if len(rows) < len(needed) or not rows:
         return next(a for a in (needed or found).values() if isinstance(a, PlanProblem))
     known = {c: a.plan.digest for c, a in rows.items()} | {c: each.plan_digest for c, each in recorded.items()}
+    known = {**(removed or {}), **known}
     digests = {cluster: known[cluster] for cluster in found if cluster in known}
     first = next(iter(rows.values()))
     return replace(
