@@ -33,6 +33,16 @@ async def late_fix_in_uat(company: Company) -> None:
     await company.run("jo", f"promote {FIX} --env uat")
 
 
+async def test_the_approvers_of_a_late_fix_are_shown_the_conditions_of_its_candidate(tmp_path):
+    company = await live(tmp_path)
+    await approved_candidate(company)
+    await company.run("chris", f"approve {CANDIDATE}-production --role cab --condition 'after the backup'")
+    await company.build("payments", "1.1.1")
+    await company.run("jo", f"{NEW} {FIX} --replaces {CANDIDATE}")
+    for person in ("carl", "cora"):
+        assert "after the backup" in await company.run(person, f"approve {FIX}-production --role cab")
+
+
 async def test_the_candidate_goes_after_all_if_its_late_fix_is_rejected(tmp_path):
     company = await live(tmp_path)
     await late_fix_in_uat(company)

@@ -83,6 +83,11 @@ class Past:
             events += (*decision_events(other), *_bad_reviews(other), *_holds(other))
         for name in releases_of(change):
             events += self._of_release(name, removes=change.spec.removes)
+        if (replaces := change.spec.replaces) is not None:
+            # A late fix ends the candidate's change, so its approvers have to take over what that was waiting for.
+            candidates = self._changes.get((change.metadata.namespace, replaces.release, "Deploy"), ())
+            decisions = (event for each in candidates for event in decision_events(each))
+            events += (each for each in decisions if each.type is EventType.CONDITION)
         own = set(map(_identity, decision_events(change)))
         distinct = {identity: event for event in events if (identity := _identity(event)) not in own}
         return _limited(_without_vague(list(distinct.values())))

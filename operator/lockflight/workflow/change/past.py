@@ -124,7 +124,7 @@ def _past(deps: Deps, change: ChangeRequest, releases: Sequence[Release]) -> Pas
 
 
 def _related_changes(deps: Deps, change: ChangeRequest) -> Iterator[ChangeRequest]:
-    """The other changes for its releases, or the other activities. Its own writes do not make it read them again."""
+    """The other changes for its releases and its candidate, or the other activities. Its own writes do not wake it."""
     store, candidates = deps.store, list[ChangeRequest]()
     if change.spec.activity is not None:
         scheduled = store.by_index(ChangeRequest, Index.CHANGES_SCHEDULED, change.metadata.namespace, "")
@@ -135,6 +135,9 @@ def _related_changes(deps: Deps, change: ChangeRequest) -> Iterator[ChangeReques
             ChangeRequest, Index.BULK_CHANGES_FOR, deps.options.root_namespace, f"{stack}/{name}"
         )
     subjects = set(subjects_of(change))
+    if (replaces := change.spec.replaces) is not None:
+        candidates += store.by_index(ChangeRequest, Index.CHANGES_NAMING, change.metadata.namespace, replaces.release)
+        subjects.add((change.metadata.namespace, replaces.release, "Deploy"))
     for each in candidates:
         is_related = each.metadata.uid != change.metadata.uid and not subjects.isdisjoint(subjects_of(each))
         if is_related and (other := store.get(ChangeRequest, each.metadata.namespace, each.metadata.name)):
