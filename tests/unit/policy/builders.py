@@ -422,7 +422,7 @@ def _deployed(s: Snapshot) -> Iterator[Release]:
     for row in {r.release_digest: r for r in s.revisions if r.status is HelmStatus.DEPLOYED}.values():
         other = release("0.0.1")
         status = other.status.model_copy(update={"digest": f"sha256:{row.release_digest:0<64}"})
-        spec = other.spec.model_copy(update={"version": row.version.replace("_", "+")})
+        spec = other.spec.model_copy(update={"version": row.version.replace("_", "+") or other.spec.version})
         yield known.get(row.release_digest) or other.model_copy(update={"spec": spec, "status": status})
 
 

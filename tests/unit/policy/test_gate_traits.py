@@ -43,7 +43,7 @@ def test_gates_that_are_owed_under_one_name_are_settled_alike():
     ("constant", "gates"),
     [
         (ACTIVITY_GATES, "Rules Hold Cadence Freeze ChangeWindow Ticket ReviewDebt"),
-        (AUTHORIZED_GATES, "Rules Hold Freeze ChangeWindow Ticket"),
+        (AUTHORIZED_GATES, "Rules Hold Cadence Freeze ChangeWindow Ticket"),
         (revert_decision.GATES, "Binding Rules Freeze Admission"),
         (refusals.OF_RELEASE, "Rules Order Source Evidence DataPolicy"),
         (refusals.OF_TARGET, "Version RollbackPlan"),

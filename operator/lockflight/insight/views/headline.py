@@ -250,6 +250,7 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.DOWNGRADE: "A newer version runs",
         reasons.BASE_NOT_RUNNING: "Hotfix has the wrong base",
         reasons.HOTFIX_NOT_INCLUDED: "Lacks a hotfix",
+        reasons.RECORD_UNREADABLE: "Audit record is unreadable",
         reasons.CALENDAR_MISSING: "Calendar not found",
         reasons.CALENDAR_INVALID: "Calendar is invalid",
         reasons.TRAIN_UNKNOWN: "Train not found",
