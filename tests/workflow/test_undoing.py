@@ -201,6 +201,12 @@ async def test_a_rollback_that_was_approved_before_a_fix_needs_its_loss_accepted
     )
     await running.settle()
     assert await running.gate("back", "RollbackPlan") == "FixNotIncluded"
+    await running.delete("Promotion", "back")
+    await running.settle()
+    assert f"undoes emergency fix {fix}" in (await run_as(running, "jo", ["why", "back"], running.stack)).output
+    await running.promote(
+        "payments-1.0.0", "production", action="Rollback", changeRequestRef={"name": "back"}, name="again"
+    )
 
     assert (await run_as(running, "alice", ["approve", "back", "--accept-loss", fix], running.stack)).exit_code == 0
     await running.settle()

@@ -12,7 +12,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import Debt
 from lockflight.api.kinds import Living
 from lockflight.api.promotion import Outcome, Phase, Promotion
-from lockflight.api.reasons import APPROVED
+from lockflight.api.reasons import APPROVED, AUTHORIZED
 from lockflight.api.release import Release
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
@@ -95,6 +95,9 @@ def _explain_change(app: App, change: ChangeRequest) -> None:
         return
     output.heading(f"change {name}: {phase.value}")
     output.line(message, 2)
+    authorized = find(change.status.conditions, AUTHORIZED)
+    if phase is ChangePhase.SCHEDULED and authorized is not None and authorized.status == "False":
+        output.line(f"it may not be carried out now: {authorized.message}", 2)
     if debts:
         _show_debts(app, in_working_order(debts))
     output.note(f"to see what it changes, and all decisions: {app.command(f'diff {name}')}")

@@ -533,7 +533,7 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
     forecast = partial(passenger, path=path, start=path.start, stops=place.holds)
     tasks = tuple(TrainTasks(calendar, train, content.gates, release, path, changes).find())
     if has_missed:
-        later_train = f"; it is on train {row.name} now" if is_on_later_train else ""
+        later_train = f"; it is on train {place.train_name} now" if is_on_later_train else ""
         why = f"did not start in time{later_train}"
         return forecast(Standing.MISSED, why, tasks=_without_deadlines(tasks))
     was_replaced = not changes and _was_replaced(content, release, promotions)

@@ -38,6 +38,13 @@ class Place:
         """The train with which it would leave now."""
         return self.assignment.row
 
+    @property
+    def train_name(self) -> str:
+        """The name that its train has today, which a new cadence changes."""
+        known = identify(self.calendar, self.train)
+        is_same_day = known is not None and _day_of(self.calendar, known) == _day_of(self.calendar, self.train)
+        return known.name if known is not None and is_same_day else self.train.name
+
     @cached_property
     def recorded(self) -> Boarded | None:
         """The train in its status. That stays behind if no promotion waits, so it tells which train it went with."""

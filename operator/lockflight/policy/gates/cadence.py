@@ -7,7 +7,7 @@ from lockflight.api import reasons
 from lockflight.api.common import Tier
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.calendar.aboard import Place, describe_stop, lift_command
-from lockflight.policy.calendar.boarding import TrainAssignment, UnknownTrain, calendar_key
+from lockflight.policy.calendar.boarding import UnknownTrain, calendar_key
 from lockflight.policy.calendar.meetings import end_of_lead_time
 from lockflight.policy.calendar.times import InvalidTime, local_and_utc
 from lockflight.policy.calendar.trains import Trains, trains
@@ -66,7 +66,7 @@ def _evaluate(inputs: GateInput, calendar: ReleaseCalendar, now: datetime) -> Ve
     if (replaced := _replaced(inputs, route)) is not None:
         return replaced
     place = place_in(inputs.snapshot, inputs.release, calendar, route.replaces, now)
-    train = _dropped(inputs, route, place) or _train(inputs, route, place.assignment, schedule, now)
+    train = _dropped(inputs, route, place) or _train(inputs, route, place, schedule, now)
     if too_early is None:
         return train
     if train.open:
@@ -96,10 +96,11 @@ def _dropped(inputs: GateInput, route: Route, place: Place) -> Verdict | None:
     return waiting(reasons.DROPPED_FROM_TRAIN, message, place.train.production_until)
 
 
-def _train(inputs: GateInput, route: Route, assigned: TrainAssignment, schedule: Trains, now: datetime) -> Verdict:
+def _train(inputs: GateInput, route: Route, place: Place, schedule: Trains, now: datetime) -> Verdict:
+    assigned = place.assignment
     row, production = assigned.row, inputs.effective.spec.tier is Tier.PRODUCTION
     opens = row.production if production else row.candidate
-    assignment = f"{inputs.release.metadata.name} is on train {row.name}"
+    assignment = f"{inputs.release.metadata.name} is on train {place.train_name}"
     if route.replaces is not None:
         assignment = f"{inputs.release.metadata.name} {route}"
     elif row.missed:
