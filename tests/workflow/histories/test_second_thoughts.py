@@ -43,6 +43,16 @@ async def test_the_approvers_of_a_late_fix_are_shown_the_conditions_of_its_candi
         assert "after the backup" in await company.run(person, f"approve {FIX}-production --role cab")
 
 
+async def test_a_late_fix_that_is_held_stays_held_on_the_next_train(tmp_path):
+    company = await live(tmp_path)
+    await late_fix_in_uat(company)
+    await company.run("bea", f"sign-off {FIX}-uat --role business")
+    await company.run("rita", "train hold --reason Legal")
+    await company.until("2027-02-23")
+    await company.until("2027-03-17")
+    assert await company.gate(f"{FIX}-production", "Hold") == "TrainHeld"
+
+
 async def test_the_candidate_goes_after_all_if_its_late_fix_is_rejected(tmp_path):
     company = await live(tmp_path)
     await late_fix_in_uat(company)

@@ -25,6 +25,7 @@ async def test_once_its_change_is_over_it_takes_one_approval_even_in_a_freeze(tm
 
     assert await company.running("production") == {}
     assert counts_as_rollback(company)
+    assert (await company.status("Environment", "production"))["departures"], "older approvals could bring it back"
 
 
 async def test_its_change_covers_no_removal_after_its_time(tmp_path):

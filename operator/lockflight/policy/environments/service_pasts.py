@@ -64,10 +64,12 @@ def after_removals(
 
 
 def is_departure(promotion: Promotion) -> bool:
-    """Whether it has removed or handed over a service. Removing an old copy, or undoing a deployment, does not."""
+    """Whether it has removed or handed over a service. Removing an old copy, or a back-out, does not."""
     spec, status = promotion.spec, promotion.status
     has_removed = spec.action is Action.REMOVE and status.phase is Phase.SUCCEEDED and status.execution is not None
-    return has_removed and not (spec.left_in or promotion.rolls_back)
+    # An emergency that removes a first deployment counts as a rollback, but it is a decision of its own, too.
+    is_back_out = status.authorization is not None and bool(status.authorization.back_out)
+    return has_removed and not (spec.left_in or is_back_out)
 
 
 def _renames(
