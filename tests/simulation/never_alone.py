@@ -102,7 +102,7 @@ NEVER_ALONE = {
         Provenance="ProvenanceMissing SignaturesUnreadable",
         Requires="BreaksDependent CompanionFailed CompanionGoesFirst CompanionsWithoutOrder "
         "RequirementChanging RequirementNotMet RequirementNotVerified",
-        RollbackPlan="FirstDeployment NoRollbackTarget NotARollback",
+        RollbackPlan="FirstDeployment FixNotIncluded NoRollbackTarget NotARollback",
         Rules="RuleApprovalsMissing",
         Soak="NotRunningUpstream SoakNotMeasured UnhealthyUpstream",
         Source="SourceNotRead",

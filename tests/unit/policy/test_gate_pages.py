@@ -50,7 +50,7 @@ ALSO = {
     ),
     reasons.PROVENANCE: (judgment,),
     reasons.CHANGE_CONTROL: (emergency,),
-    reasons.ROLLBACK_PLAN: (strategies,),
+    reasons.ROLLBACK_PLAN: (strategies, fixes._awaiting_acceptance),
     reasons.STANDARD_PATTERN: (standard,),
 }
 """Modules and functions in which reasons of a gate are found besides its own."""

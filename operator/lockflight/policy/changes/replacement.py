@@ -90,10 +90,11 @@ def with_place(release: Release, calendar: ReleaseCalendar, permitted: Replaceme
     """Return the release with the place that its route permits now, whatever its status says. Raises InvalidTime."""
     place, key = board_late(calendar, permitted, now, release) if permitted else None, calendar_key(calendar)
     stored = next((each for each in release.status.trains if each.calendar == key), None)
-    # A late fix that is still aboard when its train ends has missed it, so a hold of that train keeps holding it.
-    is_kept = stored is not None and (stored.replaces is None or now >= stored.production_until)
-    if place == stored or (place is None and is_kept):
+    if place == stored or (place is None and stored is not None and stored.replaces is None):
         return release
+    if place is None and stored is not None and now >= stored.production_until:
+        # A late fix that was still aboard has missed that train, so a hold of it keeps holding it.
+        place = place_of(release, calendar, now).train
     others = tuple(each for each in release.status.trains if each is not stored)
     return release.with_fields(status=release.status.with_fields(trains=(*others, place) if place else others))
 
