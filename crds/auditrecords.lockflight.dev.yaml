@@ -104,6 +104,7 @@ spec:
                 - Operated
                 - GuardOpened
                 - GuardClosed
+                - Pruned
                 - TakenBack
                 - PutBack
                 - Unauthorised

@@ -132,8 +132,12 @@ backups:
   seconds: 3600
 
 retention:
-  # Days until finished promotions and changes are deleted; 0: never. See docs/audit.md.
+  # Days until finished promotions and changes are deleted; 0: never. See docs/retention.md.
   objectDays: 90
+  # Days until a release that is no longer needed moves to the archive, with its promotions and changes; 0: never.
+  # buildDays is for those that did not reach UAT, and releaseDays for the others. We recommend 14 and 90.
+  buildDays: 0
+  releaseDays: 0
 
 checkpoints:
   # A Secret with the keys url, to which signed checkpoints of the audit trail are posted, and key, an Ed25519 private key

@@ -132,6 +132,12 @@ class Settings(BaseSettings):
     object_days: Annotated[int, Field(ge=0, le=3_650)] = 90
     """Days until finished promotions and changes are deleted from the cluster; 0: never."""
 
+    build_days: Annotated[int, Field(ge=0, le=3_650)] = 0
+    """Days until a release that did not reach UAT, and is no longer needed, moves to the archive; 0: never."""
+
+    release_days: Annotated[int, Field(ge=0, le=3_650)] = 0
+    """The same for a release that reached UAT or Production, or has a change."""
+
     checkpoint_url_file: Path | None = None
     """File with the URL to which signed checkpoints of the audit trail are posted. A file, because the URL may contain
     a token. None, or no such file: no checkpoints.

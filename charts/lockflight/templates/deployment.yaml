@@ -100,6 +100,13 @@ spec:
         - {name: LOCKFLIGHT_SECRETS_KEY_FILE, value: /etc/lockflight/secrets-digest/key}
         {{- end }}
         - {name: LOCKFLIGHT_OBJECT_DAYS, value: {{ .Values.retention.objectDays | quote }}}
+        {{- if or .Values.retention.buildDays .Values.retention.releaseDays }}
+        {{- if eq .Values.archive.kind "None" }}
+        {{- fail "retention: releases only leave the cluster for an archive: set archive.kind, or set buildDays and releaseDays to 0" }}
+        {{- end }}
+        - {name: LOCKFLIGHT_BUILD_DAYS, value: {{ .Values.retention.buildDays | default 0 | quote }}}
+        - {name: LOCKFLIGHT_RELEASE_DAYS, value: {{ .Values.retention.releaseDays | default 0 | quote }}}
+        {{- end }}
         {{- if ne .Values.archive.kind "None" }}
         {{- with .Values.archive }}
         {{- if eq .kind "S3" }}

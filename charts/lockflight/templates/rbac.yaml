@@ -42,7 +42,12 @@ rules:
 - apiGroups: [lockflight.dev]
   resources: [releases, promotions, changerequests]
   verbs: [patch]
-{{- if .Values.retention.objectDays }}
+{{- if or .Values.retention.buildDays .Values.retention.releaseDays }}
+# For deleting old objects that are in the archive. A policy refuses to delete what is still needed.
+- apiGroups: [lockflight.dev]
+  resources: [releases, promotions, changerequests]
+  verbs: [delete]
+{{- else if .Values.retention.objectDays }}
 # For deleting old finished objects that are in the audit trail. A policy refuses to delete active ones.
 - apiGroups: [lockflight.dev]
   resources: [promotions, changerequests]

@@ -62,6 +62,7 @@ class AuditAction(StrEnum):
     OPERATED = "Operated"
     GUARD_OPENED = "GuardOpened"
     GUARD_CLOSED = "GuardClosed"
+    PRUNED = "Pruned"
 
 
 class AuditSubject(Schema):

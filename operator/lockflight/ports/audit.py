@@ -12,6 +12,7 @@ from lockflight.policy.audit.archive import RECORDS_FOLDER, ArchiveLink, LegalHo
 from lockflight.policy.audit.chain import AuditEntry, Head, SealedRule
 from lockflight.policy.audit.deliveries import DeliveryRecords
 from lockflight.policy.audit.release_records import ReleaseRecords
+from lockflight.policy.retention.archived import ArchivedObjects, archived_path, read_archived_file
 from lockflight.policy.signatures.trust import content_digest
 from lockflight.ports.errors import TamperedError
 
@@ -73,6 +74,19 @@ async def read_document(archive: Archive, stack: str, digest: str) -> bytes | No
         msg = f"{path} in the archive is not the document that was recorded"
         raise TamperedError(msg)
     return document
+
+
+async def read_pruned(archive: Archive, stack: str, name: str, digest: str) -> ArchivedObjects | None:
+    """The pruned objects in the file with this digest; None if it is not there. ``name`` is that of their release.
+
+    Raises TamperedError, PortError, and ValueError if this version cannot read them.
+    """
+    path = archived_path(stack, name, digest)
+    content = await archive.get(path)
+    if content is not None and content_digest(content) != digest:
+        msg = f"{path} in the archive is not the file that was recorded"
+        raise TamperedError(msg)
+    return read_archived_file(path, content) if content is not None else None
 
 
 @dataclass(frozen=True, slots=True)

@@ -107,6 +107,7 @@ spec:
                 - Operated
                 - GuardOpened
                 - GuardClosed
+                - Pruned
                 - TakenBack
                 - PutBack
                 - Unauthorised

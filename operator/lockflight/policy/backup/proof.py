@@ -94,6 +94,7 @@ EFFECTS: Final[Mapping[AuditAction, Effect]] = {
     # These are about the audit trail or the installation, which no backup contains.
     AuditAction.POLICY_TAMPERED: Effect.NONE,
     AuditAction.ARCHIVED: Effect.NONE,
+    AuditAction.PRUNED: Effect.NONE,
     AuditAction.IMPORTED: Effect.NONE,
     AuditAction.HELD: Effect.NONE,
     AuditAction.RELEASED: Effect.NONE,

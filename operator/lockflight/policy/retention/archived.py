@@ -1,0 +1,120 @@
+"""How pruned objects are kept: one file in the archive for each release, and an audit record Pruned with its digest.
+
+The file is written first, then the record, and only then are the objects deleted. So an object that a record names can
+still be in the cluster, and a release can have several files.
+"""
+
+import gzip
+import json
+import zlib
+from collections.abc import Sequence
+from hashlib import sha256
+from typing import Final
+
+from pydantic import ConfigDict
+
+from lockflight.api.auditrecord import AuditAction, AuditRecordSpec, AuditSubject
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import Digest, ObjectName, Schema, Tier, Time
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Release
+from lockflight.policy.audit.chain import AuditEntry
+from lockflight.policy.audit.facts import read_facts
+
+RELEASES_FOLDER: Final = "releases/"
+_NO_RELEASE: Final = "_"
+"""The folder of changes without a release. No object can have this name."""
+_SUFFIX: Final = ".json.gz"
+_MAX_BYTES: Final = 256 * 1024 * 1024
+"""Of a file once it is unpacked."""
+
+
+class ArchivedObjects(Schema):
+    """The objects of one release that left the cluster together, as they were then."""
+
+    release: Release | None = None
+    """None if only promotions or changes left."""
+    promotions: tuple[Promotion, ...] = ()
+    changes: tuple[ChangeRequest, ...] = ()
+
+    @property
+    def objects(self) -> tuple[Release | Promotion | ChangeRequest, ...]:
+        """All of them, the release first."""
+        return *((self.release,) if self.release else ()), *self.promotions, *self.changes
+
+
+class PrunedVersion(Schema):
+    """A Release that has left."""
+
+    model_config = ConfigDict(extra="ignore")
+
+    application: ObjectName
+    version: ObjectName
+    digest: Digest | None = None
+    """None if it never became ready."""
+    tier: Tier | None = None
+    """The highest in which a deployment of it has started."""
+
+
+class PrunedEntry(Schema):
+    """One file in the archive, as a record Pruned names it."""
+
+    model_config = ConfigDict(extra="ignore")
+
+    name: ObjectName
+    """Of the release that the objects are about; empty for a change without one."""
+    file: Digest
+    since: Time
+    """When the first of the objects was created."""
+    until: Time
+    """When something last happened to one of them."""
+    release: PrunedVersion | None = None
+    promotions: tuple[ObjectName, ...] = ()
+    changes: tuple[ObjectName, ...] = ()
+
+
+class _PrunedFacts(Schema):
+    model_config = ConfigDict(extra="ignore")
+
+    entries: tuple[PrunedEntry, ...]
+
+
+def pruned_record(stack: str, entries: Sequence[PrunedEntry]) -> AuditEntry:
+    """The audit entry to seal before these objects are deleted. The same files give the same entry."""
+    identity = sha256(" ".join(each.file for each in entries).encode()).hexdigest()[:36]
+    subject = AuditSubject(kind="Namespace", namespace="", name=stack, uid=identity)
+    return AuditEntry(AuditAction.PRUNED, subject, facts={"entries": [each.dump() for each in entries]})
+
+
+def pruned_entries(spec: AuditRecordSpec) -> tuple[PrunedEntry, ...]:
+    """What a record Pruned names; nothing for any other record. Raises UnreadableRecordError."""
+    return read_facts(_PrunedFacts, spec).entries if spec.action is AuditAction.PRUNED else ()
+
+
+def release_folder(stack: str, name: str) -> str:
+    """The folder with the files about the release of this name."""
+    return f"{RELEASES_FOLDER}{stack}/{name or _NO_RELEASE}/"
+
+
+def archived_path(stack: str, name: str, digest: str) -> str:
+    """The path of one of these files."""
+    return f"{release_folder(stack, name)}{digest.removeprefix('sha256:')}{_SUFFIX}"
+
+
+def digest_of_path(path: str) -> str:
+    """The digest that a file must have; empty if the path is not that of such a file."""
+    return f"sha256:{path.rpartition('/')[2].removesuffix(_SUFFIX)}" if path.endswith(_SUFFIX) else ""
+
+
+def archived_file(objects: ArchivedObjects) -> bytes:
+    """The content of the file. The same objects give the same bytes."""
+    return gzip.compress(json.dumps(objects.dump(), sort_keys=True, separators=(",", ":")).encode(), mtime=0)
+
+
+def read_archived_file(path: str, content: bytes) -> ArchivedObjects:
+    """Parse a file. Raises ValueError naming it."""
+    try:
+        return ArchivedObjects.model_validate(json.loads(zlib.decompressobj(wbits=31).decompress(content, _MAX_BYTES)))
+    except (zlib.error, ValueError) as error:
+        msg = f"{path} in the archive cannot be read: {str(error).splitlines()[0]}"
+        raise ValueError(msg) from error
