@@ -155,7 +155,7 @@ async def renamed(people):
     pattern = service.cluster.raw("StandardChange", "lockflight-system", "patch-upgrade")["spec"]["pattern"]
     await service.edit_rule("StandardChange", "patch-upgrade", pattern=pattern | {"applications": ["invoices"]})
     await service.approve_rules()
-    await _hand_over(people, ENVIRONMENTS)
+    await _hand_over(people, ENVIRONMENTS[1:])
     service.application = "invoices"
     await actions.train(people)
 

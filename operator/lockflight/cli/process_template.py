@@ -359,6 +359,8 @@ def _team(company: Company, team: str) -> str:
         # The baseline says who approves, and which routes there are.
         environment["spec"].pop("changeControl", None)
         environment["spec"].pop("routes", None)
+        if environment["tier"] == Tier.LOCAL:
+            environment["spec"]["autoPromote"] = False
         if is_shared:
             environment["spec"]["target"] = {"namespace": f"{team}-{{application}}-{environment['name']}"}
         environment["spec"]["access"] = _access_of_team(environment["tier"], people)
@@ -390,7 +392,7 @@ def _access_of_team(tier: Tier, people: Mapping[str, Sequence[Mapping[str, str]]
 
 
 _PURPOSES: Final = {
-    Tier.LOCAL: "for developers; passing it proves nothing",
+    Tier.LOCAL: "for what developers promote there; passing it proves nothing",
     Tier.INTEGRATION: "every build with passed tests",
     Tier.SYSTEM_TEST: "tagged builds; testers sign off",
     Tier.UAT: "with the train; business users sign off",

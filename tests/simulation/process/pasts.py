@@ -15,7 +15,6 @@ from tests.simulation.process.rules import EDITS
 from tests.simulation.process.stories import Author, Steps, settings_of, step, with_advice
 
 _NEW_NAME = "invoices"
-_EVERYWHERE = ("local", *PATH)
 _BOTH = ("payments", "ledger")
 
 
@@ -145,7 +144,7 @@ class _Author(Author):
         return [*steps, *self.approved(older), step("wait_for", release=older)]
 
     def new_name(self) -> Steps:
-        return [*self.removal(*_EVERYWHERE, keep_running=True), step("rename")]
+        return [*self.removal(*PATH, keep_running=True), step("rename")]
 
     def stops_of_the_old_name(self, *, is_frozen_first: bool = False) -> Steps:
         """The first release of the new name meets a hold and a freeze, each alone."""
@@ -161,7 +160,7 @@ class _Author(Author):
         """A patch is rejected. Under the new name, it comes again as a standard change."""
         runs, rejected, renamed, again = (self.label() for _ in range(4))
         steps = [step("recall", release=runs)]
-        steps += [step("remove", release=runs, environment=each, keep_running=True) for each in _EVERYWHERE[:-1]]
+        steps += [step("remove", release=runs, environment=each, keep_running=True) for each in PATH[:-1]]
         steps += [step("build", release=rejected, kind="patch"), step("change", release=rejected)]
         steps += [step("decide", release=rejected, word="Rejected"), *self.new_name()]
         steps += [step("release_again", release=renamed, of=runs), *self.on_its_train(renamed)]

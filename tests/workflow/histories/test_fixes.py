@@ -53,6 +53,7 @@ async def test_a_new_image_changes_nothing_else_in_any_environment(adopted):
 
     for place in PLACES:
         assert adopted.helm.deployed(adopted.target(place), f"api-{place}").values == {"image": IMAGE, "db": place}
+    await adopted.run("jo", "promote payments-1.4.1 --env local")
     assert adopted.helm.deployed(adopted.target("local"), "api-production").values == {"image": IMAGE}
     assert "unchanged" in await adopted.run("jo", f"{CREATE} --hotfix-of {BASE} {CONTENT}")
 
