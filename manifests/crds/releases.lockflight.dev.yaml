@@ -1490,6 +1490,42 @@ spec:
                 description: Environments that the release has passed, as shown by kubectl get.
                 maxLength: 2048
                 type: string
+              refusals:
+                description: Environments that refused the release. It enters them only if somebody promotes it.
+                items:
+                  description: An automatic promotion that was due and was not created, because it could only have been
+                    rejected.
+                  properties:
+                    at:
+                      description: When the promotion was due.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                    environment:
+                      description: Environment that refused the release.
+                      maxLength: 253
+                      type: string
+                    gate:
+                      description: Gate that refused it.
+                      maxLength: 32
+                      type: string
+                    message:
+                      description: The problem, as the gate reported it.
+                      maxLength: 1024
+                      type: string
+                    reason:
+                      description: The gate's reason, such as NotTagged.
+                      maxLength: 64
+                      type: string
+                  required:
+                  - environment
+                  - gate
+                  - reason
+                  - message
+                  - at
+                  type: object
+                maxItems: 32
+                type: array
               route:
                 description: 'The route that a change asks for, or on which it reached production. Absent: the usual one.'
                 properties:

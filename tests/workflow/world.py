@@ -229,6 +229,12 @@ class World(ABC):
         rows = (await self.status("Promotion", promotion))["gates"]
         return str(next(row["reason"] for row in rows if row["name"] == name))
 
+    async def refusals(self, release: str) -> dict[str, str]:
+        """By environment: the reason for which the release got no automatic promotion."""
+        return {
+            row["environment"]: row["reason"] for row in (await self.status("Release", release)).get("refusals", ())
+        }
+
     async def uses(self, change: str) -> list[dict[str, Any]]:
         """The promotions that used a change's approval."""
         uses: list[dict[str, Any]] = (await self.status("ChangeRequest", change)).get("usedBy", [])

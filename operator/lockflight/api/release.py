@@ -652,6 +652,19 @@ class Obstacle(Schema):
     waits: bool | None = Field(None, description="True if a promotion will wait at the gate instead of being rejected.")
 
 
+class Refusal(Schema):
+    """An automatic promotion that was due and was not created, because it could only have been rejected."""
+
+    environment: ObjectName = Field(description="Environment that refused the release.")
+    gate: Annotated[str, Field(max_length=32)] = Field(description="Gate that refused it.")
+    reason: Annotated[str, Field(max_length=64)] = Field(description="The gate's reason, such as NotTagged.")
+    message: Annotated[str, Field(max_length=1024)] = Field(description="The problem, as the gate reported it.")
+    at: Time = Field(description="When the promotion was due.")
+
+
+MAX_REFUSALS = 32
+
+
 class BulkChangeUse(Schema):
     """A bulk change that includes the release. The people of a stack usually may not read it."""
 
@@ -734,6 +747,9 @@ class ReleaseStatus(Schema):
     obstacles: Annotated[tuple[Obstacle, ...], Field(max_length=32)] = Field(
         (), description="What later environments will refuse, as far as currently known."
     )
+    refusals: Annotated[tuple[Refusal, ...], Field(max_length=MAX_REFUSALS)] | None = Field(
+        None, description="Environments that refused the release. It enters them only if somebody promotes it."
+    )
     contributions: Contributions = Field(
         (),
         description="Who made other releases of the application, so that deleting one does not let them approve it. "
@@ -747,6 +763,10 @@ class ReleaseStatus(Schema):
     )
     source_request: SourceRequest | None = None
     source: SourceReading | None = None
+
+    def refusal_by(self, environment: str) -> Refusal | None:
+        """Why the release got no automatic promotion to the environment, if that refused it."""
+        return next((each for each in self.refusals or () if each.environment == environment), None)
 
 
 class Release(Restorable):

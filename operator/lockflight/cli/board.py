@@ -233,6 +233,10 @@ def _show_board(app: App, stack: Stack, root: str) -> None:
         click.echo()
         for (application, environment), fate in setbacks.items():
             output.line(f"{application} {fate.version} in {environment}: {fate.describe(zone)}")
+    if refused := [each for each in stack.unpromoted if each.refusal is not None]:
+        click.echo()
+        for each in refused:
+            output.line(f"{each.environment} rejects {each.release}: {each.text}")
     listed = by_name((*stack.moving, *stack.turned_away))
     if listed:
         click.echo()

@@ -327,17 +327,22 @@ def _for_step(app: App, promotion: str, step: str, timeout: timedelta) -> None:
     last_message: list[str] = ["it has not been evaluated yet"]
 
     @cache
-    def may_be_created() -> bool:
+    def automatic() -> tuple[str, str] | None:
         """A pipeline can be faster than the automatic promotion, but should not wait for a typo."""
         pairs = product(list_all(app, Release, app.namespace), list_all(app, Environment, app.namespace))
-        return any(promotion_name(release.metadata.name, to.metadata.name) == promotion for release, to in pairs)
+        names = ((release.metadata.name, to.metadata.name) for release, to in pairs)
+        return next((each for each in names if promotion_name(*each) == promotion), None)
 
     def look() -> Promotion | None:
         try:
             current = get(app, Promotion, promotion)
         except NotFoundError:
-            if not may_be_created():
+            if (expected := automatic()) is None:
                 raise
+            release, environment = expected
+            if (refusal := get(app, Release, release).status.refusal_by(environment)) is not None:
+                msg = f"promotion {promotion} is not created, because {environment} rejects it: {refusal.message}"
+                raise CliError(msg) from None
             last_message[0] = f"the promotion does not exist yet: see {app.command('board')}"
             return None
         row = next((row for row in current.status.steps if row.name == step), None)

@@ -24,6 +24,7 @@ from lockflight.cli.release_source import read_surroundings as read_surroundings
 from lockflight.cli.release_source import scope as scope
 from lockflight.cli.release_source import source as source
 from lockflight.operations.dead_ends import DeadEnds
+from lockflight.policy.promotion.dead_ends import recorded_dead_ends
 
 _LOOKED_AT_WITHIN: Final = timedelta(seconds=15)
 """How long ``create`` waits for warnings about later environments."""
@@ -193,6 +194,8 @@ def _progress(app: App, release: Release, environment: str, dead_ends: DeadEnds)
     latest = {p.spec.environment_ref.name: p for p in own}
     name, phases = release.metadata.name, tuple((p.metadata.name, p.status.phase) for p in own)
     end = dead_ends.find(name, environment, (release.status.digest, phases))
+    if not dead_ends.is_known:
+        end = next((each for each in recorded_dead_ends(release) if each.environment not in latest), None)
     if end is not None and end.final:
         msg = f"release {name} does not pass {environment} by itself: {end.message}"
         raise CliError(msg)

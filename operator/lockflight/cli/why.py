@@ -30,6 +30,7 @@ from lockflight.policy.environments.fates import Fates
 from lockflight.policy.environments.health_text import health_lines
 from lockflight.policy.terms.debts import SETTLED_BY_REVIEW, acceptance, describe_debt, in_working_order, open_debts
 from lockflight.policy.terms.internal_errors import internal_error_of
+from lockflight.policy.terms.names import promotion_name
 
 if TYPE_CHECKING:
     from lockflight.policy.promotion.dead_ends import DeadEnd
@@ -65,8 +66,8 @@ def explain_named(app: App, name: str, root: str, *, everything: bool) -> None:
     try:
         current = get(app, Promotion, name)
     except NotFoundError as error:
-        if any(release.metadata.name == name for release in list_all(app, Release, app.namespace)):
-            _explain_release(app, name, root, everything=everything)
+        if release := next((each for each in list_all(app, Release, app.namespace) if _answers_to(each, name)), None):
+            _explain_release(app, release.metadata.name, root, everything=everything)
             return
         changes = readable_objects(app, ChangeRequest, app.namespace)
         if change := next((each for each in changes if each.metadata.name == name), None):
@@ -82,6 +83,12 @@ def explain_named(app: App, name: str, root: str, *, everything: bool) -> None:
         _explain(app, current, root, everything=everything)
         _show_displaced(app, current.spec.release_ref.name)
         _show_section("Internal errors", errors)
+
+
+def _answers_to(release: Release, name: str) -> bool:
+    """Whether ``name`` is its own, or that of an automatic promotion that it was refused."""
+    own = release.metadata.name
+    return name == own or any(name == promotion_name(own, each.environment) for each in release.status.refusals or ())
 
 
 def _explain_change(app: App, change: ChangeRequest) -> None:
@@ -181,11 +188,11 @@ def _health_elsewhere(app: App, release: str, explained: Collection[str]) -> Ite
 def _dead_ends(app: App, release: str, root: str) -> "list[DeadEnd]":
     # Only this question needs the gates.
     from lockflight.operations.dead_ends import read_way, with_refusal
-    from lockflight.policy.promotion.dead_ends import find_dead_end
+    from lockflight.policy.promotion.dead_ends import find_dead_end, recorded_dead_ends
 
     way = read_way(app, release, root)
     if way is None:
-        return []
+        return recorded_dead_ends(get(app, Release, release))
     by_tier = sorted(way.effective_environments.values(), key=lambda each: (each.spec.tier.rank, each.name))
     in_use = (each.name for each in by_tier if not each.spec.retired)
     ends = dict.fromkeys(end for name in in_use if (end := find_dead_end(way, name, app.now())) is not None)

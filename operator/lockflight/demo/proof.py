@@ -102,7 +102,7 @@ def _data(s: Steps) -> None:
     )
     chart = {"oci": f"oci://{s.n.cluster.registry}/charts/{STACK}", "version": "1.1.0", "digest": s.digests["1.1.0"]}
     component = {"name": "app", "chart": chart, "data": [{"name": "ledger-copy", "class": "Production"}]}
-    release, promotion = f"{STACK}-1.1.0-copy", f"{STACK}-1.1.0-copy-integration"
+    release = f"{STACK}-1.1.0-copy"
     source = {"branch": "main", "tag": "v1.1.0"}
     s.write(
         "robot-ci",
@@ -110,7 +110,8 @@ def _data(s: Steps) -> None:
         release,
         {"application": STACK, "version": "1.1.0-copy", "source": source, "components": [component]},
     )
-    s.n.because(s.judged(promotion, "DataPolicy", "DataClassNotAllowed"))
+    s.n.until(f"integration to refuse {release}", lambda: "refusals" in s.status("lfrel", release))
+    s.n.because(s.status("lfrel", release)["refusals"][0]["message"])
 
 
 def _second(s: Steps) -> None:

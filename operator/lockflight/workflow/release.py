@@ -14,8 +14,10 @@ from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import (
     MAX_BULK_CHANGES,
+    MAX_REFUSALS,
     BulkChangeUse,
     Obstacle,
+    Refusal,
     Release,
     ReleaseStatus,
     ReleaseType,
@@ -37,6 +39,7 @@ from lockflight.policy.audit.facts import UPGRADE_ADVICE, UnreadableRecordError
 from lockflight.policy.changes import rest
 from lockflight.policy.changes.adverse import standard_objection
 from lockflight.policy.changes.automatic import (
+    AutomaticPromotion,
     automatic_promotions,
     draft_change,
     environments_to_draft_for,
@@ -52,6 +55,7 @@ from lockflight.policy.promotion.obstacles import (
     find_obstacles,
     promotable_reason,
 )
+from lockflight.policy.promotion.refusals import content_refusal
 from lockflight.policy.records import hold_entry
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.digests import release_digest
@@ -83,6 +87,7 @@ from lockflight.workflow.scans import keep_scans
 from lockflight.workflow.source import seal_reading, source_request
 
 _MAX_MESSAGE: Final = 2048
+_MAX_REFUSAL_MESSAGE: Final = 1024
 _MAX_OBSTACLES: Final = 32
 _MAX_ENVIRONMENTS: Final = 32
 
@@ -251,10 +256,12 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     status, due_by = _with_back_merge(deps, release.with_fields(status=status), effective_environments)
     is_moving = rest.is_moving(release, promotions, deps.clock.now())
     status = with_losses(deps, release.with_fields(status=status), effective_environments, is_moving=is_moving)
+    status = _with_refusals(deps, release.with_fields(status=status), environments, effective_environments)
     # Guarded, because this pins the digest, and the new status is computed from the one that was read.
     written = await write_status(deps, release, status, guarded=True)
     _warn_if_back_merge_overdue(deps, release, written)
     warn_of_losses(deps, release, written)
+    _warn_of_refusals(deps, release, written)
     next_check = await _create_automatic_promotions(deps, written, effective_environments)
     written = await set_promotable_condition(deps, written, effective_environments, promotions)
     times = (retry_at, route_ends_at, leaves_at, due_by, next_check, await draft_changes(deps, written))
@@ -413,22 +420,52 @@ def _not_ready(
     return status, None if problem.final else now + deps.options.plan_retry
 
 
+def _due_promotions(
+    deps: Deps, release: Release, effective_environments: Mapping[str, EffectiveEnvironment]
+) -> tuple[AutomaticPromotion, ...]:
+    uids = {e.metadata.name: e.metadata.uid for e in deps.store.list(Environment, release.metadata.namespace)}
+    # If the promotion of a higher version fails, the next resync notices that this release may go instead.
+    history = application_history(deps, release)
+    promotions, releases = history.promotions_for(release), history.highest_releases
+    return tuple(automatic_promotions(release, effective_environments, uids, promotions, releases))
+
+
+def _with_refusals(
+    deps: Deps,
+    release: Release,
+    environments: Mapping[str, Environment],
+    effective_environments: Mapping[str, EffectiveEnvironment],
+) -> ReleaseStatus:
+    """The status with a refusal in place of each automatic promotion that could only be rejected.
+
+    A refusal lasts until the release is deployed there, so that a looser rule does not set old builds in motion.
+    """
+    now, entered = deps.clock.now(), {each.name for each in release.status.environments}
+    not_entered = environments.keys() - entered
+    refusals = [each for each in release.status.refusals or () if each.environment in not_entered]
+    for name in (each.environment for each in _due_promotions(deps, release, effective_environments)):
+        found = content_refusal(release, environments[name], effective_environments[name], now)
+        if found is not None and name in not_entered:
+            reason, message = found.verdict.reason, found.verdict.message[:_MAX_REFUSAL_MESSAGE]
+            refusals.append(Refusal(environment=name, gate=found.gate, reason=reason, message=message, at=now))
+    # One that does not fit gets its promotion, which is rejected.
+    return release.status.with_fields(refusals=tuple(refusals[:MAX_REFUSALS]) or None)
+
+
+def _warn_of_refusals(deps: Deps, before: Release, after: Release) -> None:
+    for each in after.status.refusals or ():
+        if before.status.refusal_by(each.environment) is None:
+            message = f"{each.environment}: {each.message}"
+            deps.events.emit(after, Severity.WARNING, reasons.AUTO_PROMOTION_REFUSED, message)
+
+
 async def _create_automatic_promotions(
     deps: Deps, release: Release, effective_environments: Mapping[str, EffectiveEnvironment]
 ) -> datetime | None:
     """Create missing automatic promotions; returns when to try again if one could not be created."""
     retry_at: datetime | None = None
     stack = release.metadata.namespace
-    environments = tuple(deps.store.list(Environment, stack))
-    uids = {e.metadata.name: e.metadata.uid for e in environments}
-    # If the promotion of a higher version fails, the next resync notices that this release may go instead.
-    history = application_history(deps, release)
-    promotions = tuple(
-        automatic_promotions(
-            release, effective_environments, uids, history.promotions_for(release), history.highest_releases
-        )
-    )
-    for promotion in promotions:
+    for promotion in _due_promotions(deps, release, effective_environments):
         if promotion.not_before is not None and promotion.not_before > deps.clock.now():
             retry_at = min(retry_at or promotion.not_before, promotion.not_before)
             continue

@@ -65,5 +65,5 @@ async def test_develop_stops_before_uat_and_a_feature_branch_before_integration(
     company = await live(tmp_path)
     develop = await company.tested("1.1.0", source={"branch": "develop", "tag": "v1.1.0"})
     feature = await company.build("payments", "1.2.0", source={"branch": "feature/x", "tag": "v1.2.0"})
-    for promotion in (f"{develop}-uat", f"{feature}-integration"):
-        assert await company.gate(promotion, "Source") == "BranchNotAllowed"
+    assert await company.gate(f"{develop}-uat", "Source") == "BranchNotAllowed"
+    assert await company.refusals(feature) == {"integration": "BranchNotAllowed"}

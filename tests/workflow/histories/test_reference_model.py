@@ -82,7 +82,7 @@ async def test_production_data_enters_no_test_environment(tmp_path: Path) -> Non
     company = await started(tmp_path)
     component = {"name": "app", "chart": company.chart(), "data": [{"name": "customers", "class": "Production"}]}
     release = await company.build("payments", "1.0.0", components=[component])
-    assert await company.gate(f"{release}-integration", "DataPolicy") == "DataClassNotAllowed"
+    assert await company.refusals(release) == {"integration": "DataClassNotAllowed"}
 
 
 def test_access_gets_stricter_with_each_shared_environment(tmp_path: Path) -> None:

@@ -97,9 +97,7 @@ class Cell:
             verb = {State.REMOVED: "removed", State.HANDED_OVER: "handed over"}.get(self.setback.state, "rolled back")
             where = f" in {', '.join(self.setback.clusters)}" if self.setback.clusters else ""
             texts.append(f"({self.setback.version} {verb}{where})")
-        texts += [
-            f"({each.version} {'skipped' if each.lower_than else 'ready to promote'})" for each in self.unpromoted
-        ]
+        texts += [f"({each.version} {each.label})" for each in self.unpromoted]
         return " ".join(texts) + (" (drift)" if self.drifted else "")
 
 

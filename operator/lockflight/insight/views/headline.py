@@ -350,6 +350,12 @@ def headline(
     return BY_REASON.get(_reason(promotion), Headline("Waiting", Tone.TIME))
 
 
+def refusal_headline(reason: str, phase: Phase = Phase.REJECTED) -> Headline:
+    """Why a gate has refused a release for good."""
+    known = BY_REASON.get(reason)
+    return Headline(known.text if known else phase.value, Tone.BAD)
+
+
 def fate_headline(fate: Fate, now: datetime, zone: tzinfo) -> Headline:
     """What became of a release."""
     return Headline(fate.describe(zone, now), _TONE_OF_STATE.get(fate.state, Tone.QUIET))
@@ -550,7 +556,6 @@ def _ended(promotion: Promotion, fate: Fate | None) -> Headline:
         case Phase.FAILED:
             return Headline("Test failed" if tested else "Failed", Tone.BAD)
         case Phase.REJECTED | Phase.EXPIRED:
-            known = BY_REASON.get(_reason(promotion))
-            return Headline(known.text if known else status.phase.value, Tone.BAD)
+            return refusal_headline(_reason(promotion), status.phase)
         case _:
             return Headline("Aborted" if status.phase is Phase.ABORTED else "Superseded", Tone.QUIET)

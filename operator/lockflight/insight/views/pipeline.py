@@ -17,7 +17,15 @@ from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.health import HealthState
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.insight.views.board import Cell, PromotionOverview, Stack, describe_unknown
-from lockflight.insight.views.headline import BY_REASON, Headline, Tone, day_or_time, fate_headline, headline
+from lockflight.insight.views.headline import (
+    BY_REASON,
+    Headline,
+    Tone,
+    day_or_time,
+    fate_headline,
+    headline,
+    refusal_headline,
+)
 from lockflight.policy.calendar.windows import Target, freeze_selects
 from lockflight.policy.environments.health_text import brief_health, describe_health
 from lockflight.policy.environments.upstream import upstream_environments
@@ -207,6 +215,7 @@ class Pipeline:
             yield Note(told, release=fate.release, version=fate.version, is_settled=is_removed)
         for each in cell.unpromoted:
             told = Headline(each.text, Tone.QUIET if each.lower_than else Tone.PEOPLE)
+            told = refusal_headline(each.refusal.reason) if each.refusal is not None else told
             yield Note(told, is_incoming=not each.lower_than, release=each.release, version=each.version)
         held = {name for name, settings in (environment.spec.applications or {}).items() if settings.hold}
         is_held = not held.isdisjoint(service_of(environment, application).names)

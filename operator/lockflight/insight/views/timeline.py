@@ -9,9 +9,17 @@ from lockflight.api import reasons
 from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Phase, Promotion
-from lockflight.api.release import Passage, Release
+from lockflight.api.release import Passage, Refusal, Release
 from lockflight.insight.stack_objects import StackObjects
-from lockflight.insight.views.headline import Headline, Tone, fate_headline, not_yet, verdict_headline, who_acts
+from lockflight.insight.views.headline import (
+    Headline,
+    Tone,
+    fate_headline,
+    not_yet,
+    refusal_headline,
+    verdict_headline,
+    who_acts,
+)
 from lockflight.insight.views.pipeline import Pipeline
 from lockflight.policy.environments.fates import Fate, State
 from lockflight.policy.forecast.path import PathStage, forecast_path
@@ -86,7 +94,7 @@ def timeline(pipeline: Pipeline, objects: StackObjects, release: Release, promot
             upstream = (passages.get(each) for each in objects.effective_environments[name].promotes_from)
             passed = [each.signed_off_at if each else None for each in upstream]
             reached = None if None in passed else max(filter(None, passed), default=created)
-            stay = _Stay(name, passages.get(name), promotion, fate)
+            stay = _Stay(name, passages.get(name), promotion, fate, release.status.refusal_by(name))
             step = _step(pipeline, stay, reached, stages.get(name))
             steps.append(replace(step, notes=tuple(_notes(pipeline, release, stay))))
     return Timeline(release, created, pipeline.now, tuple(steps))
@@ -105,7 +113,7 @@ def progress(pipeline: Pipeline, release: Release, promotions: Iterable[Promotio
     for name in (environment.metadata.name for environment in pipeline.stack.environments):
         promotion = _latest(each for each in own if each.spec.environment_ref.name == name)
         fate = fates.of_release(pipeline.stack.name, release.metadata.name, name)
-        row.append(_state(pipeline, _Stay(name, passages.get(name), promotion, fate)))
+        row.append(_state(pipeline, _Stay(name, passages.get(name), promotion, fate, release.status.refusal_by(name))))
     return row
 
 
@@ -132,6 +140,7 @@ class _Stay:
     promotion: Promotion | None
     """The open deployment, or else the last one."""
     fate: Fate | None
+    refusal: Refusal | None
 
     @property
     def setback(self) -> Fate | None:
@@ -144,6 +153,8 @@ def _notes(pipeline: Pipeline, release: Release, stay: _Stay) -> Iterator[str]:
     zone, now, fate = pipeline.zone, pipeline.now, stay.fate
     for answer in not_yet(stay.promotion) if stay.promotion is not None else ():
         yield f"{answer.by}: {answer.comment or 'not yet'}"
+    if stay.refusal is not None and stay.promotion is None:
+        yield stay.refusal.message
     if stay.setback is not None and stay.setback.reason:
         yield f"Reason: {stay.setback.reason}"
     if fate is not None and not fate.is_taken_back:
@@ -181,6 +192,8 @@ def _state(pipeline: Pipeline, stay: _Stay) -> Headline | None:
         return pipeline.headline(promotion) if promotion and failed_watch(promotion) else Headline("Passed", Tone.GOOD)
     if promotion is not None:
         return pipeline.headline(promotion)
+    if stay.refusal is not None:
+        return refusal_headline(stay.refusal.reason)
     return Headline("Deployed, not passed", Tone.QUIET) if passage is not None else None
 
 
@@ -215,7 +228,8 @@ def _ended_at(stay: _Stay, promotion: Promotion | None) -> datetime | None:
     """When the release was taken back, or else signed off, or else when its promotion ended."""
     taken_back = stay.setback.at if stay.setback else None
     passed = stay.passage.signed_off_at if stay.passage is not None and stay.passage.signed else None
-    return taken_back or passed or (promotion.status.finished_at if promotion else None)
+    refused = stay.refusal.at if stay.refusal is not None else None
+    return taken_back or passed or (promotion.status.finished_at if promotion else refused)
 
 
 def _forecast_of_operator(promotion: Promotion | None) -> datetime | None:

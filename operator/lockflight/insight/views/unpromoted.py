@@ -2,20 +2,20 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from lockflight.api import reasons
 from lockflight.api.common import Tier, find
 from lockflight.api.environment import Environment, Require
 from lockflight.api.promotion import Action, Phase, Promotion
-from lockflight.api.release import Release
+from lockflight.api.release import Refusal, Release
 from lockflight.policy.environments.upstream import upstream_environments
 from lockflight.policy.terms.versions import version_order
 
 
 @dataclass(frozen=True, slots=True)
 class Unpromoted:
-    """A release that waits for somebody to promote it, or that an environment has skipped."""
+    """A release that waits for somebody to promote it, or that an environment has skipped or refused."""
 
     application: str
     environment: str
@@ -23,15 +23,27 @@ class Unpromoted:
     version: str
     lower_than: str | None = None
     """The version because of which it is not promoted automatically."""
+    refusal: Refusal | None = None
+
+    @property
+    def label(self) -> str:
+        """Its state, for a cell of the board."""
+        if self.refusal is not None:
+            return "rejected"
+        return "skipped" if self.lower_than else "ready to promote"
 
     @property
     def text(self) -> str:
         """Why it is not there."""
+        if self.refusal is not None:
+            return self.refusal.message
         return f"Skipped: lower than {self.lower_than}" if self.lower_than else "Ready to promote"
 
     def dump(self) -> dict[str, str]:
         """As data for programs."""
         state = {"state": "Skipped", "lowerThan": self.lower_than} if self.lower_than else {"state": "Ready"}
+        if (refusal := self.refusal) is not None:
+            state = {"state": "Refused", "gate": refusal.gate, "reason": refusal.reason, "message": refusal.message}
         names = {"application": self.application, "environment": self.environment, "release": self.release}
         return {**names, "version": self.version, **state}
 
@@ -54,6 +66,7 @@ def find_unpromoted(
     for _, own in sorted(releases_of.items()):
         application = _Application(own, [each for release in own for each in promotions_of[release.metadata.name]])
         yield from filter(None, map(application.ready_for, entrances))
+        yield from filter(None, map(application.refused_by, entrances))
         if skipped := next(filter(None, map(application.skipped_by, entrances)), None):
             yield skipped
 
@@ -83,6 +96,7 @@ class _Entrance:
         results = [each is not None and (each.metadata.name, each.metadata.uid) in passed for each in self.upstream]
         has_passed = any(results) if results and self.environment.spec.require is Require.ANY else all(results)
         is_refused = any(self.name in obstacle.environments for obstacle in release.status.obstacles)
+        is_refused = is_refused or release.status.refusal_by(self.name) is not None
         may_move = release.status.digest is not None and release.hold is None and release.spec.adopts is None
         return has_passed and not is_refused and may_move
 
@@ -114,6 +128,17 @@ class _Application:
         highest = self._highest_in(entrance)
         is_lower = highest is not None and version_order(latest.spec.version) < version_order(highest)
         return _unpromoted(latest, entrance, highest) if is_lower and not self._was_promoted(latest, entrance) else None
+
+    def refused_by(self, entrance: _Entrance) -> Unpromoted | None:
+        """The release that was refused there last, unless a promotion has come since."""
+        refused = ((each, refusal) for each in self.releases if (refusal := each.status.refusal_by(entrance.name)))
+        last = max(refused, key=lambda pair: (pair[1].at, version_order(pair[0].spec.version)), default=None)
+        if last is None:
+            return None
+        release, refusal = last
+        times = (each.metadata.creation_timestamp for each in self._into(entrance))
+        is_outdated = self._was_promoted(release, entrance) or any(each > refusal.at for each in filter(None, times))
+        return None if is_outdated else replace(_unpromoted(release, entrance), refusal=refusal)
 
     def _into(self, entrance: _Entrance) -> Iterator[Promotion]:
         return (each for each in self.promotions if each.spec.environment_ref.name == entrance.name)

@@ -1,6 +1,5 @@
 """What is created automatically: promotions (spec.autoPromote), and drafts of changes (changeControl.draft)."""
 
-import hashlib
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -15,9 +14,9 @@ from lockflight.policy.changes.strategies import Reversal, advised_strategy
 from lockflight.policy.environments.absence import why_it_stays_away
 from lockflight.policy.environments.settings import hold_in_force
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.names import promotion_name as promotion_name
 from lockflight.policy.terms.versions import version_order
 
-_NAME_LIMIT = 253
 _FAILED = (Phase.FAILED, Phase.ROLLED_BACK)
 RETRY_AFTER = timedelta(minutes=5)
 """Most causes that go away by themselves, such as a node that restarts, are gone by then."""
@@ -43,7 +42,8 @@ def automatic_promotions(
     """Promotions of ``release`` to create now: into environments with ``autoPromote`` whose upstream it has passed.
 
     A release is promoted automatically once per environment, and again after failures as often as ``autoRetries`` says,
-    but never while a hold applies or after a higher version. The promotion still has to pass every gate.
+    but never while a hold applies, after a higher version, or once the environment has refused it. The promotion still
+    has to pass every gate.
 
     ``promotions`` and ``releases`` are those that ``ApplicationHistory`` selects.
     """
@@ -56,6 +56,7 @@ def automatic_promotions(
         if (
             effective.spec.auto_promote
             and not effective.spec.retired
+            and release.status.refusal_by(name) is None
             and hold_in_force(effective, release) is None
             and not effective.problems
             and (retry is not None or (not of_release and not was_deployed_to(release, name, uids)))
@@ -87,15 +88,8 @@ def is_retried(
     release: Release, environment: str, effective: EffectiveEnvironment, of_release: Sequence[Promotion]
 ) -> bool:
     """Whether ``autoRetries`` allows another attempt after the release's promotions into the environment."""
-    return bool(effective.spec.auto_promote) and _retry(release, environment, effective, of_release) is not None
-
-
-def promotion_name(release: str, environment: str) -> str:
-    """``<release>-<environment>``, shortened with a hash if it is too long."""
-    name = f"{release}-{environment}"
-    if len(name) <= _NAME_LIMIT:
-        return name
-    return f"{name[: _NAME_LIMIT - 9]}-{hashlib.sha256(name.encode()).hexdigest()[:8]}"
+    is_automatic = bool(effective.spec.auto_promote) and release.status.refusal_by(environment) is None
+    return is_automatic and _retry(release, environment, effective, of_release) is not None
 
 
 def higher_version(

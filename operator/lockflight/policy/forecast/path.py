@@ -361,6 +361,8 @@ def _is_automatic(inputs: GateInput, now: datetime) -> bool:
     s, effective = inputs.snapshot, inputs.effective
     if not effective.spec.auto_promote or find_passage(s, effective.name) is not None:
         return False
+    if inputs.release.status.refusal_by(effective.name) is not None:
+        return False
     if any(find_passage(s, name) is None for name in expected_path(inputs, now).skipped):
         return False
     if why_it_stays_away(inputs.release, effective, s.upstream.values()):

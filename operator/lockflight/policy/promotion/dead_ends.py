@@ -15,9 +15,7 @@ from lockflight.policy.changes.emergency import is_emergency
 from lockflight.policy.changes.expected_route import is_built_for_a_route
 from lockflight.policy.environments.absence import why_it_stays_away
 from lockflight.policy.environments.settings import hold_in_force
-from lockflight.policy.gates import source
-from lockflight.policy.plans.values import missing_overlay
-from lockflight.policy.promotion.obstacles import snapshot_ahead
+from lockflight.policy.promotion.refusals import content_refusal
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.commands import plan_command
 from lockflight.policy.terms.versions import version_order
@@ -61,6 +59,15 @@ def find_dead_end(way: Way, environment: str, now: datetime) -> DeadEnd | None:
     return _dead_end(way, environment, now, frozenset()) if way.release.status.digest is not None else None
 
 
+def recorded_dead_ends(release: Release) -> list[DeadEnd]:
+    """Where the operator has refused the release. For those who may not read the rules."""
+    return [_rejection(each.environment, each.reason, each.message) for each in release.status.refusals or ()]
+
+
+def _rejection(environment: str, reason: str, message: str) -> DeadEnd:
+    return DeadEnd(environment, reason, f"{environment} rejects it: {message}")
+
+
 def _dead_end(way: Way, name: str, now: datetime, visited: frozenset[str]) -> DeadEnd | None:
     release = way.release
     if name not in way.environments:
@@ -91,6 +98,9 @@ def _dead_end(way: Way, name: str, now: datetime, visited: frozenset[str]) -> De
         if own or passage is not None:
             message = f"it was promoted to {name} before, and did not pass: to try again, {again}"
             return DeadEnd(name, reasons.NOT_AUTOMATIC, message)
+    if (refusal := release.status.refusal_by(name)) is not None:
+        message = f"{name} refused it under earlier rules ({refusal.reason}): to try again, {again}"
+        return _rejected(way, name, now) or DeadEnd(name, reasons.NOT_AUTOMATIC, message)
     found = (_refused(way, name, now), _upstream(way, name, now, visited), _not_automatic(way, name, promote))
     return _first_final(list(filter(None, found)))
 
@@ -130,11 +140,8 @@ def _refused(way: Way, name: str, now: datetime) -> DeadEnd | None:
             f"is not promoted there automatically: {_advice_for_lower_version(way, higher)}"
         )
         return DeadEnd(name, reasons.LOWER_VERSION, message)
-    if (missing := missing_overlay(release, name)) is not None:
-        return DeadEnd(name, missing.reason, missing.message)
-    verdict = source.evaluate(snapshot_ahead(release, way.environments[name], effective, None), now)
-    if verdict.outcome is Outcome.DENIED:
-        return DeadEnd(name, verdict.reason, f"{name} rejects it: {verdict.message}")
+    if (rejected := _rejected(way, name, now)) is not None:
+        return rejected
     if (higher := higher_version(release, name, way.uids, way.promotions, way.releases)) is not None:
         message = (
             f"version {release.spec.version} is lower than {higher.spec.version}, whose promotion to {name} is open, "
@@ -142,6 +149,11 @@ def _refused(way: Way, name: str, now: datetime) -> DeadEnd | None:
         )
         return DeadEnd(name, reasons.LOWER_VERSION, message, final=False)
     return None
+
+
+def _rejected(way: Way, name: str, now: datetime) -> DeadEnd | None:
+    refusal = content_refusal(way.release, way.environments[name], way.effective_environments[name], now)
+    return _rejection(name, refusal.verdict.reason, refusal.verdict.message) if refusal is not None else None
 
 
 def _advice_for_lower_version(way: Way, higher: Release) -> str:

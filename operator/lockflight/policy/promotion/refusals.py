@@ -15,7 +15,9 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import RiskLevel, find
+from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Outcome, Phase
+from lockflight.api.release import Release
 from lockflight.policy.approvals.decisions import pattern_approvals
 from lockflight.policy.changes.back_out import back_out, back_out_until
 from lockflight.policy.changes.risk import failed_watch_in
@@ -23,12 +25,15 @@ from lockflight.policy.changes.standard import PatternTarget, check_pattern
 from lockflight.policy.gates import evaluate, evaluate_one
 from lockflight.policy.plans.difference import PlanDifference, VersionChange, running_version, version_step
 from lockflight.policy.plans.values import missing_overlay
-from lockflight.policy.snapshot import Snapshot, TargetPromotions
+from lockflight.policy.promotion.obstacles import snapshot_ahead
+from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot, TargetPromotions
 from lockflight.policy.terms.gate_traits import Cause, gates_where
 from lockflight.policy.terms.verdicts import NamedVerdict, Verdict, denied, waiting
 
 OF_RELEASE: Final = gates_where(lambda gate: gate.refuses_beforehand is Cause.RELEASE)
 """Gates whose denials follow from the release and the rules."""
+_OF_CONTENT: Final = tuple(gate for gate in OF_RELEASE if gate not in (reasons.RULES, reasons.ORDER))
+"""Those of them that judge only what the release says of itself, and not where it has been."""
 OF_TARGET: Final = gates_where(lambda gate: gate.refuses_beforehand is Cause.TARGET)
 """Gates whose denials also depend on what runs, which people know only from the status."""
 OF_CHANGE: Final = tuple(
@@ -45,6 +50,14 @@ _AT_REST: Final = (Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
 def release_refusal(s: Snapshot, now: datetime) -> NamedVerdict | None:
     """Why the promotion would be rejected under any change. ``s`` is the snapshot of an ``Outlook``."""
     return next((refusal for each in (s, *s.other_clusters) for refusal in _release_refusals(each, now)), None)
+
+
+def content_refusal(
+    release: Release, environment: Environment, effective: EffectiveEnvironment, now: datetime
+) -> NamedVerdict | None:
+    """Why these rules reject every deployment of the release, whatever else happens in the stack."""
+    s = snapshot_ahead(release, environment, effective, None)
+    return _without_overlay(release, effective) or next(_denials(_OF_CONTENT, s, now), None)
 
 
 def change_refusal(s: Snapshot, now: datetime) -> NamedVerdict | None:
@@ -74,8 +87,8 @@ def _release_refusals(s: Snapshot, now: datetime) -> Iterator[NamedVerdict]:
     if s.release is None or s.effective is None:
         return
     action = s.promotion.spec.action
-    if action is Action.DEPLOY and (missing := missing_overlay(s.release, s.effective.name)) is not None:
-        yield NamedVerdict(reasons.BINDING, denied(missing.reason, missing.message))
+    if action is Action.DEPLOY and (missing := _without_overlay(s.release, s.effective)) is not None:
+        yield missing
     for refusal in _denials(OF_RELEASE, s, now):
         if refusal.verdict.reason != reasons.NEVER_VERIFIED_IN_ENVIRONMENT or not _has_succeeded_here(s):
             yield refusal
@@ -86,6 +99,11 @@ def _release_refusals(s: Snapshot, now: datetime) -> Iterator[NamedVerdict]:
         yield from _denials(OF_TARGET, replace(s, revisions=()), now)
     elif s.revisions:
         yield from _denials(OF_TARGET, s, now)
+
+
+def _without_overlay(release: Release, effective: EffectiveEnvironment) -> NamedVerdict | None:
+    missing = missing_overlay(release, effective.name)
+    return NamedVerdict(reasons.BINDING, denied(missing.reason, missing.message)) if missing is not None else None
 
 
 def _denials(gates: tuple[str, ...], s: Snapshot, now: datetime) -> Iterator[NamedVerdict]:

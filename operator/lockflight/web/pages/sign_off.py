@@ -144,7 +144,8 @@ def _moves_by_itself(objects: ReadableObjects, rules: EffectiveEnvironment, rele
         return False
     if own:
         return any(phase is None or not phase.final for phase in own)
-    return bool(rules.spec.auto_promote) and not higher_version_promoted(release, there, releases)
+    is_automatic = bool(rules.spec.auto_promote) and release.status.refusal_by(rules.name) is None
+    return is_automatic and not higher_version_promoted(release, there, releases)
 
 
 def _conditions(rules: EffectiveEnvironment, here: str) -> Iterator[str]:
