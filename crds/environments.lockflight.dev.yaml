@@ -3345,6 +3345,32 @@ spec:
                   type: object
                 maxItems: 64
                 type: array
+              removedApprovals:
+                description: Decisions on replaced versions that have left approvals to make room. The audit trail has
+                  them.
+                properties:
+                  count:
+                    description: How many have left.
+                    format: int64
+                    type: integer
+                  kept:
+                    description: The index that audit records give to each of the first entries of approvals. For a later
+                      entry, it is its own index plus count.
+                    items:
+                      format: int64
+                      type: integer
+                    maxItems: 128
+                    type: array
+                  until:
+                    description: When the latest of them was first seen.
+                    format: date-time
+                    pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                    type: string
+                required:
+                - count
+                - until
+                type: object
+                x-kubernetes-map-type: atomic
               removedTargets:
                 description: Applications that were handed over, and those that were uninstalled, as long as promotions
                   exist that had deployed them.

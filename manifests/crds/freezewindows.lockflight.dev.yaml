@@ -688,6 +688,32 @@ spec:
                 maxLength: 71
                 pattern: ^sha256:[0-9a-f]{64}$
                 type: string
+              removedApprovals:
+                description: Decisions on replaced versions that have left approvals to make room. The audit trail has
+                  them.
+                properties:
+                  count:
+                    description: How many have left.
+                    format: int64
+                    type: integer
+                  kept:
+                    description: The index that audit records give to each of the first entries of approvals. For a later
+                      entry, it is its own index plus count.
+                    items:
+                      format: int64
+                      type: integer
+                    maxItems: 128
+                    type: array
+                  until:
+                    description: When the latest of them was first seen.
+                    format: date-time
+                    pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                    type: string
+                required:
+                - count
+                - until
+                type: object
+                x-kubernetes-map-type: atomic
               uncountedApprovals:
                 description: Approvals that do not count, and why.
                 items:

@@ -271,7 +271,7 @@ spec:
                   - fieldPath: .decision
                     message: 'a deferral neither approves nor rejects: set decision to Withdrawn'
                     rule: '!has(self.deferred) || !self.deferred || self.decision == ''Withdrawn'''
-                maxItems: 32
+                maxItems: 128
                 type: array
               approvalsSummary:
                 description: Approvals given and required, such as '1/2 cab'.
@@ -423,6 +423,32 @@ spec:
                 maxLength: 71
                 pattern: ^sha256:[0-9a-f]{64}$
                 type: string
+              removedApprovals:
+                description: Decisions on replaced versions that have left approvals to make room. The audit trail has
+                  them.
+                properties:
+                  count:
+                    description: How many have left.
+                    format: int64
+                    type: integer
+                  kept:
+                    description: The index that audit records give to each of the first entries of approvals. For a later
+                      entry, it is its own index plus count.
+                    items:
+                      format: int64
+                      type: integer
+                    maxItems: 128
+                    type: array
+                  until:
+                    description: When the latest of them was first seen.
+                    format: date-time
+                    pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                    type: string
+                required:
+                - count
+                - until
+                type: object
+                x-kubernetes-map-type: atomic
               uncountedApprovals:
                 description: Approvals that do not count, and why.
                 items:
@@ -470,7 +496,7 @@ spec:
                 format: int64
                 type: integer
               uses:
-                description: The latest 500 uses, oldest first.
+                description: The latest 500 uses, oldest first. Failures of the version in force stay.
                 items:
                   description: A promotion under a change that follows this pattern.
                   properties:
@@ -513,6 +539,11 @@ spec:
                   type: object
                 maxItems: 500
                 type: array
+              usesRemovedUntil:
+                description: Start of the latest use that has left uses.
+                format: date-time
+                pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                type: string
             type: object
         required:
         - spec

@@ -3,6 +3,8 @@
 from copy import deepcopy
 from dataclasses import replace
 
+from lockflight.api.environment import Environment
+from lockflight.api.governance import approval_numbers
 from lockflight.policy.audit.chain import head_of
 from lockflight.policy.backup.format import ChainRange
 from lockflight.policy.backup.plan import Survey, object_key, plan_restore
@@ -70,6 +72,22 @@ async def test_a_forged_approval_of_a_rule_is_for_an_earlier_generation() -> Non
     objects, notes = planned(*await backed_up(), key, lambda status: status.update(approvals=[forged]))
     assert objects[key]["metadata"]["generation"] == 2
     assert "production has to be approved again" in notes
+
+
+async def test_later_decisions_on_a_rule_keep_their_numbers_when_its_list_is_full() -> None:
+    backup, records = await backed_up()
+    key = ("Environment", "payments", "production")
+    rule = next(each.spec.subject for each in records["payments"] if each.spec.subject.name == "production")
+    approval = next(each.spec for each in records["payments"] if each.spec.action == "Approved")
+    trail = divide(backup, records)
+    trail.later_by_uid[rule.uid] = [
+        approval.with_fields(subject=rule, facts={**approval.facts, "index": number, "generation": number + 1})
+        for number in range(130)
+    ]
+    objects = {object_key(manifest): manifest for manifest in plan_restore(backup, trail, (), Survey()).objects}
+    restored = Environment.model_validate(objects[key])
+    assert approval_numbers(restored.status) == (*range(127), 129)
+    assert restored.metadata.generation == 131
 
 
 async def test_a_record_that_the_signature_does_not_cover_proves_nothing() -> None:

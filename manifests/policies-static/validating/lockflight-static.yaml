@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:ffe4371a7c8473902b17efd675dc6960c335b3429da7c5045029bf2b9e6b7eb7 '
+      'sha256:80534e2cee3ff161b5a996c15a59d15d7decc671eb1acad211af8c7803de4c98 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

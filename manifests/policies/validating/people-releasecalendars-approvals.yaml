@@ -251,7 +251,14 @@ spec:
       'kubectl -n ' + variables.stack + ' patch lfcal ' + variables.name
       + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/approvals/-","value":{"role":"ROLE","decision":"Approved"}}]\''
   validations:
-  - expression: '!variables.operator || variables.old == variables.new'
+  - expression: |-
+      !variables.operator
+      || variables.old == variables.new
+      || !variables.added
+        && variables.new.all(e, e in variables.old)
+        && variables.becomes.?removedApprovals.?count.orValue(0) > variables.was.?removedApprovals.?count.orValue(0)
+        && variables.becomes.?removedApprovals.?count.orValue(0) - variables.was.?removedApprovals.?count.orValue(0) == size(variables.old) - size(variables.new)
+        && variables.standing.all(e, e.decision != 'Rejected' || e in variables.new)
     messageExpression: |-
       'only people can write status.approvals, not the operator'
     message: refused by lockflight-people-releasecalendars-approvals
@@ -270,6 +277,7 @@ spec:
     reason: Forbidden
   - expression: |-
       variables.old == variables.new
+      || variables.operator
       || [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 59, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 89, 90, 91, 92, 93, 94, 95, 96, 97, 98, 99, 100, 101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 113, 114, 115, 116, 117, 118, 119, 120, 121, 122, 123, 124, 125, 126, 127].all(i, i >= size(variables.old) || i < size(variables.new) && variables.old[i] == variables.new[i])
     messageExpression: |-
       'entries cannot be changed, moved or removed: to retract yours, add an entry with decision Withdrawn: '
@@ -353,8 +361,8 @@ spec:
   - expression: '!variables.judged || variables.heard || size(variables.new) + size(variables.standing) + 2 <= 128'
     messageExpression: |-
       'status.approvals has ' + string(size(variables.old))
-      + ' of 128 entries, and the rest is reserved for rejections and withdrawals: create ' + variables.name
-      + ' again under another name'
+      + ' of 128 entries, and the rest is reserved for rejections and withdrawals: edit ' + variables.name
+      + ', after which the operator removes the decisions on replaced versions'
     message: refused by lockflight-people-releasecalendars-approvals
     reason: Invalid
   - expression: |-
@@ -367,8 +375,8 @@ spec:
       ).sum() <= 1180000
     messageExpression: |-
       'this object has no room for another entry with ' + string(size(variables.groups))
-      + ' groups, and the rest is reserved for rejections and withdrawals: create ' + variables.name
-      + ' again under another name, or have your identity provider send only the groups that the cluster uses'
+      + ' groups, and the rest is reserved for rejections and withdrawals: edit ' + variables.name
+      + ', after which the operator removes the decisions on replaced versions, or have your identity provider send only the groups that the cluster uses'
     message: refused by lockflight-people-releasecalendars-approvals
     reason: Invalid
   - expression: |-

@@ -115,6 +115,8 @@ class PeopleList:
     """Field of status that the connector writes. A policy in ``connector`` protects it."""
     is_inbox: bool = False
     """Whether the operator removes the entries that it has processed."""
+    is_of_rule: bool = False
+    """Whether the operator removes decisions on replaced versions, and counts them in status.removedApprovals."""
 
     @property
     def stamp(self) -> str:
@@ -227,6 +229,8 @@ LISTS = (
         resource="approvalroles",
         plan=("planDigest",),
         creator_known=True,
+        max_entries=LONGEST_OF_RULES,
+        is_of_rule=True,
         # Patterns from before the field existed keep their approvals, and a vote that has begun can be completed.
         open="has(object.spec.securityImpact) || !variables.approves || "
         "variables.old.exists(e, e.decision == 'Approved' && e.?generation.orValue(0) == variables.generation)",
@@ -246,6 +250,7 @@ LISTS = (
             creator_known=True,
             never_by_developers=True,
             max_entries=LONGEST_OF_RULES,
+            is_of_rule=True,
             command=f"'rule ' + {_DECIDE} + ' {short}/' + {_IN_ROLE}",
             connector_field="connector" if plural == "changesystems" else "",
         )
@@ -480,10 +485,24 @@ def _is_submission(resource: str) -> str:
     return f"authorizer.group('{GROUP}').resource('{resource}').namespace(variables.stack).check('create').allowed()"
 
 
-def _shape(row: PeopleList) -> Iterator[Check]:
+def _by_operator(row: PeopleList) -> str:
+    """CEL: whether the operator may change the list like this."""
     adds_nothing = "!variables.added && variables.new.all(e, e in variables.old)"
+    if row.is_inbox:
+        return adds_nothing
+    if not row.is_of_rule:
+        return "variables.old == variables.new"
+    before, after = (f"variables.{status}.?removedApprovals.?count.orValue(0)" for status in ("was", "becomes"))
+    return (
+        f"variables.old == variables.new || {adds_nothing} && {after} > {before} && "
+        f"{after} - {before} == size(variables.old) - size(variables.new) && "
+        f"variables.standing.all(e, e.decision != '{row.rejection}' || e in variables.new)"
+    )
+
+
+def _shape(row: PeopleList) -> Iterator[Check]:
     yield Check(
-        f"!variables.operator || {adds_nothing if row.is_inbox else 'variables.old == variables.new'}",
+        f"!variables.operator || {_by_operator(row)}",
         f"'only people can write status.{row.field}, not the operator'",
         "Forbidden",
     )
@@ -498,6 +517,8 @@ def _shape(row: PeopleList) -> Iterator[Check]:
             "Forbidden",
         )
     is_exempt = "variables.operator" if row.is_inbox else "variables.old == variables.new"
+    if row.is_of_rule:
+        is_exempt += " || variables.operator"
     retraction = f"to retract yours, add an entry with {'result' if row.waiver else 'decision'} Withdrawn"
     yield Check(
         f"{is_exempt} || [{', '.join(map(str, range(row.max_entries)))}].all(i, "
@@ -685,17 +706,20 @@ def _entries_per_author(row: PeopleList) -> str:
 
 def _has_room(row: PeopleList) -> Iterator[Check]:
     limit = _entries_per_author(row)
+    advice = "create ' + variables.name + ' again under another name"
+    if row.is_of_rule:
+        advice = "edit ' + variables.name + ', after which the operator removes the decisions on replaced versions"
     if row.decision:
         yield Check(
             f"!variables.judged || variables.heard || size(variables.new) + {row.reserved} <= {row.max_entries}",
             f"'status.{row.field} has ' + string(size(variables.old)) + ' of {row.max_entries} entries, and the rest "
-            "is reserved for rejections and withdrawals: create ' + variables.name + ' again under another name'",
+            f"is reserved for rejections and withdrawals: {advice}'",
         )
     group_bytes = " + ".join(_group_bytes(other) for other in LISTS if other.plural == row.plural)
     yield Check(
         f"!variables.judged || variables.heard || {group_bytes} <= {MAX_GROUP_BYTES}",
         "'this object has no room for another entry with ' + string(size(variables.groups)) + ' groups, and the rest "
-        "is reserved for rejections and withdrawals: create ' + variables.name + ' again under another name, or have "
+        f"is reserved for rejections and withdrawals: {advice}, or have "
         "your identity provider send only the groups that the cluster uses'",
     )
     # The digest of a rule also changes without an edit: with its upstream environments and the values identities.

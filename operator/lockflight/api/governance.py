@@ -1,6 +1,6 @@
 """Approvals of rule objects: who must approve, the list of decisions, and its status."""
 
-from typing import Annotated
+from typing import Annotated, Protocol
 
 from pydantic import ConfigDict, Field
 
@@ -10,11 +10,11 @@ from lockflight.api.ballots import (
 )
 from lockflight.api.change_records import SeenDecisions
 from lockflight.api.changerequest import Approval
-from lockflight.api.common import Digest, RoleCount, Schema, keyed
+from lockflight.api.common import Digest, RoleCount, Schema, Time, keyed
 from lockflight.api.in_force import InForce
 
 LONGEST = 128
-"""Maximum entries in the approvals of a rule object, which keeps them through all edits."""
+"""Maximum entries in the approvals of a rule object."""
 MAX_EARLIER_GOVERNANCE = 8
 
 
@@ -34,6 +34,32 @@ class Governance(Schema):
 
 ApprovedSpec = Annotated[str, Field(max_length=262_144)]
 """A spec as JSON text, because a merge patch cannot remove fields from an object."""
+
+
+class RemovedApprovals(Schema):
+    """Decisions on replaced versions that have left approvals to make room. The audit trail has them."""
+
+    count: int = Field(description="How many have left.")
+    until: Time = Field(description="When the latest of them was first seen.")
+    kept: Annotated[tuple[int, ...], Field(max_length=LONGEST)] = Field(
+        (),
+        description="The index that audit records give to each of the first entries of approvals. For a later entry, "
+        "it is its own index plus count.",
+    )
+
+
+class _HasApprovals(Protocol):
+    @property
+    def approvals(self) -> tuple[Approval, ...]: ...
+    @property
+    def removed_approvals(self) -> RemovedApprovals | None: ...
+
+
+def approval_numbers(status: _HasApprovals) -> tuple[int, ...]:
+    """For each entry of ``approvals``: its place among all decisions on the rule, which never changes."""
+    removed = status.removed_approvals
+    kept, count = (removed.kept, removed.count) if removed else ((), 0)
+    return tuple(kept[index] if index < len(kept) else index + count for index in range(len(status.approvals)))
 
 
 class RuleStatus(Schema):
@@ -65,3 +91,4 @@ class RuleStatus(Schema):
         "change and removal.",
     )
     in_force: InForce | None = None
+    removed_approvals: RemovedApprovals | None = None

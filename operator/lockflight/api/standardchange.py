@@ -28,7 +28,7 @@ from lockflight.api.common import (
     Uid,
     rules,
 )
-from lockflight.api.governance import ApprovedSpec
+from lockflight.api.governance import LONGEST, ApprovedSpec, RemovedApprovals
 from lockflight.api.in_force import InForce, Versioned
 
 MOST_USES = 500
@@ -127,7 +127,7 @@ class StandardChangeStatus(Schema):
     how_to_approve: Annotated[str, Field(max_length=2048)] | None = Field(
         None, description="The command that approves this standard change."
     )
-    approvals: Annotated[tuple[Approval, ...], Field(max_length=32, json_schema_extra={"default": []})] = ()
+    approvals: Annotated[tuple[Approval, ...], Field(max_length=LONGEST, json_schema_extra={"default": []})] = ()
     observed: SeenDecisions = Field((), description="When each decision was first seen, for the minutes of the board.")
     approved_spec: ApprovedSpec | None = Field(
         None, description="The last approved spec, as JSON. lockflight rule approve shows what has changed since."
@@ -140,10 +140,12 @@ class StandardChangeStatus(Schema):
         None, description="Approvals given and required, such as '1/2 cab'."
     )
     uses: Annotated[tuple[StandardUse, ...], Field(max_length=MOST_USES)] = Field(
-        (), description="The latest 500 uses, oldest first."
+        (), description="The latest 500 uses, oldest first. Failures of the version in force stay."
     )
     used: int = Field(0, description="Total number of uses.")
     in_force: InForce | None = None
+    removed_approvals: RemovedApprovals | None = None
+    uses_removed_until: Time | None = Field(None, description="Start of the latest use that has left uses.")
 
 
 class StandardChange(Versioned):

@@ -33,6 +33,7 @@ from lockflight.work_queue import WorkQueue
 from lockflight.workflow import change_system, cluster, environment, release, rules
 from lockflight.workflow import environment as environments_reconcile
 from lockflight.workflow.audit import trail
+from lockflight.workflow.audit.making_room import make_room_for_approvals
 from lockflight.workflow.change import bulk
 from lockflight.workflow.change import reconcile as change_reconcile
 from lockflight.workflow.live import closings, routine, unauthorized
@@ -337,6 +338,7 @@ async def reconcile(deps: Deps, key: Key) -> datetime | None:
             await trail.seal_rule(deps, obj)
             await _guard_from_pruning(deps, key)
             await internal_errors.unmark(deps, key)
+            await make_room_for_approvals(deps, key)
             return next_check
         except ConflictError:
             # The object was modified concurrently: try again soon, with some jitter.

@@ -16,6 +16,7 @@ from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import GROUP, Decision, Meta, Schema, find
 from lockflight.api.deployer import ToolStatus
 from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.governance import approval_numbers
 from lockflight.api.kinds import Living, Rule
 from lockflight.api.promotion import Action, Attestation, Phase, Promotion, VerificationStatus
 from lockflight.api.reasons import APPROVED, HELD, READY, SUCCEEDED
@@ -382,8 +383,8 @@ def rule_entries(rule: Living) -> Iterator[AuditEntry]:
     if not isinstance(rule, Rule):
         return
     subject, approvals, in_force = audit_subject(rule), rule.status.approvals, rule.status.in_force
-    for index, entry in enumerate(approvals):
-        yield _decision(subject, "approvals", index, entry)
+    for number, entry in zip(approval_numbers(rule.status), approvals, strict=True):
+        yield _decision(subject, "approvals", number, entry)
     if in_force is not None and in_force.replaces is not None:
         facts = {
             "generation": in_force.generation,

@@ -25,7 +25,7 @@ from lockflight.api.releasecalendar import (
     ReleaseCalendarStatus,
     SprintStatus,
 )
-from lockflight.api.standardchange import MOST_USES, StandardChange
+from lockflight.api.standardchange import StandardChange
 from lockflight.policy.approvals.decisions import (
     how_to_approve,
     new_pattern_approvals,
@@ -52,6 +52,7 @@ from lockflight.policy.calendar.windows import FOREVER, change_window_around, cr
 from lockflight.policy.changes.hotfix import count_hotfixes
 from lockflight.policy.changes.override import aborting_freeze
 from lockflight.policy.changes.standard import DEFAULT_SUSPEND_AFTER, check_standard_change, merge_standard_rules
+from lockflight.policy.changes.standard_uses import with_uses
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.ports.operator import Severity
 from lockflight.workflow.gather import gatherer
@@ -465,8 +466,7 @@ async def reconcile_standard_change(deps: Deps, standard: StandardChange) -> dat
         condition(reasons.APPROVED, count.complete or None, *approval, generation=generation, now=now),
         condition(reasons.READY, ready, reason, message, generation=generation, now=now),
     ]
-    new = len({use.promotion_uid for use in uses} - {use.promotion_uid for use in standard.status.uses})
-    status = standard.status.with_fields(
+    status = with_uses(standard, uses).with_fields(
         observed_generation=generation,
         conditions=merge(standard.status.conditions, conditions),
         plan_digest=ballot.plan_digest,
@@ -479,8 +479,6 @@ async def reconcile_standard_change(deps: Deps, standard: StandardChange) -> dat
         else None,
         approved_spec=versions.approved_spec,
         in_force=versions.in_force,
-        uses=uses[-MOST_USES:],
-        used=standard.status.used + new,
     )
     before = find(standard.status.conditions, reasons.READY)
     await write_status(deps, standard, status, guarded=True)

@@ -12,7 +12,7 @@ from lockflight.api.changerequest import Approval, ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType, find
 from lockflight.api.reasons import STALLED
 from lockflight.insight.documents.coverage import covered_table
-from lockflight.insight.documents.model import Document, Section, document, section, table
+from lockflight.insight.documents.model import Document, Paragraph, Section, document, section, table, text
 from lockflight.insight.population import decider
 from lockflight.insight.ratifications import decision_words
 from lockflight.insight.views.agenda import Agenda, Rule, is_to_decide, rule_name
@@ -124,7 +124,7 @@ def _on(instant: datetime, zone: ZoneInfo) -> date:
 
 def conditions(decided: Iterable[Decision]) -> list[tuple[str, str, str]]:
     """Change, condition, and who set it."""
-    return [(d.name, text, _person(d.entry)) for d in decided if (text := condition_of(d.entry))]
+    return [(d.name, said, _person(d.entry)) for d in decided if (said := condition_of(d.entry))]
 
 
 def dump_decision(decision: Decision) -> dict[str, object]:
@@ -133,7 +133,7 @@ def dump_decision(decision: Decision) -> dict[str, object]:
     subject = {"change": meta.name} if is_change else {"rule": f"{decision.subject.kind}/{meta.name}"}
     entry = decision.entry
     parts = {"called": decision.word or entry.choice, "condition": condition_of(entry), "remark": remark_of(entry)}
-    known = {name: text for name, text in parts.items() if text}
+    known = {name: part for name, part in parts.items() if part}
     return {"namespace": meta.namespace, **subject, "at": f"{decision.at:%Y-%m-%dT%H:%M:%SZ}", **entry.dump(), **known}
 
 
@@ -170,6 +170,7 @@ def minutes_document(
             "Decisions",
             table(headers, rows, "No decisions were recorded on this day."),
             covered_table(changes.values()),
+            _removed_decisions(items),
         ),
         section(
             "Comments",
@@ -204,6 +205,15 @@ def minutes_document(
         ),
         zone=zone,
     )
+
+
+def _removed_decisions(items: Agenda) -> Paragraph | None:
+    names = [
+        rule_name(rule)
+        for rule in items.all_rules
+        if (removed := rule.status.removed_approvals) and items.day <= _on(removed.until, items.zone)
+    ]
+    return text(f"Decisions of this day on {', '.join(names)} may be only in the audit trail.") if names else None
 
 
 def _deciders(recorded: Iterable[Decision], reviewed: Iterable[Reviewed]) -> Section | None:

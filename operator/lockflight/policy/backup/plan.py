@@ -13,6 +13,7 @@ from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import API_VERSION, CREATOR_ANNOTATION, EDITORS_ANNOTATION, Decision, Manifest, Meta
 from lockflight.api.environment import Environment, UnknownTarget
+from lockflight.api.governance import LONGEST
 from lockflight.api.kinds import BY_NAME, Living
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Passage, Release
@@ -346,8 +347,7 @@ class _Planner:
                 manifest["metadata"]["generation"] += 1
             # New entries must not take the place of recorded ones. In a new generation, none of the old ones counts.
             for spec in self._trail.later_by_uid.get(obj.metadata.uid, ()):
-                if spec.action in _WORDS and spec.facts.get("index") == len(status.get("approvals", ())):
-                    status.setdefault("approvals", []).append(_recorded_decision(spec))
+                _add_recorded_decision(status, spec)
             last = max((row.get("generation", 0) for row in status.get("approvals", ())), default=0)
             manifest["metadata"]["generation"] = max(manifest["metadata"]["generation"], last + 1)
             needs = (
@@ -476,6 +476,19 @@ def _recorded_rule(version: AuditRecordSpec) -> Manifest:
         "annotations": {name: value for name, value in stamps.items() if value},
     }
     return {"apiVersion": API_VERSION, "kind": subject.kind, "metadata": metadata, "spec": facts.get("spec", {})}
+
+
+def _add_recorded_decision(status: dict[str, Any], spec: AuditRecordSpec) -> None:
+    """Append it to the approvals of a rule, if it is the next one. In a full list, it takes the place of the last."""
+    approvals, removed = status.get("approvals", []), status.get("removedApprovals") or {"count": 0}
+    if spec.action not in _WORDS or spec.facts.get("index") != len(approvals) + removed["count"]:
+        return
+    if len(approvals) >= LONGEST:
+        approvals = approvals[:-1]
+        kept = removed.get("kept", [])[: len(approvals)]
+        kept += [index + removed["count"] for index in range(len(kept), len(approvals))]
+        status["removedApprovals"] = {"count": removed["count"] + 1, "until": _timestamp(spec.instant), "kept": kept}
+    status["approvals"] = [*approvals, _recorded_decision(spec)]
 
 
 def _recorded_decision(spec: AuditRecordSpec) -> dict[str, Any]:

@@ -11,6 +11,7 @@ from lockflight.api.changerequest import Approval, ChangeRequest
 from lockflight.api.cluster import Cluster
 from lockflight.api.common import GROUP, Decision, RoleCount, Tier, find
 from lockflight.api.environment import Environment
+from lockflight.api.governance import approval_numbers
 from lockflight.api.kinds import BY_NAME
 from lockflight.api.notifier import News
 from lockflight.api.promotion import Phase, Promotion
@@ -105,7 +106,8 @@ def rule_notices(rule: Rule) -> Iterator[Item]:
         environments=((meta.namespace, meta.name),) if isinstance(rule, Environment) else (),
     )
     command = f"lockflight -n {meta.namespace} rule approve {BY_NAME[rule.kind].short}/{meta.name} --role {{role}}"
-    yield from _uncounted(about, status.approvals, status.uncounted_approvals, status.missing_approvals, command)
+    uncounted, numbers = status.uncounted_approvals, approval_numbers(status)
+    yield from _uncounted(about, status.approvals, uncounted, status.missing_approvals, command, numbers=numbers)
 
 
 def outage_notice(cluster: Cluster, environments: Iterable[Environment]) -> Iterator[Item]:
@@ -151,15 +153,17 @@ def _uncounted(
     uncounted: Sequence[UncountedDecision] | None,
     missing: Sequence[RoleCount] | None,
     command: str,
+    *,
+    numbers: Sequence[int] = (),
 ) -> Iterator[Item]:
     """One item for each decision that does not count. It has the command if a new decision would."""
     for decision in uncounted or ():
-        entry = entries[decision.index]
+        entry, number = entries[decision.index], numbers[decision.index] if numbers else decision.index
         names = (entry.by, entry.on_behalf_of if isinstance(entry, Approval) else None)
         again = decision.reason.is_outdated and any(need.role == decision.role for need in missing or ())
         yield replace(
             about,
-            id=item_id(about.id, "not counted", str(decision.index), decision.reason.value),
+            id=item_id(about.id, "not counted", str(number), decision.reason.value),
             details=(plain(decision.message, len(decision.message)), *(["Please decide again."] if again else [])),
             command=command.format(role=decision.role) if again else "",
             role=decision.role,

@@ -15,6 +15,7 @@ from lockflight.policy.analysis.watch import is_inconclusive, is_watched
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.windows import critical_freezes
 from lockflight.policy.changes.back_out import uses_with_setbacks
+from lockflight.policy.changes.standard_uses import is_missing_use
 from lockflight.policy.changes.tickets import required_systems
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.progress import failed_watch
@@ -101,6 +102,8 @@ def uses_of(deps: ReadContext, standard: StandardChange) -> tuple[StandardUse, .
                 at=use.at,
             )
     rows = [_with_outcome(deps, use, changes.get((use.stack, use.change))) for use in uses.values()]
+    known = {use.promotion_uid for use in standard.status.uses}
+    rows = [use for use in rows if use.promotion_uid in known or is_missing_use(standard, use)]
     return tuple(sorted(rows, key=lambda use: (use.at, use.promotion_uid)))
 
 

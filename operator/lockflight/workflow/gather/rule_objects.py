@@ -18,7 +18,7 @@ from lockflight.api.kinds import Rule
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Boarded, Release
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.api.standardchange import MOST_USES, StandardChange, StandardUse
+from lockflight.api.standardchange import StandardChange, StandardUse
 from lockflight.policy.approvals.ballot import Ballot
 from lockflight.policy.approvals.chart_values import persons_in_force
 from lockflight.policy.approvals.decisions import new_rule_approvals, rule_approvals
@@ -35,6 +35,7 @@ from lockflight.policy.calendar.aboard import place_of
 from lockflight.policy.calendar.boarding import UnknownTrain, calendar_key
 from lockflight.policy.calendar.freezes import approvals_to_lift
 from lockflight.policy.calendar.times import InvalidTime
+from lockflight.policy.changes.standard_uses import with_uses
 from lockflight.policy.changes.tickets import required_system
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.environments.upstream import declared_upstream
@@ -495,8 +496,5 @@ async def record_use(deps: Deps, standard: StandardChange, change: ChangeRequest
         generation=as_approved(standard).metadata.generation,
         at=deps.clock.now(),
     )
-    rows = (*uses_of(deps, standard), use)[-MOST_USES:]
-    use_count = standard.status.used + len(rows) - len(standard.status.uses)
-    await write_status(
-        deps, standard, standard.status.with_fields(uses=rows, used=max(use_count, len(rows))), guarded=True
-    )
+    others = (each for each in uses_of(deps, standard) if each.promotion_uid != use.promotion_uid)
+    await write_status(deps, standard, with_uses(standard, (*others, use)), guarded=True)

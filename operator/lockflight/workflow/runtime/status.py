@@ -1,9 +1,10 @@
-"""The only place that writes status. It sends only changed fields, and never lists that people write."""
+"""The only place that writes status. It sends only changed fields, and never adds to lists that people write."""
 
 from collections.abc import Mapping
 from typing import Any, TypeVar, cast
 
-from lockflight.api.kinds import Living
+from lockflight.api.common import Schema
+from lockflight.api.kinds import Living, Rule
 from lockflight.workflow.runtime.deps import Deps
 
 T = TypeVar("T", bound=Living)
@@ -42,6 +43,19 @@ async def write_status(deps: Deps, obj: T, status: object, *, guarded: bool = Fa
         return obj
     # The approval of a rule must not reach another object of the same name.
     guarded = guarded or "inForce" in patch
+    if isinstance(obj, Rule):
+        # Entries may have left since it was read, and these fields have their indexes.
+        guarded = guarded or not patch.keys().isdisjoint(("observed", "uncountedApprovals"))
+    return await _patch(deps, obj, patch, guarded=guarded)
+
+
+async def write_fewer_approvals(deps: Deps, rule: Rule, status: Schema) -> None:
+    """Write a status whose approvals lack some entries, unless the rule was modified since. Raises PortError."""
+    new = status.dump()
+    await _patch(deps, rule, merge_patch(rule.status.dump(), new) | {"approvals": new["approvals"]}, guarded=True)
+
+
+async def _patch(deps: Deps, obj: T, patch: Mapping[str, Any], *, guarded: bool) -> T:
     written = await deps.hub.patch_status(
         obj.kind,
         obj.metadata.namespace,
