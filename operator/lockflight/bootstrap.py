@@ -73,6 +73,7 @@ from lockflight.workflow.figures import Figures, keep_computing
 from lockflight.workflow.gather.selftest import check_forever
 from lockflight.workflow.live.compare import keep_comparing
 from lockflight.workflow.notifications.delivery import Delivery, keep_delivering
+from lockflight.workflow.past_builds import keep_labeling
 from lockflight.workflow.runtime.deps import Deps, Options
 from lockflight.workflow.runtime.keys import Key
 from lockflight.workflow.runtime.slots import DeploymentSlots
@@ -81,6 +82,10 @@ from lockflight.workflow.runtime.store import LiveStore
 log = structlog.get_logger()
 
 LEASE = "lockflight"
+
+
+async def _do_nothing() -> None:
+    """Does nothing."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,6 +122,8 @@ class Operator:
     record_comparison: Callable[[], Coroutine[None, None, None]]
     """Continuously compares the audit trail with Helm's storage, and seals the result."""
     backups: BackupOrders | None = None
+    labeling: Callable[[], Coroutine[None, None, None]] = _do_nothing
+    """Continuously labels the builds that are past."""
 
 
 @asynccontextmanager
@@ -285,6 +292,7 @@ async def operator(
             complete_audit_records=partial(queue_unsealed, deps, queue.add),
             checkpoints=_checkpoints(settings, deps, trail),
             pruning=_pruning(settings, deps),
+            labeling=partial(keep_labeling, deps),
             figures=partial(keep_computing, Figures(deps)),
             notifications=partial(keep_delivering, Delivery(deps, trail)),
             record_comparison=partial(keep_comparing_records, RecordComparer(deps, trail)),
@@ -346,10 +354,6 @@ def _helm(
         history_max=settings.history_max,
         check_lease=check,
     )
-
-
-async def _do_nothing() -> None:
-    """Does nothing."""
 
 
 def _checkpoints(settings: Settings, deps: Deps, trail: AuditTrail) -> Callable[[], Coroutine[None, None, None]]:

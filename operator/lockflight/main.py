@@ -91,6 +91,7 @@ async def _work(operator: bootstrap.Operator, stopping: asyncio.Event) -> None:
         tasks.create_task(_complete_audit_records(operator), name="sweep")
         tasks.create_task(operator.archiving(), name="archiving")
         tasks.create_task(operator.pruning(), name="pruning")
+        tasks.create_task(operator.labeling(), name="labeling")
         tasks.create_task(operator.figures(), name="figures")
         tasks.create_task(operator.notifications(), name="notifications")
         tasks.create_task(operator.record_comparison(), name="record comparison")

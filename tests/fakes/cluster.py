@@ -84,7 +84,7 @@ class FakeCluster:
     @property
     def writes(self) -> list[tuple[str, str, str, str]]:
         """All write requests."""
-        return [r for r in self.requests if r[0] in ("create", "patch", "annotate", "delete")]
+        return [r for r in self.requests if r[0] in ("create", "patch", "annotate", "label", "delete")]
 
     def put(self, obj: Mapping[str, Any] | AnyObject) -> AnyObject:
         """Create or replace an object like a person. A changed spec increases the generation."""
@@ -188,11 +188,20 @@ class FakeCluster:
 
     async def annotate(self, kind: str, namespace: str, name: str, annotations: Mapping[str, str | None]) -> AnyObject:
         self._check_request("annotate", kind, namespace, name)
+        return self._patch_metadata(kind, namespace, name, "annotations", annotations)
+
+    async def label(self, kind: str, namespace: str, name: str, labels: Mapping[str, str | None]) -> AnyObject:
+        self._check_request("label", kind, namespace, name)
+        return self._patch_metadata(kind, namespace, name, "labels", labels)
+
+    def _patch_metadata(
+        self, kind: str, namespace: str, name: str, field: str, values: Mapping[str, str | None]
+    ) -> AnyObject:
         raw = self._objects.get((kind, namespace, name))
         if raw is None:
             msg = f'{BY_NAME[kind].plural}.lockflight.dev "{name}" not found'
             raise GoneError(msg)
-        raw["metadata"]["annotations"] = _merge(raw["metadata"].get("annotations"), annotations)
+        raw["metadata"][field] = _merge(raw["metadata"].get(field), values)
         raw["metadata"]["resourceVersion"] = str(next(self._versions))
         return self._parsed(raw)
 

@@ -13,6 +13,7 @@ from lockflight.api.common import CREATOR_ANNOTATION
 from lockflight.api.kinds import BY_NAME
 from lockflight.cli.client import Identity
 from lockflight.workflow.live.compare import compare_targets
+from tests.fakes.labels import is_selected
 from tests.printed import PLACEHOLDER, problem_of
 from tests.unit.cli.fakes import Clock, FakeApi, run
 from tests.workflow.world import FakeWorld
@@ -41,6 +42,12 @@ class _Api(FakeApi):
         for each in self.world.cluster.namespaces.values():
             metadata = {"name": each.name, "namespace": "", "labels": dict(each.labels)}
             self.objects["Namespace", "", each.name] = {"kind": "Namespace", "metadata": metadata}
+
+    def list(self, kind, namespace, selector=None):
+        return [each for each in super().list(kind, namespace) if is_selected(each, selector)]
+
+    def stream(self, kind, namespace, selector=None):
+        return iter(self.list(kind, namespace, selector))
 
     def put(self, manifest) -> None:
         meta = manifest["metadata"]

@@ -113,9 +113,15 @@ class KubeCluster:
 
     async def annotate(self, kind: str, namespace: str, name: str, annotations: Mapping[str, str | None]) -> AnyObject:
         """Set annotations on a Lockflight object; None removes one. Raises GoneError, RefusedError."""
-        patch = {"metadata": {"annotations": dict(annotations)}}
+        return await self._patch_metadata(kind, namespace, name, {"annotations": dict(annotations)})
+
+    async def label(self, kind: str, namespace: str, name: str, labels: Mapping[str, str | None]) -> AnyObject:
+        """Set labels on a Lockflight object; None removes one. Raises GoneError, RefusedError."""
+        return await self._patch_metadata(kind, namespace, name, {"labels": dict(labels)})
+
+    async def _patch_metadata(self, kind: str, namespace: str, name: str, metadata: Mapping[str, Any]) -> AnyObject:
         written = await self._client.write(
-            "PATCH", _object_path(kind, namespace, name), patch, content_type=MERGE_PATCH
+            "PATCH", _object_path(kind, namespace, name), {"metadata": metadata}, content_type=MERGE_PATCH
         )
         return _parsed(kind, written)
 

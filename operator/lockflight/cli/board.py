@@ -26,6 +26,7 @@ from lockflight.cli.commands import Command, ForbiddenError
 from lockflight.cli.objects import list_all, note_missing_operator
 from lockflight.cli.options import root_option
 from lockflight.insight.views.board import Stack, archive_problems, by_name, stacks
+from lockflight.operations.builds import Scope, read_builds
 from lockflight.operations.reading import zone_of_stack
 from lockflight.policy.environments.health_text import describe_health
 from lockflight.policy.environments.places import describe_left_behind
@@ -70,8 +71,9 @@ def _read(app: App, namespaces: Sequence[str | None]) -> _Contents:
     contents = _Contents(namespaces)
     for namespace in namespaces:
         contents.environments += list_all(app, Environment, namespace)
-        contents.releases += list_all(app, Release, namespace)
-        contents.promotions += list_all(app, Promotion, namespace)
+        builds = read_builds(app, namespace, Scope(), contents.environments)
+        contents.releases += builds.releases
+        contents.promotions += builds.promotions
     return contents
 
 

@@ -6,8 +6,8 @@ from lockflight.api.release import Release
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import CliError, Command, NotFoundError
-from lockflight.cli.objects import list_all
 from lockflight.operations import bring_back as operation
+from lockflight.operations.builds import list_present
 
 
 @click.command("bring-back", cls=Command)
@@ -21,7 +21,7 @@ def bring_back(app: App, *, application: str, interrupt: bool) -> None:
     It promotes each displaced release again, or the release that has replaced it on its train. It leaves out
     environments that have had a newer version since, and those that the fix still needs: run it again later.
     """
-    applications = sorted({each.spec.application for each in list_all(app, Release, app.namespace)})
+    applications = sorted({each.spec.application for each in list_present(app, Release, app.namespace)})
     if application not in applications:
         msg = f"{app.namespace} has no application {application}: it has {', '.join(applications) or 'none'}"
         raise NotFoundError(msg)

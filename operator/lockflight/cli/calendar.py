@@ -27,6 +27,7 @@ from lockflight.insight.trains import train_views
 from lockflight.insight.views import calendar as month_view
 from lockflight.insight.views.train import TrainView
 from lockflight.insight.views.train_rows import APPLICATION_HEADERS, OTHER_HEADERS, application_lines, other_rows
+from lockflight.operations.builds import train_scope
 from lockflight.operations.stacks import read_fates
 from lockflight.policy.calendar.icalendar import icalendar
 from lockflight.policy.calendar.schedule import Entry, Schedule, build_schedule
@@ -188,7 +189,8 @@ def train(app: App, day: str | None, *, all_namespaces: bool, root: str) -> None
     if click.get_current_context().invoked_subcommand is not None:
         return
     names = stack_names(app, root, everywhere=all_namespaces)
-    stacks = [read_stack(replace(app, chosen_namespace=name) if all_namespaces else app, root) for name in names]
+    sessions = (replace(app, chosen_namespace=name) if all_namespaces else app for name in names)
+    stacks = [read_stack(each, root, scope=train_scope(day)) for each in sessions]
     views, problems = train_views(stacks, day, app.now())
     if not views and not problems:
         msg = "no environment of tier Production here follows a ReleaseCalendar with release trains: see calendarRef"

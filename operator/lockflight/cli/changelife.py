@@ -36,7 +36,7 @@ from lockflight.insight.views.drift import drift_lines
 from lockflight.operations import changes
 from lockflight.operations.decisions import Assessment, Decider, change_of
 from lockflight.operations.matters import REVIEW
-from lockflight.operations.reading import zone_of_stack
+from lockflight.operations.reading import releases_behind, zone_of_stack
 from lockflight.policy.changes.automatic import promotion_name
 from lockflight.policy.changes.emergency import SETTLED_BY_REVIEW, acceptance
 from lockflight.policy.changes.story import story_of
@@ -329,7 +329,7 @@ def _for_step(app: App, promotion: str, step: str, timeout: timedelta) -> None:
     @cache
     def automatic() -> tuple[str, str] | None:
         """A pipeline can be faster than the automatic promotion, but should not wait for a typo."""
-        pairs = product(list_all(app, Release, app.namespace), list_all(app, Environment, app.namespace))
+        pairs = product(releases_behind(app, promotion), list_all(app, Environment, app.namespace))
         names = ((release.metadata.name, to.metadata.name) for release, to in pairs)
         return next((each for each in names if promotion_name(*each) == promotion), None)
 

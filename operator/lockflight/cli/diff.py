@@ -17,6 +17,7 @@ from lockflight.insight.views import change as change_view
 from lockflight.insight.views.change import ChangeDiff, EnvironmentDiff
 from lockflight.insight.views.drift import FINDING_HEADERS, finding_rows
 from lockflight.operations.agenda import ServerListing, read_histories
+from lockflight.operations.builds import list_for_application
 from lockflight.operations.reading import zone_of_stack
 from lockflight.policy.plans.whole_difference import WholeDifference
 
@@ -43,7 +44,9 @@ def read_change_diff(app: App, change: ChangeRequest) -> ChangeDiff:
     stack = change.metadata.namespace
     (change,) = read_histories(ServerListing(app), (change,))
     environments = {e.metadata.name: e for e in list_all(app, Environment, stack)}
-    return change_view.change_diff(change, _maybe_release(app, change), environments, list_all(app, Promotion, stack))
+    release = _maybe_release(app, change)
+    promotions = list_for_application(app, Promotion, release.spec.application if release else None, stack)
+    return change_view.change_diff(change, release, environments, promotions)
 
 
 def _maybe_release(app: App, change: ChangeRequest) -> Release | None:

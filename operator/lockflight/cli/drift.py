@@ -22,7 +22,8 @@ from lockflight.cli.options import application_argument, complete_changes, confi
 from lockflight.cli.promote import ensure_promotion
 from lockflight.insight.decisions import accept_drift_spec, revert_drift_spec
 from lockflight.insight.views.drift import without_listed_drift
-from lockflight.operations.reading import readable_objects
+from lockflight.operations.builds import list_present
+from lockflight.operations.reading import readable
 from lockflight.policy.changes.unauthorized import record_name
 from lockflight.policy.terms.commands import close_guard_command
 
@@ -187,7 +188,7 @@ def _only_known_to_gates(app: App, environment: Environment, application: str | 
     """The applications for which a waiting promotion reports drift that the environment does not list."""
     releases = {
         promotion.spec.release_ref.name
-        for promotion in readable_objects(app, Promotion, app.namespace)
+        for promotion in readable(app, Promotion, app.namespace, lambda: list_present(app, Promotion, app.namespace))
         if promotion.spec.environment_ref.name == environment.metadata.name
         and promotion.status.phase in (Phase.WAITING, Phase.ON_HOLD)
         and any(gate.reason in (reasons.DRIFT_DETECTED, reasons.DRIFT_CHANGED) for gate in promotion.status.gates)

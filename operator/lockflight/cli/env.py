@@ -18,6 +18,7 @@ from lockflight.cli.rights import RoleHolders
 from lockflight.cli.stack_objects import read_stack
 from lockflight.insight.stack_objects import StackObjects
 from lockflight.insight.views.rule import changed_settings, describe_versions
+from lockflight.operations.builds import Scope
 from lockflight.policy.environments.places import describe_left_behind
 from lockflight.policy.environments.stage import entry_requirements, exit_requirements
 from lockflight.policy.forecast.outlook import Outlook
@@ -44,12 +45,12 @@ def show(app: App, *, environment: str, release: str | None, root: str) -> None:
     yourself is taken from the release's promotion, if there is one.
     """
     own = get(app, Environment, environment)
-    objects = read_stack(app, root)
+    release_object = get(app, Release, release) if release else None
+    objects = read_stack(app, root, scope=Scope(release_object))
     effective = objects.effective_environments.get(environment)
     if effective is None:
         msg = f'environments.lockflight.dev "{environment}" not found in {app.namespace}: see {app.command("board")}'
         raise NotFoundError(msg)
-    release_object = get(app, Release, release) if release else None
     stands = _stands(objects, release_object, environment, app.now()) if release_object is not None else None
     inputs, outputs = (
         _item_rows(entry_requirements(effective), stands, RoleHolders(app)),

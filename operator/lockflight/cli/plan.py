@@ -21,6 +21,7 @@ from lockflight.cli.rights import RoleHolders
 from lockflight.cli.stack_objects import calendars_of_production, read_stack, zone_of_calendars
 from lockflight.insight.stack_objects import StackObjects
 from lockflight.insight.views.promotion import describe_wait
+from lockflight.operations.builds import Scope
 from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.forecast.outlook import Outlook
 from lockflight.policy.forecast.path import (
@@ -55,7 +56,7 @@ def plan(app: App, release: str, *, environment: str, day: str | None, root: str
     rendered charts, is taken from an open promotion. If there is none, the output says what was not checked.
     """
     release_object = get(app, Release, release)
-    objects = read_stack(app, root)
+    objects = read_stack(app, root, scope=Scope(release_object))
     if environment not in objects.effective_environments:
         msg = f'environments.lockflight.dev "{environment}" not found in {app.namespace}: see {app.command("board")}'
         raise NotFoundError(msg)

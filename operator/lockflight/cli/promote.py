@@ -13,8 +13,9 @@ from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import CliError, Command, Group
-from lockflight.cli.objects import create, get, list_all, note_missing_operator, parse, wait_for
+from lockflight.cli.objects import create, get, note_missing_operator, parse, wait_for
 from lockflight.cli.options import environment_option, promotion_argument, release_argument, timeout_option
+from lockflight.operations.builds import promotions_of
 from lockflight.operations.dead_ends import DeadEnds, Foresight
 from lockflight.operations.deployed import configuration_change
 from lockflight.operations.promotions import DEPLOYED_AND_WAITING, abort_promotion, change_of, has_ended
@@ -212,11 +213,7 @@ def rerun(app: App, *, promotion: str) -> None:
         )
         raise CliError(msg)
     release, environment = previous.spec.release_ref.name, previous.spec.environment_ref.name
-    same_request = [
-        p
-        for p in list_all(app, Promotion, app.namespace)
-        if (p.spec.release_ref.name, p.spec.environment_ref.name) == (release, environment)
-    ]
+    same_request = [p for p in promotions_of(app, release) if p.spec.environment_ref.name == environment]
     under_way = next((p for p in same_request if p.metadata.name != promotion and not has_ended(p)), None)
     if under_way is not None:
         msg = f"promotion {under_way.metadata.name} is already promoting {release} to {environment}"

@@ -8,13 +8,13 @@ import click
 from lockflight.api import reasons
 from lockflight.api.common import find
 from lockflight.api.kinds import RELEASE
-from lockflight.api.promotion import Phase, Promotion
+from lockflight.api.promotion import Phase
 from lockflight.api.release import Release
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import CliError, Group, TimedOutError
 from lockflight.cli.evidence import ReportsCommand
-from lockflight.cli.objects import get, list_all, missing_operator, wait_for
+from lockflight.cli.objects import get, missing_operator, wait_for
 from lockflight.cli.options import release_version, timeout_option
 from lockflight.cli.promote import describe_result
 from lockflight.cli.release_builder import ReleaseRequest, build_release
@@ -23,6 +23,7 @@ from lockflight.cli.release_options import Content, content_options
 from lockflight.cli.release_source import read_surroundings as read_surroundings
 from lockflight.cli.release_source import scope as scope
 from lockflight.cli.release_source import source as source
+from lockflight.operations.builds import promotions_of
 from lockflight.operations.dead_ends import DeadEnds
 from lockflight.policy.promotion.dead_ends import recorded_dead_ends
 
@@ -189,7 +190,7 @@ def has_passed(release: Release, environment: str) -> bool:
 
 def _progress(app: App, release: Release, environment: str, dead_ends: DeadEnds) -> str:
     """The progress of the release. Raises CliError if it can no longer pass the environment."""
-    own = [p for p in list_all(app, Promotion, app.namespace) if p.spec.release_ref.name == release.metadata.name]
+    own = promotions_of(app, release.metadata.name)
     own.sort(key=lambda p: (p.metadata.creation_timestamp or app.now(), p.metadata.name))
     latest = {p.spec.environment_ref.name: p for p in own}
     name, phases = release.metadata.name, tuple((p.metadata.name, p.status.phase) for p in own)

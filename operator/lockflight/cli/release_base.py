@@ -10,7 +10,9 @@ from lockflight.api.release import Release, ReleaseSpec
 from lockflight.cli.app import App
 from lockflight.cli.objects import list_all
 from lockflight.insight.stack_objects import StackObjects
+from lockflight.operations.builds import list_for_application
 from lockflight.operations.errors import CliError, ForbiddenError
+from lockflight.operations.reading import readable_release
 from lockflight.policy.terms.versions import version_order, without_config
 
 
@@ -22,7 +24,7 @@ class WhatRuns:
         self._all: dict[str, Release] | None = None
         self._environments: list[Environment] = []
         with suppress(ForbiddenError):
-            releases = list_all(app, Release, app.namespace)
+            releases = list_for_application(app, Release, application)
             by_age = sorted(releases, key=lambda each: each.metadata.creation_timestamp or app.now())
             self._all = {each.metadata.name: each for each in by_age}
         with suppress(ForbiddenError):
@@ -72,7 +74,7 @@ class WhatRuns:
 
     def named(self, name: str) -> Release | None:
         """A release of any application, because this one may have been renamed."""
-        return (self._all or {}).get(name)
+        return None if self._all is None else self._all.get(name) or readable_release(self._app, name)
 
     def sources_of_values(self, base: ReleaseSpec) -> dict[str, ReleaseSpec]:
         """By environment, the release that has the values which ``base`` cannot know, because of an adoption."""

@@ -35,6 +35,7 @@ from lockflight.cli.releasespec import (
     with_release_names,
     with_values,
 )
+from lockflight.operations.builds import releases_of_application
 from lockflight.operations.dead_ends import Foresight
 from lockflight.policy.changes.inheritance import components_of, with_inherited_values
 from lockflight.policy.terms.versions import is_version, without_config
@@ -247,10 +248,9 @@ def _existing_release(app: App, name: str, spec: ReleaseSpec) -> Manifest | None
     try:
         return app.api.get(RELEASE, app.namespace, name)
     except NotFoundError:
-        for item in app.api.list(RELEASE, app.namespace):
-            identity = [item["spec"].get(key) for key in ("application", "version", "adopts")]
-            if identity == [spec.application, spec.version, spec.adopts]:
-                return item
+        for each in releases_of_application(app, spec.application).values():
+            if (each.spec.version, each.spec.adopts) == (spec.version, spec.adopts):
+                return app.api.get(RELEASE, app.namespace, each.metadata.name)
     return None
 
 

@@ -9,6 +9,7 @@ from lockflight.cli.client import Api
 from lockflight.cli.commands import CliError, NotFoundError, UnreachableError
 from lockflight.insight.stack_objects import Reader, StackObjects
 from lockflight.operations import stacks
+from lockflight.operations.builds import Scope
 from lockflight.operations.reading import zone_of_stack as zone_of_stack
 from lockflight.operations.stacks import calendars_of_production as calendars_of_production
 from lockflight.operations.stacks import calendars_of_stack as calendars_of_stack
@@ -75,6 +76,6 @@ def _may(api: Api, q: Question) -> bool:
     return api.may(q.user, q.groups, q.verb, q.resource, q.namespace, q.name)
 
 
-def read_stack(app: App, root: str) -> StackObjects:
+def read_stack(app: App, root: str, *, scope: Scope | None = None) -> StackObjects:
     """Read all objects that gates need, and let them read namespaces, Helm's storage, and permissions."""
-    return stacks.read_stack(app, root, ClusterReader(app.api))
+    return stacks.read_stack(app, root, ClusterReader(app.api), scope=scope)

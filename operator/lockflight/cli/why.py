@@ -23,14 +23,23 @@ from lockflight.insight.views import measurements
 from lockflight.insight.views import promotion as promotion_view
 from lockflight.insight.views.headline import since_then
 from lockflight.insight.views.tools import describe_tools
+from lockflight.operations.builds import promotions_of
 from lockflight.operations.objects import listing_once
-from lockflight.operations.reading import read_displaced, read_fates, readable_objects, readable_release, zone_of_stack
+from lockflight.operations.reading import (
+    read_displaced,
+    read_fates,
+    readable_objects,
+    readable_release,
+    releases_behind,
+    zone_of_stack,
+)
 from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.environments.fates import Fates
 from lockflight.policy.environments.health_text import health_lines
 from lockflight.policy.terms.debts import SETTLED_BY_REVIEW, acceptance, describe_debt, in_working_order, open_debts
 from lockflight.policy.terms.internal_errors import internal_error_of
 from lockflight.policy.terms.names import promotion_name
+from lockflight.policy.terms.progress import promoted_application
 
 if TYPE_CHECKING:
     from lockflight.policy.promotion.dead_ends import DeadEnd
@@ -66,7 +75,7 @@ def explain_named(app: App, name: str, root: str, *, everything: bool) -> None:
     try:
         current = get(app, Promotion, name)
     except NotFoundError as error:
-        if release := next((each for each in list_all(app, Release, app.namespace) if _answers_to(each, name)), None):
+        if release := next((each for each in releases_behind(app, name) if _answers_to(each, name)), None):
             _explain_release(app, release.metadata.name, root, everything=everything)
             return
         changes = readable_objects(app, ChangeRequest, app.namespace)
@@ -78,7 +87,9 @@ def explain_named(app: App, name: str, root: str, *, everything: bool) -> None:
         raise
     errors = _internal_errors(app, current.spec.release_ref.name, [current])
     if app.as_data:
-        output.show_data(app, _dump(app, current, read_fates(app)) | ({"internalErrors": errors} if errors else {}))
+        output.show_data(
+            app, _dump(app, current, _fates_around(app, current)) | ({"internalErrors": errors} if errors else {})
+        )
     else:
         _explain(app, current, root, everything=everything)
         _show_displaced(app, current.spec.release_ref.name)
@@ -137,7 +148,7 @@ def _changes(app: App) -> Sequence[ChangeRequest]:
 
 
 def _explain_release(app: App, release: str, root: str, *, everything: bool) -> None:
-    promotions = [p for p in list_all(app, Promotion, app.namespace) if p.spec.release_ref.name == release]
+    promotions = promotions_of(app, release)
     promotions.sort(key=lambda p: (str(p.metadata.creation_timestamp), str(p.status.finished_at)))
     open_promotions = [p for p in promotions if not (p.status.phase and p.status.phase.final)]
     shown = open_promotions or promotions[-1:]
@@ -146,7 +157,7 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
     route = stored.status.route
     if app.as_data:
         stops = [{"environment": end.environment, "reason": end.reason, "message": end.message} for end in ends]
-        fates = read_fates(app)
+        fates = read_fates(app, stored.spec.application)
         items = [_dump(app, each, fates) for each in shown]
         problems = {name: found for name, found in (("stops", stops), ("internalErrors", errors)) if found}
         output.show_data(
@@ -167,6 +178,10 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
     if not open_promotions:
         command = app.command(f"plan {release} --env ENVIRONMENT")
         output.note(f"{release} has no open promotion; to see what an environment needs: {command}")
+
+
+def _fates_around(app: App, promotion: Promotion) -> Fates:
+    return read_fates(app, promoted_application(promotion) or None)
 
 
 def _dump(app: App, promotion: Promotion, fates: Fates) -> dict[str, object]:
@@ -200,7 +215,7 @@ def _dead_ends(app: App, release: str, root: str) -> "list[DeadEnd]":
 
 
 def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> None:
-    fates, zone = read_fates(app), zone_of_stack(app, root)
+    fates, zone = _fates_around(app, current), zone_of_stack(app, root)
     output.heading(promotion_view.title(current, fates.of_promotion(current)))
     gates = promotion_view.gates(current, zone, everything=everything, changes=_changes(app))
     for text in since_then(current, fates, zone):

@@ -39,6 +39,7 @@ from lockflight.workflow.change import reconcile as change_reconcile
 from lockflight.workflow.live import closings, routine, unauthorized
 from lockflight.workflow.live.compare import compare_soon
 from lockflight.workflow.notifications import channel as notifier_channel
+from lockflight.workflow.past_builds import unlabel_if_in_use, was_only_labeled
 from lockflight.workflow.promotion import reconcile as promotion_reconcile
 from lockflight.workflow.promotion.metrics import is_measuring
 from lockflight.workflow.promotion.monitor import soaking_promotions
@@ -91,6 +92,8 @@ class Enqueuer:
 
     def changed(self, key: Key, old: AnyObject | None, new: AnyObject | None) -> None:
         """A Lockflight object changed from ``old`` to ``new``; None means that it did not or does not exist."""
+        if was_only_labeled(self._deps, key, old):
+            return
         _interrupt(self._deps, old, new)
         keys = self._deps.store.readers(key, old, new)
         if isinstance(new, Promotion) and not _spec_changed(old, new):
@@ -314,6 +317,7 @@ async def reconcile(deps: Deps, key: Key) -> datetime | None:
     status, and raised for the queue to log and retry.
     """
     with structlog.contextvars.bound_contextvars(key=str(key)):
+        await unlabel_if_in_use(deps, key)
         obj = deps.store.find(key)
         started = deps.clock.now()
         try:

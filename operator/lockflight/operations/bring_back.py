@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action
-from lockflight.api.release import Release
 from lockflight.insight.displaced import Displaced
+from lockflight.operations.builds import releases_of_application
 from lockflight.operations.errors import CliError, UnreachableError
 from lockflight.operations.objects import list_all
 from lockflight.operations.promotions import ensure_promotion
@@ -51,12 +51,11 @@ def _promote(app: Session, displaced: Displaced, *, interrupts: bool) -> Comebac
 
 def missing_hotfixes(app: Session, comebacks: Sequence[Comeback]) -> Iterator[str]:
     """Warnings about releases that come back, but cannot follow the fix to production."""
-    releases = {each.metadata.name: each for each in list_all(app, Release, app.namespace)}
     environments = [each for each in list_all(app, Environment, app.namespace) if each.spec.tier is Tier.PRODUCTION]
     pairs = {(each.displaced.release.metadata.name, each.displaced.fix.metadata.name): each for each in comebacks}
     for (name, _), comeback in pairs.items():
         release, fix = comeback.displaced.release, comeback.displaced.fix
-        own = {key: each for key, each in releases.items() if each.spec.application == release.spec.application}
+        own = releases_of_application(app, release.spec.application)
         losses = (loss for each in environments for loss in losses_shown(release, own, each, each.spec, coming=fix))
         for lacked, loss in {loss.fix.release: loss for loss in losses if not loss.is_rollback}.items():
             late = f"after the cut-off, raise its change with --replaces {name}"

@@ -19,8 +19,10 @@ from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.removals import RemovalOptions
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.stack_objects import StackObjects
+from lockflight.operations.builds import Scope, application_of, read_builds
 from lockflight.operations.errors import CliError, ForbiddenError, NotFoundError
 from lockflight.operations.objects import LEASE, list_all
+from lockflight.operations.reading import readable_release
 from lockflight.operations.session import Session
 from lockflight.policy.changes.bulk import change_name_in_stack, qualified_name
 from lockflight.policy.changes.expected_route import SOMEBODY
@@ -69,7 +71,7 @@ class Foresight:
     ) -> None:
         """``planned`` stands in for the release if that does not exist yet."""
         self._app, self._environment, self._action, self._removal = app, environment, action, removal
-        self._name, self._objects = release, _read_for_gates(app)
+        self._name, self._objects = release, _read_for_gates(app, readable_release(app, release) or planned)
         self._is_planned = False
         if planned and self._objects and self._objects.store.get(Release, app.namespace, release) is None:
             meta = planned.metadata.with_fields(uid=f"{_PLANNED}-release", creation_timestamp=app.now())
@@ -210,7 +212,7 @@ def _removal_arguments(options: RemovalOptions | None) -> list[str]:
     return ["--left-in", options.left_in] if options.left_in else ["--keep-running", *writers]
 
 
-def _read_for_gates(app: Session) -> StackObjects | None:
+def _read_for_gates(app: Session, release: Release | None) -> StackObjects | None:
     """The objects from which gates deny. None if the person cannot read all rules, or one of the objects."""
     stack, root, objects = app.namespace, app.root, list[AnyObject]()
     namespaces = tuple(dict.fromkeys((stack, root)))
@@ -220,9 +222,8 @@ def _read_for_gates(app: Session) -> StackObjects | None:
             objects += list_all(app, Environment, namespace)
             objects += list_all(app, ReleaseCalendar, namespace)
             objects += list_all(app, StandardChange, namespace)
-        # Promotions are read before releases and changes, whose status follows from them.
-        objects += list_all(app, Promotion, stack)
-        objects += list_all(app, Release, stack)
+        # Promotions are read before changes, whose status follows from them.
+        objects += read_builds(app, stack, Scope(release) if release else None, objects)
         objects += list_all(app, ChangeRequest, stack)
     except ForbiddenError:
         return None
@@ -244,17 +245,17 @@ def read_way(app: Session, name: str, root: str) -> Way | None:
         if not environments:
             return None
         baselines = list_all(app, Environment, root) if root != stack else ()
-        # Promotions are read before releases, whose status follows from them.
-        promotions, releases = list_all(app, Promotion, stack), list_all(app, Release, stack)
+        application = application_of(app, name)
+        builds = read_builds(app, stack, Scope(application) if application else None, environments.values())
         changes = list_all(app, ChangeRequest, stack)
     except ForbiddenError:
         return None
-    release = next((each for each in releases if each.metadata.name == name), None)
+    release = next((each for each in builds.releases if each.metadata.name == name), None)
     if release is None or any(kind == "Environment" for kind, _, _ in app.unreadable):
         return None
     rules = StackObjects(stack, root, [*environments.values(), *baselines], app.now())
-    siblings = [each for each in releases if each.spec.application == release.spec.application]
-    return Way(release, environments, rules.effective_environments, promotions, siblings, changes)
+    siblings = [each for each in builds.releases if each.spec.application == release.spec.application]
+    return Way(release, environments, rules.effective_environments, builds.promotions, siblings, changes)
 
 
 def with_refusal(app: Session, release: str, end: DeadEnd) -> DeadEnd:

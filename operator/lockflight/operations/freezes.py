@@ -24,6 +24,7 @@ from lockflight.api.kinds import FREEZE_WINDOW, RELEASE
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.insight.views.rule import rejection_of
+from lockflight.operations.builds import list_present
 from lockflight.operations.errors import ForbiddenError, InputError
 from lockflight.operations.manifests import Manifest
 from lockflight.operations.objects import (
@@ -148,7 +149,7 @@ def read_unmatched(app: Session, spec: FreezeWindowSpec) -> Iterator[str]:
     """The same for a freeze in the session's namespace. Nothing if the person may not read what it could select."""
     with suppress(ForbiddenError):
         environments, is_for_all = _environments_in_scope(app), app.namespace == app.root
-        releases = list_all(app, Release, None if is_for_all else app.namespace) if spec.applications else ()
+        releases = list_present(app, Release, None if is_for_all else app.namespace) if spec.applications else ()
         yield from unmatched(spec, environments, releases, "the cluster" if is_for_all else app.namespace)
         if not environments and not is_for_all:
             stacks = {e.metadata.namespace for e in list_all(app, Environment, None)} - {app.root}

@@ -33,7 +33,8 @@ from lockflight.operations.errors import (
     UnreachableError,
 )
 from lockflight.operations.manifests import SIGNED, Manifest, creator_annotations, edit_patch, last_edit, manifest
-from lockflight.operations.session import Session
+from lockflight.operations.session import Session, StreamingApi
+from lockflight.policy.terms.past_labels import PRESENT
 
 _MAX_NAMED = 5
 _kept_lists: ContextVar[dict[object, Any]] = ContextVar("kept_lists")
@@ -125,9 +126,11 @@ def get(app: Session, model: type[T], name: str) -> T:
 
 
 def _similar_names(app: Session, kind: Kind, name: str) -> Sequence[str]:
-    """The names in the namespace, if they can be listed: a near match, open promotions, then the most similar ones."""
+    """The names in the namespace, except past builds: a near match, open promotions, then the most similar ones."""
     try:
-        items = {str(item["metadata"]["name"]): item for item in app.api.list(kind, app.namespace)}
+        items = {
+            str(item["metadata"]["name"]): item for item in app.api.list(kind, app.namespace, selectable(app, PRESENT))
+        }
     except CliError:
         return ()
     by_similarity = get_close_matches(name, items, n=len(items) or 1, cutoff=0)
@@ -148,6 +151,11 @@ def listing_once() -> Iterator[None]:
         yield
     finally:
         _kept_lists.reset(token)
+
+
+def selectable(app: Session, selector: str) -> str | None:
+    """A selector that only saves work; None if the API knows nothing but ``key=value``."""
+    return selector if isinstance(app.api, StreamingApi) else None
 
 
 def list_all(app: Session, model: type[T], namespace: str | None, selector: str | None = None) -> Sequence[T]:

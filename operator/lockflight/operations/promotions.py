@@ -11,6 +11,7 @@ from lockflight.api.kinds import PROMOTION, AnyObject
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.removals import RemovalOptions
+from lockflight.operations.builds import list_for_application
 from lockflight.operations.dead_ends import Foresight
 from lockflight.operations.deployed import still_runs, why_deploy_again
 from lockflight.operations.errors import (
@@ -66,7 +67,7 @@ def ensure_promotion(  # noqa: PLR0913
     if reason := (reason or "").strip():
         spec["reason"] = reason
     for _ in range(TRIES):
-        peers = list_all(app, Promotion, app.namespace)
+        peers = list_for_application(app, Promotion, release.spec.application)
         existing = _existing_promotion(app, peers, release, environment, action, removal, change)
         if isinstance(existing, Promotion):
             _check_same_values(app, existing, current_values=current_values)
@@ -103,7 +104,7 @@ def setbacks(app: Session, release: Release, environment: str, promotions: Seque
         return ()
     objects: list[AnyObject] = [*promotions]
     with suppress(ForbiddenError):
-        objects += list_all(app, Release, app.namespace)
+        objects += list_for_application(app, Release, release.spec.application)
         objects += list_all(app, Environment, app.namespace)
         objects += list_all(app, ChangeRequest, app.namespace)
     return Fates(objects).setbacks(app.namespace, name, environment)
@@ -137,7 +138,8 @@ def check_existing_promotion(
     removal: RemovalOptions | None = None,
 ) -> Promotion | None:
     """The promotion that does this already, or has done it. Raises CliError if it runs under another change."""
-    existing = _existing_promotion(app, list_all(app, Promotion, app.namespace), release, environment, action, removal)
+    peers = list_for_application(app, Promotion, release.spec.application)
+    existing = _existing_promotion(app, peers, release, environment, action, removal)
     if not isinstance(existing, Promotion):
         return None
     _check_same_change(existing, change)

@@ -1,17 +1,19 @@
 """Reads what commands show about a stack. Unlike ``operations.stacks``, it loads no gates."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from zoneinfo import ZoneInfo
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
+from lockflight.api.kinds import RELEASE
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.insight.displaced import Displaced, find_displaced, has_displaced
+from lockflight.operations.builds import list_for_application, list_present, releases_of_application
 from lockflight.operations.errors import CliError, ForbiddenError, NotFoundError
-from lockflight.operations.objects import T, get, list_all
+from lockflight.operations.objects import T, list_all, parse
 from lockflight.operations.session import Session
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone
 from lockflight.policy.environments.fates import Fates
@@ -65,14 +67,14 @@ def objects_in_root(app: Session, model: type[T], root: str) -> Sequence[T]:
     return () if root == app.namespace else readable_objects(app, model, root)
 
 
-def read_fates(app: Session) -> Fates:
-    """What became of the releases of the stack, as far as the caller may read it."""
+def read_fates(app: Session, application: str | None = None) -> Fates:
+    """What became of the releases of the stack, or of one application, as far as the caller may read it."""
     stack = app.namespace
     return Fates(
         (
             *readable_objects(app, Environment, stack),
-            *readable_objects(app, Release, stack),
-            *readable_objects(app, Promotion, stack),
+            *readable(app, Release, stack, lambda: list_for_application(app, Release, application)),
+            *readable(app, Promotion, stack, lambda: list_for_application(app, Promotion, application)),
             *readable_objects(app, ChangeRequest, stack),
         )
     )
@@ -80,8 +82,13 @@ def read_fates(app: Session) -> Fates:
 
 def readable_objects(app: Session, model: type[T], namespace: str | None) -> Sequence[T]:
     """Objects of a namespace, or of all for None. Empty, with a note, if they cannot be read."""
+    return readable(app, model, namespace, lambda: list_all(app, model, namespace))
+
+
+def readable(app: Session, model: type[T], namespace: str | None, read: Callable[[], Sequence[T]]) -> Sequence[T]:
+    """The same for the objects that ``read`` chooses."""
     try:
-        return list_all(app, model, namespace)
+        return read()
     except ForbiddenError:
         app.note(f"skipped objects of kind {model.__name__} in {namespace or 'all'}, which you may not read")
         return ()
@@ -93,14 +100,23 @@ def readable_objects(app: Session, model: type[T], namespace: str | None) -> Seq
 def readable_release(app: Session, name: str) -> Release | None:
     """None if it was deleted, or if the caller may not read it."""
     with suppress(NotFoundError, ForbiddenError):
-        return get(app, Release, name)
+        return parse(app, Release, app.api.get(RELEASE, app.namespace, name))
     return None
+
+
+def releases_behind(app: Session, name: str) -> Iterator[Release]:
+    """At least the release with this name, or after which an automatic promotion would have it. Raises CliError."""
+    yield from list_present(app, Release, app.namespace)
+    words = name.split("-")
+    prefixes = ("-".join(words[:count]) for count in range(len(words), 0, -1))
+    yield from filter(None, (readable_release(app, each) for each in prefixes))
 
 
 def read_displaced(app: Session, application: str) -> list[Displaced]:
     """What fixes of the application have displaced in the test environments. Raises CliError."""
-    releases = [each for each in list_all(app, Release, app.namespace) if each.spec.application == application]
+    releases = list(releases_of_application(app, application).values())
     if not has_displaced(releases):
         return []
     environments, baselines = list_all(app, Environment, app.namespace), objects_in_root(app, Environment, app.root)
-    return list(find_displaced(releases, environments, baselines, list_all(app, Promotion, app.namespace), app.now()))
+    promotions = list_for_application(app, Promotion, application)
+    return list(find_displaced(releases, environments, baselines, promotions, app.now()))

@@ -6,6 +6,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.release import Release
 from lockflight.api.routes import Replacement
+from lockflight.operations.builds import Scope
 from lockflight.operations.dead_ends import Foresight
 from lockflight.operations.errors import CliError
 from lockflight.operations.objects import get, list_all
@@ -23,7 +24,7 @@ def find_replacement(
     """``spec.replaces`` for a new change, or for ``edited_change``. Raises CliError if no approval would help."""
     fix, replaced = get(app, Release, release), get(app, Release, candidate)
     get(app, Environment, environment)
-    s = read_stack(app, app.root).outlook(fix, environment).snapshot
+    s = read_stack(app, app.root, scope=Scope(fix)).outlook(fix, environment).snapshot
     refused = f"{release} cannot replace {candidate}"
     ordinary = f"change new --release {release} --env {environment} --assessment RISK --security-impact IMPACT"
     instead = "leave it an ordinary change" if edited_change else f"for an ordinary change, run {app.command(ordinary)}"
@@ -73,7 +74,8 @@ def next_steps(app: Session, change: ChangeRequest) -> Iterator[str]:
     wanted, environment = change.spec.replaces, change.spec.environments[0]
     if wanted is None:
         return
-    objects, release = read_stack(app, app.root), get(app, Release, change.spec.release)
+    release = get(app, Release, change.spec.release)
+    objects = read_stack(app, app.root, scope=Scope(release))
     destination = _destination(objects.outlook(release, environment).snapshot, environment)
     for need in (destination.routes.replacement_approvals if destination else None) or ():
         command = app.command(f"approve {change.metadata.name} --role {need.role}")

@@ -13,6 +13,7 @@ from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.removals import RemovalOptions
+from lockflight.operations.builds import Scope, list_for_application, read_builds, releases_of_application
 from lockflight.operations.dead_ends import Foresight
 from lockflight.operations.errors import (
     AlreadyExistsError,
@@ -164,8 +165,9 @@ def runs_there(app: Session, target: Environment, application: str | None) -> Ta
     The promotions are included, because the operator updates the Environment's status a moment after a promotion ends.
     """
     name = target.metadata.name
-    promotions = [p for p in list_all(app, Promotion, app.namespace) if p.spec.environment_ref.name == name]
-    releases = {release.metadata.name: release for release in list_all(app, Release, app.namespace)}
+    builds = read_builds(app, app.namespace, Scope(application), [target])
+    promotions = [p for p in builds.promotions if p.spec.environment_ref.name == name]
+    releases = {release.metadata.name: release for release in builds.releases}
     # If clusters differ, the release that came last is the one to go back from.
     found = sorted(environment_targets(target, promotions, releases), key=lambda row: row.deployed_at)
     targets = sorted({row.application: row for row in found}.values(), key=lambda row: row.application)
@@ -211,14 +213,14 @@ def _has_had_other_release(app: Session, target: Environment, running: TargetSta
         release.spec.application == running.application
         and release.metadata.name != running.release
         and any(each.name == target.metadata.name for each in release.status.environments)
-        for release in list_all(app, Release, app.namespace)
+        for release in list_for_application(app, Release, running.application)
     )
     return has_run or any(
         promotion.spec.environment_ref.name == target.metadata.name
         and promoted_application(promotion) == running.application
         and promotion.spec.release_ref.name != running.release
         and promotion.status.execution is not None
-        for promotion in list_all(app, Promotion, app.namespace)
+        for promotion in list_for_application(app, Promotion, running.application)
     )
 
 
@@ -284,10 +286,10 @@ def _history(app: Session, target: Environment, running: TargetStatus) -> Target
 def _history_of(app: Session, target: Environment, application: str) -> TargetHistory:
     """The history of a target, as far as people can read it."""
     name = target.metadata.name
-    releases = {r.metadata.name: r for r in list_all(app, Release, app.namespace) if r.spec.application == application}
+    releases = releases_of_application(app, application)
     promotions = TargetPromotions(
         p
-        for p in list_all(app, Promotion, app.namespace)
+        for p in list_for_application(app, Promotion, application)
         if p.spec.environment_ref.name == name and promoted_application(p) == application and not p.spec.left_in
     )
     return TargetHistory(name, target.metadata.uid, promotions, ApplicationReleases(releases))

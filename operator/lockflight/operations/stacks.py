@@ -7,11 +7,11 @@ from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.kinds import AnyObject
-from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.stack_objects import Reader, StackObjects
+from lockflight.operations.builds import Scope, read_builds
 from lockflight.operations.errors import (
     CliError,
     NotFoundError,
@@ -56,8 +56,8 @@ def calendars_of_stack(
     return [calendars[key] for key in sorted(calendars)]
 
 
-def read_stack(app: Session, root: str, reader: Reader | None = None) -> StackObjects:
-    """Read all objects that gates need, from the stack and from the operator's namespace.
+def read_stack(app: Session, root: str, reader: Reader | None = None, *, scope: Scope | None = None) -> StackObjects:
+    """Read all objects that gates need, from the stack and from the operator's namespace. ``scope`` limits the builds.
 
     Bulk changes and delegations for all stacks are left out if the user may not read them, as most people may not. A
     note says so if a release of the stack is in a bulk change.
@@ -70,8 +70,6 @@ def read_stack(app: Session, root: str, reader: Reader | None = None) -> StackOb
     objects: list[AnyObject] = [
         *list_all(app, Environment, stack),
         *objects_in_root(app, Environment, root),
-        *list_all(app, Release, stack),
-        *list_all(app, Promotion, stack),
         *list_all(app, ChangeRequest, stack),
         *list_all(app, FreezeWindow, stack),
         *objects_in_root(app, FreezeWindow, root),
@@ -82,6 +80,7 @@ def read_stack(app: Session, root: str, reader: Reader | None = None) -> StackOb
         *list_all(app, Delegation, stack),
         *shared,
     ]
+    objects += read_builds(app, stack, scope, objects)
     if left_out and any(isinstance(each, Release) and each.status.bulk_changes for each in objects):
         app.note(f"skipped the {' and '.join(left_out)} in {root}, which you may not read")
     return StackObjects(stack, root, objects, app.now(), reader, unreadable=app.unreadable)

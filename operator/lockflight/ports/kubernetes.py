@@ -44,6 +44,10 @@ class Hub(Protocol):
         """Set annotations on a Lockflight object. A value of None removes the annotation."""
         ...
 
+    async def label(self, kind: str, namespace: str, name: str, labels: Mapping[str, str | None]) -> AnyObject:
+        """Set labels on a Lockflight object. A value of None removes the label."""
+        ...
+
     async def orders(self, root: str) -> "TrailOrders":
         """The orders for the audit trail on the operator's namespace."""
         ...

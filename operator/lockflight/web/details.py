@@ -1,10 +1,11 @@
 """Adds details to those of the store's releases and promotions of which a page needs them."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from typing import Final, TypeVar
 
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
+from lockflight.policy.terms.past_labels import PRESENT_OR_NOTABLE
 from lockflight.web.person import Person
 from lockflight.web.readable import ReadableObjects
 
@@ -17,22 +18,29 @@ _LISTED_PER_REQUEST: Final = 8
 
 
 async def with_details(
-    person: Person, readable: ReadableObjects, model: type[_T], stack: str, names: Collection[str]
+    person: Person,
+    readable: ReadableObjects,
+    model: type[_T],
+    stack: str,
+    names: Collection[str],
+    chosen: Sequence[_T] | None = None,
 ) -> list[_T]:
     """All objects of a kind in a stack: at least the named ones from the API server, the others from the store.
 
-    Raises PortError, also if the person may not list them.
+    With ``chosen`` of the store's objects, the others may be left out. Raises PortError, also if the person may not list them.
     """
-    stored = readable.all(model, (stack,)) if readable.has_all(model, stack) else []
+    stored: Sequence[_T] = readable.all(model, (stack,)) if readable.has_all(model, stack) else []
     if len(stored) <= _FEW:
         return await person.list_all(model, stack)
+    stored = stored if chosen is None else chosen
     others = {each.metadata.name: each for each in stored if each.metadata.name not in names}
+    objects: list[_T] = []
     if len(names) * _LISTED_PER_REQUEST >= len(stored):
-        objects = await person.list_all(model, stack, skip=others)
-    else:
-        objects = await person.get_each(
-            model, stack, (each.metadata.name for each in stored if each.metadata.name in names)
-        )
+        objects = await person.list_all(model, stack, "" if chosen is None else PRESENT_OR_NOTABLE, skip=others)
+    known = {*others, *(each.metadata.name for each in objects)}
+    objects += await person.get_each(
+        model, stack, (each.metadata.name for each in stored if each.metadata.name not in known)
+    )
     objects.extend(others.values())
     objects.sort(key=lambda each: each.metadata.name)
     return objects

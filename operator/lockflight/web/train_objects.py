@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
+from itertools import chain
 from typing import Final
 
 from lockflight.api.changerequest import ChangeRequest
@@ -14,7 +15,7 @@ from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.kinds import AnyObject
-from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
@@ -22,9 +23,9 @@ from lockflight.insight.stack_objects import StackObjects
 from lockflight.insight.trains import by_calendar, train_views
 from lockflight.insight.views.train import NoSuchTrain, StackContent, TrainView, find_train, possible_passengers
 from lockflight.policy.calendar.times import InvalidTime
-from lockflight.policy.environments.queue import MAX_MEASURED
+from lockflight.policy.changes.past_builds import last_deployments, with_origins
 from lockflight.policy.forecast.outlook import Outlook
-from lockflight.policy.terms.progress import execution_order
+from lockflight.policy.terms.past_labels import PAST_LABEL, Past, needed_releases
 from lockflight.web.details import with_details
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
@@ -52,6 +53,8 @@ async def read_trains(
     root, now, person, places = visit.site.root, visit.now, visit.person, asyncio.Semaphore(_STACKS_AT_ONCE)
     rules = {stack: _rules_and_changes(readable, (stack, root)) for stack in stacks}
     stored = {stack: (readable.all(Release, (stack,)), readable.all(Promotion, (stack,))) for stack in stacks}
+    if day is None:
+        stored = {stack: _without_ordinary(*stored[stack], rules[stack]) for stack in stacks}
 
     def outline(stack: str) -> tuple[StackObjects, StackContent]:
         objects, (releases, promotions) = StackObjects(stack, root, rules[stack], now), stored[stack]
@@ -67,10 +70,11 @@ async def read_trains(
     async def read(stack: str) -> list[AnyObject]:
         async with places:
             releases, promotions = await asyncio.to_thread(_needed, contents[stack], readable, current[stack])
+            all_releases, all_promotions = stored[stack] if day is None else (None, None)
             return [
                 *rules[stack],
-                *await with_details(person, readable, Release, stack, releases | listed[stack]),
-                *await with_details(person, readable, Promotion, stack, promotions),
+                *await with_details(person, readable, Release, stack, releases | listed[stack], all_releases),
+                *await with_details(person, readable, Promotion, stack, promotions, all_promotions),
                 *await person.list_all(Delegation, stack),
             ]
 
@@ -107,6 +111,19 @@ def _rules_and_changes(readable: ReadableObjects, namespaces: Sequence[str]) -> 
     ]
 
 
+def _without_ordinary(
+    releases: Sequence[Release], promotions: Sequence[Promotion], others: Iterable[AnyObject]
+) -> tuple[list[Release], list[Promotion]]:
+    """Without the past builds that the next train does not need, unless their labels lag behind."""
+    current = (each for each in promotions if PAST_LABEL not in each.metadata.labels)
+    ordinary = {each.metadata.name for each in releases if each.metadata.labels.get(PAST_LABEL) == Past.ORDINARY}
+    ordinary -= {name for _, name in needed_releases((*others, *current))}
+    return (
+        [each for each in releases if each.metadata.name not in ordinary],
+        [each for each in promotions if each.spec.release_ref.name not in ordinary],
+    )
+
+
 def _listed(
     outlines: Iterable[tuple[StackObjects, StackContent]], day: str | None, now: datetime
 ) -> Mapping[str, set[str]]:
@@ -139,7 +156,7 @@ def _needed(content: StackContent, readable: ReadableObjects, current: Collectio
     environments = content.gates.effective_environments
     production = {name for name, each in environments.items() if each.spec.tier is Tier.PRODUCTION}
     by_name = {each.metadata.name: each for each in content.releases}
-    with_promotions = _with_origins(current, by_name)
+    with_promotions = with_origins(current, by_name)
 
     def is_needed(promotion: Promotion) -> bool:
         spec = promotion.spec
@@ -158,29 +175,12 @@ def _needed(content: StackContent, readable: ReadableObjects, current: Collectio
             naming_helm_releases[release.spec.application, omitted.helm_releases] = name
     releases.update(naming_helm_releases.values())
     running = {row.promotion for each in content.environments for row in each.status.targets}
-    return _with_origins(releases, by_name), {*running, *(each.metadata.name for each in promotions)}
-
-
-def _with_origins(names: Iterable[str], releases: Mapping[str, Release]) -> set[str]:
-    """These releases, and all that they are based on, include, or take the place of."""
-    found, pending = set[str](), list(names)
-    while pending:
-        if (name := pending.pop()) not in found and (release := releases.get(name)) is not None:
-            found.add(name)
-            base, route = release.spec.based_on, release.status.route
-            pending += release.spec.includes
-            pending += [base.name] if base else []
-            pending += [route.replaces.release] if route and route.replaces else []
-    return found
+    return with_origins(releases, by_name), {*running, *(each.metadata.name for each in promotions)}
 
 
 def _latest(promotions: Iterable[Promotion], releases: Mapping[str, Release]) -> Iterator[Promotion]:
-    """In each target, the last success and what was started since. With several clusters, all that are measured."""
-    successes = defaultdict[tuple[str, str], int](int)
-    started = (each for each in promotions if each.status.execution is not None)
-    for promotion in sorted(started, key=execution_order, reverse=True):
+    by_target = defaultdict[tuple[str, str], list[Promotion]](list)
+    for promotion in promotions:
         release = releases.get(promotion.spec.release_ref.name)
-        target = promotion.spec.environment_ref.name, release.spec.application if release else ""
-        if successes[target] < (MAX_MEASURED if promotion.status.waves else 1):
-            successes[target] += promotion.status.phase is Phase.SUCCEEDED
-            yield promotion
+        by_target[promotion.spec.environment_ref.name, release.spec.application if release else ""].append(promotion)
+    return chain.from_iterable(map(last_deployments, by_target.values()))

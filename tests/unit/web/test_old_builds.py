@@ -49,7 +49,7 @@ async def text(browser: Browser, path: str) -> str:
 async def compare(fleet: Fleet, folder: Path, *paths: str) -> tuple[str, set[str]]:
     """The first page, and the objects that it has read. Each page has to be the one that whole lists give."""
 
-    async def whole(person, _readable, model, stack, _names):
+    async def whole(person, _readable, model, stack, *_):
         return await person.list_all(model, stack)
 
     async with pages(fleet, folder) as (browser, api):

@@ -16,6 +16,7 @@ from lockflight.api.release import Release
 from lockflight.insight.stack_objects import StackObjects
 from lockflight.insight.trains import train_views
 from lockflight.insight.views.train import Passenger, TrainView
+from lockflight.operations.builds import train_scope
 from lockflight.operations.errors import CliError, InputError, NotFoundError, UnreachableError
 from lockflight.operations.session import Session
 from lockflight.operations.stacks import read_stack
@@ -186,7 +187,7 @@ def read_listing(
     objects, unread = dict[str, StackObjects](), list[Item]()
     for stack, app in sessions.items():
         try:
-            objects[stack] = read_stack(app, app.root)
+            objects[stack] = read_stack(app, app.root, scope=train_scope(day))
         except CliError as error:
             if len(sessions) == 1 or isinstance(error, UnreachableError):
                 raise

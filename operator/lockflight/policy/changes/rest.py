@@ -31,7 +31,7 @@ def is_at_rest(
 
     ``changes`` are those that name it.
     """
-    if not _is_settled(release) or waits_for_train(release, environments, now):
+    if not is_settled(release) or waits_for_train(release, environments, now):
         return False
     promotions = history.promotions_for(release)
     own = (each for each in promotions if each.spec.release_ref.name == release.metadata.name)
@@ -63,7 +63,7 @@ def _has_ended(promotion: Promotion) -> bool:
     return promotion.status.phase is not None and promotion.status.phase.final
 
 
-def _is_settled(release: Release) -> bool:
+def is_settled(release: Release) -> bool:
     """Whether its status describes its spec, and shows nothing that is under way, owed, or follows what runs."""
     status, owed = release.status, release.status.back_merge
     is_current = status.digest is not None and status.observed_generation == release.metadata.generation

@@ -14,6 +14,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.insight.views.headline import change_waited_for
 from lockflight.operations import changes
+from lockflight.operations.builds import list_present
 from lockflight.operations.errors import ForbiddenError, NotFoundError
 from lockflight.operations.objects import get, list_all, parse
 from lockflight.operations.promotions import has_ended
@@ -272,7 +273,7 @@ def _waiting_promotions(app: PageSession, change: ChangeRequest) -> Iterator[Pro
     for stack in [each.stack for each in change.spec.releases or ()] or [meta.namespace]:
         with suppress(ForbiddenError):
             known = list_all(app, ChangeRequest, stack) if stack == meta.namespace else [change]
-            for promotion in list_all(app, Promotion, stack):
+            for promotion in list_present(app, Promotion, stack):
                 found = change_waited_for(promotion, known)
                 is_its_own = found is not None and found.metadata.uid == meta.uid
                 if is_its_own and not has_ended(promotion) and promotion.status.execution is None:

@@ -13,6 +13,7 @@ from lockflight.api.promotion import Action as PromotionAction
 from lockflight.api.release import Release
 from lockflight.insight.stack_objects import StackObjects
 from lockflight.operations import changes, emergencies, rollbacks
+from lockflight.operations.builds import Scope
 from lockflight.operations.objects import get
 from lockflight.operations.promotions import ensure_promotion, requires_change
 from lockflight.operations.stacks import read_stack
@@ -47,7 +48,7 @@ async def _rollback_form(visit: Visit, values: Values) -> Form:
     back = actions.pipeline_of(visit, stack, application)
 
     def prepare(app: PageSession) -> Action:
-        target, objects = get(app, Environment, environment), read_stack(app, app.root)
+        target, objects = get(app, Environment, environment), read_stack(app, app.root, scope=Scope(application))
         running = rollbacks.runs_there(app, target, application)
         retreat, others = _way_back(visit, app, target, running)
         release, change, is_chosen = retreat.release, retreat.change, bool(visit.request.query.get("to"))
@@ -117,7 +118,7 @@ async def _emergency_form(visit: Visit, values: Values) -> Form:
     back = actions.pipeline_of(visit, stack, application)
 
     def prepare(app: PageSession) -> Action:
-        target, objects = get(app, Environment, environment), read_stack(app, app.root)
+        target, objects = get(app, Environment, environment), read_stack(app, app.root, scope=Scope(application))
         running = rollbacks.runs_there(app, target, application)
         if fix:
             release, others = _fix(app, objects, fix, running)

@@ -6,9 +6,10 @@ from aiohttp import web
 
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
+from lockflight.operations.builds import list_present
 from lockflight.operations.canaries import choose_paused, resume_canary
 from lockflight.operations.freezes import hold_release
-from lockflight.operations.objects import get, list_all
+from lockflight.operations.objects import get
 from lockflight.operations.promotions import DEPLOYED_AND_WAITING, abort_promotion, has_ended
 from lockflight.web import actions, forms
 from lockflight.web.actions import Action
@@ -136,7 +137,7 @@ async def _hold_form(visit: Visit, values: Values, *, holds: bool) -> Form:
         write(app, actions.placeholders(fields))
         waiting = [
             promotion
-            for promotion in list_all(app, Promotion, stack)
+            for promotion in list_present(app, Promotion, stack)
             if promotion.spec.release_ref.name == name and not has_ended(promotion) and not promotion.status.execution
         ]
         verb = "waits until the release is resumed" if holds else "starts as soon as all other gates are open"

@@ -16,6 +16,7 @@ from lockflight.api.release import Release
 from lockflight.api.routes import Replacement
 from lockflight.api.standardchange import StandardChange
 from lockflight.operations import changes
+from lockflight.operations.builds import Scope
 from lockflight.operations.dead_ends import Foresight, Prospect
 from lockflight.operations.errors import CliError
 from lockflight.operations.objects import create, edit, get
@@ -62,7 +63,8 @@ class _Promoting:
     """A release on its way to an environment, and what its change still needs from the person."""
 
     def __init__(self, visit: Visit, app: PageSession, release: Release, target: Environment, verbs: set[str]) -> None:
-        self._visit, self._release, self._target, self._objects = visit, release, target, read_stack(app, app.root)
+        self._visit, self._release, self._target = visit, release, target
+        self._objects = read_stack(app, app.root, scope=Scope(release))
         self._stack, self._environment = target.metadata.namespace, target.metadata.name
         self._is_production = target.spec.tier is Tier.PRODUCTION
         snapshot = actions.snapshot_of(self._objects, release, self._environment)

@@ -1,0 +1,62 @@
+"""The labels by which readers leave out past builds. No gate of the operator depends on them. See ADR 0348.
+
+A build is a release with its promotions.
+"""
+
+from collections.abc import Iterable
+from enum import StrEnum
+from typing import Final
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import GROUP, Meta
+from lockflight.api.environment import Environment
+from lockflight.api.promotion import Promotion
+from lockflight.policy.terms.debts import open_debts
+
+PAST_LABEL: Final = f"{GROUP}/past"
+"""Only on the objects of a past build. Its value is a ``Past``."""
+PAST_OF_LABEL: Final = f"{GROUP}/past-of"
+"""The application. It comes with ``PAST_LABEL``, and goes later, so that no object slips between two lists."""
+
+
+class Past(StrEnum):
+    """Who still needs a past build, besides the questions about its own application."""
+
+    NOTABLE = "Notable"
+    """The view of the next train, with its forecasts."""
+    ORDINARY = "Ordinary"
+    """Nobody."""
+
+
+PRESENT: Final = f"!{PAST_LABEL}"
+"""A label selector, like the next one."""
+PRESENT_OR_NOTABLE: Final = f"{PAST_LABEL} notin ({Past.ORDINARY})"
+
+
+def has_returned(meta: Meta) -> bool:
+    """Whether the object has just ceased to be past. The rest of its build may still have the label."""
+    return PAST_OF_LABEL in meta.labels and PAST_LABEL not in meta.labels
+
+
+def needed_releases(objects: Iterable[object]) -> set[tuple[str, str]]:
+    """Stack and name of what environments run, promotions are about, and changes name while they are open or owe."""
+    names: set[tuple[str, str]] = set()
+    for obj in objects:
+        match obj:
+            case Promotion():
+                names.add((obj.metadata.namespace, obj.spec.release_ref.name))
+            case Environment():
+                running = [row.release for row in obj.installed]
+                running += (each.release for row in obj.installed for each in row.components or () if each.release)
+                names.update((obj.metadata.namespace, name) for name in running)
+            case ChangeRequest() if not (obj.status.phase and obj.status.phase.ended) or open_debts(obj):
+                names |= named_releases(obj)
+    return names
+
+
+def named_releases(change: ChangeRequest) -> set[tuple[str, str]]:
+    """Stack and name of the releases that a change deploys, replaces, or waits for."""
+    spec = change.spec
+    own = (spec.release, spec.replaces.release if spec.replaces else None, *(spec.together or ()))
+    in_bulk = {(each.stack, each.name) for each in spec.releases or ()}
+    return in_bulk | {(change.metadata.namespace, name) for name in own if name}
