@@ -103,7 +103,12 @@ async def listed_by(fleet: Fleet, lines: Iterable[str]) -> set[str]:
 
 async def test_commands_read_only_the_past_of_their_own_application(tmp_path: Path) -> None:
     fleet = await aged_fleet(tmp_path)
-    assert past(fleet) == {"api-1.0.1": "Ordinary", "web-1.0.1": "Ordinary", "api-1.0.2": "Notable", "web-1.0.2": "Notable"}
+    assert past(fleet) == {
+        "api-1.0.1": "Ordinary",
+        "web-1.0.1": "Ordinary",
+        "api-1.0.2": "Notable",
+        "web-1.0.2": "Notable",
+    }
     assert "api-1.0.1-integration" in past(fleet, "Promotion")
     history = {*past(fleet), *past(fleet, "Promotion")}
 

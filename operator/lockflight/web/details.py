@@ -27,13 +27,14 @@ async def with_details(
 ) -> list[_T]:
     """All objects of a kind in a stack: at least the named ones from the API server, the others from the store.
 
-    With ``chosen`` of the store's objects, the others may be left out. Raises PortError, also if the person may not list them.
+    ``chosen`` stands in for the store's objects, without ordinary past builds. Raises PortError, also if the person
+    may not list them.
     """
     stored: Sequence[_T] = readable.all(model, (stack,)) if readable.has_all(model, stack) else []
     if len(stored) <= _FEW:
         return await person.list_all(model, stack)
     stored = stored if chosen is None else chosen
-    others = {each.metadata.name: each for each in stored if each.metadata.name not in names}
+    others: dict[str, _T] = {each.metadata.name: each for each in stored if each.metadata.name not in names}
     objects: list[_T] = []
     if len(names) * _LISTED_PER_REQUEST >= len(stored):
         objects = await person.list_all(model, stack, "" if chosen is None else PRESENT_OR_NOTABLE, skip=others)

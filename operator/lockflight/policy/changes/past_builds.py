@@ -168,7 +168,9 @@ def _last_events(environment: str, promotions: Collection[Promotion], releases: 
     if stayed is None:
         # If its promotion was deleted, only the release tells that it ran before a rollback.
         passages = ((row, name) for name, each in releases.items() for row in each.status.environments)
-        yield from _latest((row.replaced_at, name) for row, name in passages if row.name == environment and row.replaced_at)
+        yield from _latest(
+            (row.replaced_at, name) for row, name in passages if row.name == environment and row.replaced_at
+        )
 
 
 def _has_stayed(promotion: Promotion) -> bool:
