@@ -257,6 +257,15 @@ async def test_annotations_are_set_and_removed_one_by_one(world: World) -> None:
         await world.port.annotate("FreezeWindow", namespace, "summer", {"example.org/a": "1"})
 
 
+async def test_labels_are_set_and_removed_one_by_one(world: World) -> None:
+    namespace = world.namespace()
+    made = await created(world, namespace)
+    await world.port.label("FreezeWindow", namespace, "year-end", {"example.org/a": "1", "example.org/b": "2"})
+    patched = await world.port.label("FreezeWindow", namespace, "year-end", {"example.org/a": None})
+    assert patched.metadata.labels == made.metadata.labels | {"example.org/b": "2"}
+    assert patched.metadata.generation == made.metadata.generation
+
+
 async def test_patching_a_deleted_object_raises_gone(world: World) -> None:
     with pytest.raises(GoneError, match="year-end"):
         await world.port.patch_status("FreezeWindow", world.namespace(), "year-end", {"phase": "Active"})
