@@ -390,7 +390,7 @@ def test_a_freeze_in_the_skipped_hour_begins_when_clocks_change(moves: Stack, cl
 
 def test_old_rejected_promotions_are_deleted_after_a_higher_version(moves: Stack, clock: MovableClock) -> None:
     failed = [{"type": "unit-tests", "result": "Failed"}]
-    refused = f"{moves.release('1.0.0', application='shelf', evidence=failed)}-integration"
+    refused = moves.promote(moves.release("1.0.0", application="shelf", evidence=failed), "integration")
     moves.wait_for_phase(refused, "Rejected")
     followed = f"{moves.release('2.0.0', application='shelf')}-integration"
     moves.wait_for_phase(followed, "Succeeded")
