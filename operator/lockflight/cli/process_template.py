@@ -361,6 +361,7 @@ def _team(company: Company, team: str) -> str:
         environment["spec"].pop("routes", None)
         if environment["tier"] == Tier.LOCAL:
             environment["spec"]["autoPromote"] = False
+            del environment["spec"]["promotesFrom"]
         if is_shared:
             environment["spec"]["target"] = {"namespace": f"{team}-{{application}}-{environment['name']}"}
         environment["spec"]["access"] = _access_of_team(environment["tier"], people)

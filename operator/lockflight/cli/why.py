@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
-from lockflight.api.common import find
+from lockflight.api.common import Tier, find
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import Debt
 from lockflight.api.kinds import Living
@@ -209,7 +209,9 @@ def _dead_ends(app: App, release: str, root: str) -> "list[DeadEnd]":
     if way is None:
         return recorded_dead_ends(get(app, Release, release))
     by_tier = sorted(way.effective_environments.values(), key=lambda each: (each.spec.tier.rank, each.name))
-    in_use = (each.name for each in by_tier if not each.spec.retired)
+    # Nothing follows Local, so a release that nobody promotes there lacks nothing.
+    on_the_way = (each for each in by_tier if each.spec.auto_promote or each.spec.tier is not Tier.LOCAL)
+    in_use = (each.name for each in on_the_way if not each.spec.retired)
     ends = dict.fromkeys(end for name in in_use if (end := find_dead_end(way, name, app.now())) is not None)
     return [with_refusal(app, release, end) for end in ends]
 

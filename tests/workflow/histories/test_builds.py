@@ -54,6 +54,7 @@ async def test_a_developer_promotes_a_build_to_local(tmp_path: Path) -> None:
     company = await live(tmp_path)
     await untagged_build(company)
     assert await company.running("local") == {}
+    assert "--env local" not in await company.run("jo", f"why {BUILD}")
     await company.run("jo", f"promote {BUILD} --env local --wait")
     assert await company.running("local") == {"app": "1.1.0"}
 
