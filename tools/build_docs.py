@@ -80,6 +80,7 @@ NAVIGATION: dict[str, tuple[str, ...]] = {
         "docs/connector.md",
         "docs/notifications.md",
         "docs/backup.md",
+        "docs/retention.md",
         "docs/upgrade.md",
         "docs/monitoring.md",
         "docs/troubleshooting.md",

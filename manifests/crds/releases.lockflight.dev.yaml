@@ -1447,6 +1447,10 @@ spec:
                   the release was deployed by a version of Lockflight that asked for none.
                 format: int64
                 type: integer
+              neededBecause:
+                description: Why the release cannot be deleted although it is not in use.
+                maxLength: 256
+                type: string
               observedGeneration:
                 default: 0
                 description: Generation of the spec that this status describes.

@@ -51,6 +51,7 @@ from lockflight.handlers.watch import Intake, Resync
 from lockflight.policy.analysis.servers import DEFAULT_DELAY, describe_servers
 from lockflight.policy.backup.format import DIGEST_KEY
 from lockflight.policy.backup.schedule import Schedule
+from lockflight.policy.retention.plan import Periods
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.persons import Persons
 from lockflight.ports.audit import Archive, DocumentArchive
@@ -74,6 +75,7 @@ from lockflight.workflow.gather.selftest import check_forever
 from lockflight.workflow.live.compare import keep_comparing
 from lockflight.workflow.notifications.delivery import Delivery, keep_delivering
 from lockflight.workflow.past_builds import keep_labeling
+from lockflight.workflow.retention.pruning import ReleasePruner
 from lockflight.workflow.runtime.deps import Deps, Options
 from lockflight.workflow.runtime.keys import Key
 from lockflight.workflow.runtime.slots import DeploymentSlots
@@ -409,6 +411,11 @@ def _archiving(settings: Settings, archiver: Archiver | None) -> Callable[[], Co
 
 
 def _pruning(settings: Settings, deps: Deps) -> Callable[[], Coroutine[None, None, None]]:
+    if deps.documents is not None and (settings.build_days or settings.release_days):
+        periods = Periods.in_days(
+            builds=settings.build_days, releases=settings.release_days, finished=settings.object_days
+        )
+        return ReleasePruner(deps, deps.documents, periods, settings.history_max).keep_pruning
     if not settings.object_days:
         return _do_nothing
     return partial(keep_pruning, Pruner(deps, timedelta(days=settings.object_days)))

@@ -176,13 +176,18 @@ class FakeCluster:
             raw["metadata"].setdefault("annotations", {}).setdefault(CREATOR_ANNOTATION, OPERATOR)
         return self.put(raw)
 
-    async def remove(self, kind: str, namespace: str, name: str, uid: str) -> None:
+    async def remove(
+        self, kind: str, namespace: str, name: str, uid: str, *, resource_version: str | None = None
+    ) -> None:
         self._check_request("delete", kind, namespace, name)
         found = self._objects.get((kind, namespace, name))
         if found is None:
             return
         if found["metadata"]["uid"] != uid:
             msg = f"{name} has another UID"
+            raise ConflictError(msg)
+        if resource_version not in (None, found["metadata"]["resourceVersion"]):
+            msg = f"{name} was modified"
             raise ConflictError(msg)
         del self._objects[kind, namespace, name]
 

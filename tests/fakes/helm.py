@@ -126,6 +126,11 @@ class FakeHelm:
         """Add a revision to the history, such as one that a killed process left pending."""
         self._kept[namespace, revision.helm_release].append(StoredRevision(revision))
 
+    def keep_only(self, count: int) -> None:
+        """Drop the older revisions of all releases, as --history-max does."""
+        for history in self._kept.values():
+            del history[:-count]
+
     def install_by_hand(
         self, namespace: str, helm_release: str, chart: PulledChart, values: Mapping[str, Any], at: datetime
     ) -> None:

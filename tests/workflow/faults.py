@@ -85,6 +85,11 @@ class FaultyCluster(FakeCluster):
             lambda: FakeCluster.patch_status(self, kind, namespace, name, status, resource_version=resource_version),
         )
 
+    async def remove(self, kind: str, namespace: str, name: str, uid: str, **options: Any) -> None:
+        await self.faults.around(
+            f"delete {kind}", lambda: FakeCluster.remove(self, kind, namespace, name, uid, **options)
+        )
+
     async def run_job(self, namespace: str, name: str, template: Mapping[str, Any], timeout: timedelta) -> None:
         await self.faults.around("job", lambda: FakeCluster.run_job(self, namespace, name, template, timeout))
 

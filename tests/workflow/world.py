@@ -26,12 +26,14 @@ from lockflight.assets import asset
 from lockflight.devcluster.external import ClusterLike
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.ports.audit import DocumentArchive
 from lockflight.ports.helm import Helm
-from lockflight.workflow.audit.trail import queue_unsealed
+from lockflight.workflow.audit.trail import AuditTrail, queue_unsealed
 from lockflight.workflow.runtime.deps import Options
 from tests.documents import parsed
 from tests.fakes import (
     FakeAdmission,
+    FakeArchive,
     FakeArtifactSignatures,
     FakeCharts,
     FakeClock,
@@ -331,6 +333,7 @@ class FakeWorld(ProcessWorld):
     """The operator at work beside the test."""
     may_continue: asyncio.Event
     """Ends what hangs."""
+    archive: FakeArchive | None = None
 
     def __init__(self) -> None:
         self.stack = "payments"
@@ -375,6 +378,9 @@ class FakeWorld(ProcessWorld):
         # Adoptions write Helm's storage through this port.
         process.deps.tools.begin_revision = self.helm.begin_revision
         process.deps.tools.end_revision = self.helm.end_revision
+        if self.archive is not None:
+            process.deps.documents = DocumentArchive(self.archive, timedelta(days=2557))
+            process.deps.audit = AuditTrail(self.cluster, self.clock, ROOT, self.archive)
         return process
 
     async def install_by_hand(self, namespace: str, helm_release: str, values: Mapping[str, Any]) -> None:

@@ -60,11 +60,12 @@ groups:
   - alert: LockflightAuditNotArchived
     expr: |-
       max by (stack) (lockflight_audit_archive_failing) > 0
+      or max by (stack) (lockflight_retention_failing) > 0
       or max(lockflight_audit_checkpoint_failing) > 0
     for: 30m
     labels: {severity: warning}
     annotations:
-      summary: Audit records or checkpoints have not left the cluster for half an hour.
+      summary: Audit records, old releases, or checkpoints have not left the cluster for half an hour.
       runbook_url: runbook:LockflightAuditNotArchived
   - alert: LockflightNotBackedUp
     expr: max(lockflight_backup_age_seconds) == Inf

@@ -59,6 +59,13 @@ spec:
         + ' --type=merge -p \'{"spec":{"hold":{"reason":"…"}}}\''
     message: refused by lockflight-in-use
     reason: Forbidden
+  - expression: |-
+      variables.collector || oldObject.?status.?neededBecause.orValue('') == ''
+    messageExpression: |-
+      'this release is still needed, because ' + oldObject.status.neededBecause
+      + ': delete it once status.neededBecause is gone'
+    message: refused by lockflight-in-use
+    reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

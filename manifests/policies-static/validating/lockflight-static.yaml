@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:80534e2cee3ff161b5a996c15a59d15d7decc671eb1acad211af8c7803de4c98 '
+      'sha256:e5e91bd5ed6a774dfc019c04ad577b1de2bf0cd815f5dd437ae858728607e408 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -104,10 +104,13 @@ class KubeCluster:
         except AlreadyExistsError:
             return None
 
-    async def remove(self, kind: str, namespace: str, name: str, uid: str) -> None:
+    async def remove(
+        self, kind: str, namespace: str, name: str, uid: str, *, resource_version: str | None = None
+    ) -> None:
         """Delete the object with this UID; no effect if it no longer exists. Raises RefusedError, and ConflictError for
-        another UID."""
-        body = {"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": uid}}
+        another UID or an outdated ``resource_version``."""
+        preconditions = {"uid": uid} | ({"resourceVersion": resource_version} if resource_version else {})
+        body = {"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": preconditions}
         with suppress(GoneError):
             await self._client.write("DELETE", _object_path(kind, namespace, name), body)
 

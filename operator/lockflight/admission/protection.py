@@ -73,7 +73,13 @@ def _in_use() -> list[dict[str, Any]]:
                 "further, hold it: ' + variables.kubectl + 'lfrel ' + variables.name + "
                 '\' --type=merge -p \\\'{"spec":{"hold":{"reason":"…"}}}\\\'\'',
                 "Forbidden",
-            )
+            ),
+            Check(
+                "variables.collector || oldObject.?status.?neededBecause.orValue('') == ''",
+                "'this release is still needed, because ' + oldObject.status.neededBecause + ': delete it once "
+                "status.neededBecause is gone'",
+                "Forbidden",
+            ),
         ],
     )
 

@@ -197,6 +197,7 @@ ENVIRONMENT_HELD = "EnvironmentHeld"
 APPLICATION_HELD = "ApplicationHeld"
 
 DOWNGRADE = "Downgrade"
+VERSION_REUSED = "VersionReused"
 NOT_A_HOTFIX = "NotAHotfix"
 ROUTE_NOT_PERMITTED = "RouteNotPermitted"
 MIGRATION_IGNORED = "MigrationIgnored"

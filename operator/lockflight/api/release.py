@@ -758,6 +758,9 @@ class ReleaseStatus(Schema):
     in_use: bool = Field(
         False, description="True while the release is running in an environment or has an unfinished promotion."
     )
+    needed_because: Annotated[str, Field(max_length=256)] | None = Field(
+        None, description="Why the release cannot be deleted although it is not in use."
+    )
     bulk_changes: Annotated[tuple[BulkChangeUse, ...], Field(max_length=MAX_BULK_CHANGES)] | None = Field(
         None, description="The bulk changes that include the release, and have not ended."
     )

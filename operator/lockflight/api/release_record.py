@@ -2,9 +2,9 @@
 
 from typing import Final
 
-from pydantic import Field
+from pydantic import ConfigDict, Field
 
-from lockflight.api.common import ChangeType, Digest, ObjectName, Schema, Time, Uid
+from lockflight.api.common import ChangeType, Digest, ObjectName, Schema, Tier, Time, Uid
 from lockflight.api.history import HistoryEvent
 from lockflight.api.release import ReleaseType
 
@@ -63,3 +63,46 @@ class AdverseEvent(Schema):
     """Whether the hold has ended, or the condition is met."""
     revision: int = 0
     """How often it was lifted or has returned."""
+
+
+class UsedVersion(Schema):
+    """Content that has reached UAT under a version, which no other content may then have."""
+
+    application: ObjectName
+    version: ObjectName
+    digest: Digest
+    release: ObjectName
+    file: Digest | None = None
+    """If it was pruned: the file in the archive that has its Release."""
+
+
+class PrunedVersion(Schema):
+    """A Release that has left."""
+
+    model_config = ConfigDict(extra="ignore")
+
+    application: ObjectName
+    version: ObjectName
+    digest: Digest | None = None
+    """None if it never became ready."""
+    tier: Tier | None = None
+    """The highest in which a deployment of it has started."""
+    is_last_build: bool | None = None
+    """true: it had no change, did not reach UAT, and no release with its content stays."""
+
+
+class PrunedEntry(Schema):
+    """One file in the archive, as a record Pruned names it."""
+
+    model_config = ConfigDict(extra="ignore")
+
+    name: ObjectName
+    """Of the release that the objects are about; empty for a change without one."""
+    file: Digest
+    since: Time
+    """When the first of the objects was created."""
+    until: Time
+    """When something last happened to one of them."""
+    release: PrunedVersion | None = None
+    promotions: tuple[ObjectName, ...] = ()
+    changes: tuple[ObjectName, ...] = ()

@@ -40,6 +40,7 @@ from lockflight.operations.rollbacks import (
     choose_retreat,
     expected_reversals,
     plan_to_undo,
+    release_to_return_to,
     with_current_values,
 )
 from lockflight.policy.changes.asked import roles_asked
@@ -102,7 +103,9 @@ def rollback(app: App, *, environment: str, application: str | None, to: str | N
     target = get(app, Environment, environment)
     if to:
         returning = target.values_returning_with(to)
-        retreat = Retreat(action=Action.ROLLBACK, release=get(app, Release, to), change=None, returning=returning)
+        retreat = Retreat(
+            action=Action.ROLLBACK, release=release_to_return_to(app, to), change=None, returning=returning
+        )
     else:
         retreat = choose_retreat(app, target, runs_there(app, target, application), is_emergency=True)
     retreat = with_current_values(retreat) if given["current_values"] else retreat

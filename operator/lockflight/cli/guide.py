@@ -70,6 +70,7 @@ AUDIENCES: Final = (
             "clusters, source, tickets": "Connect other clusters, Git servers, ServiceNow, or Jira",
             "doctor, chart, upgrade": "Check, install, and upgrade Lockflight",
             "backup, restore": "Save all objects, and bring them back",
+            "retention": "Show which releases would move to the archive",
         },
     ),
 )

@@ -21,7 +21,7 @@ ENTRIES = {
     "status": _own("views", "status", "Show the state of the stack, or of one release or promotion."),
     "ui": _own("ui", "ui", "Open the web pages in a browser: board, approvals, and sign-offs."),
     "why": _own("why", "why", "Explain what a promotion or release is waiting for, gate by gate."),
-    "release": _own("release", "release", "Create a release."),
+    "release": _own("release", "release", "Create a release, or bring one back from the archive."),
     "ci": _own("ci", "ci", "Log in from a pipeline, without a stored secret."),
     "plan": _own("plan", "plan", "Show when a release could start in an environment, and what has to happen first."),
     "train": _own(
@@ -94,6 +94,9 @@ ENTRIES = {
     "clusters": _own("clusters", "clusters", "Show the clusters to which releases are deployed, and connect others."),
     "audit": _own("audit.queries", "audit", "Verify and query the audit trail."),
     "backup": _own("backup", "backup", "Save all objects of the hub in the archive, signed by the operator."),
+    "retention": _own(
+        "retention", "retention", "Show which releases would move to the archive, and why the others stay."
+    ),
     "restore": _own("backup", "restore", "Restore a lost hub from a backup in the archive."),
     "adopt": _own("adopt", "adopt", "Bring in what Helm, Argo CD, or Flux has deployed, without a restart."),
     "process": _own("process", "process", "Set up the whole release process of a company, and check it for conflicts."),

@@ -12,7 +12,7 @@ from lockflight.api.promotion import Phase
 from lockflight.api.release import Release
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
-from lockflight.cli.commands import CliError, Group, TimedOutError
+from lockflight.cli.commands import CliError, Entry, LazyGroup, TimedOutError
 from lockflight.cli.evidence import ReportsCommand
 from lockflight.cli.objects import get, missing_operator, wait_for
 from lockflight.cli.options import release_version, timeout_option
@@ -29,11 +29,15 @@ from lockflight.policy.promotion.dead_ends import recorded_dead_ends
 
 _LOOKED_AT_WITHIN: Final = timedelta(seconds=15)
 """How long ``create`` waits for warnings about later environments."""
+_COMMANDS: Final = {
+    "create": Entry(__name__, "create", "Create a release, which is immutable."),
+    "restore": Entry("lockflight.cli.retention", "restore", "Bring back a release from the archive."),
+}
 
 
-@click.group(cls=Group)
+@click.group(cls=LazyGroup, entries=_COMMANDS)
 def release() -> None:
-    """Create a release."""
+    """Create a release, or bring one back from the archive."""
 
 
 @release.command(cls=ReportsCommand)

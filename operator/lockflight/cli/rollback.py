@@ -22,7 +22,13 @@ from lockflight.cli.options import confirm, environment_option, yes_option
 from lockflight.cli.promote import ensure_promotion, note_next_step
 from lockflight.operations.objects import invalid
 from lockflight.operations.rollbacks import RollbackRequest as RollbackRequest
-from lockflight.operations.rollbacks import choose_retreat, copy_in, ensure_change, with_current_values
+from lockflight.operations.rollbacks import (
+    choose_retreat,
+    copy_in,
+    ensure_change,
+    release_to_return_to,
+    with_current_values,
+)
 from lockflight.operations.rollbacks import ran_before as ran_before
 from lockflight.operations.rollbacks import runs_there as runs_there
 from lockflight.policy.changes.routine import scaled_by_hand_in
@@ -80,7 +86,7 @@ def rollback(
     """
     target = get(app, Environment, environment)
     running = runs_there(app, target, application)
-    retreat = choose_retreat(app, target, running, get(app, Release, to) if to else None)
+    retreat = choose_retreat(app, target, running, release_to_return_to(app, to) if to else None)
     retreat = with_current_values(retreat) if given["current_values"] else retreat
     request = replace(_request(retreat.action, retreat.release, target, given), current_values=given["current_values"])
     origin = "" if running.release == retreat.release.metadata.name else f" from {running.release}"

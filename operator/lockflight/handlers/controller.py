@@ -1,7 +1,7 @@
 """The controller: which objects to reconcile after a change, and by which function."""
 
 import random
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator
 from datetime import datetime, timedelta
 from zlib import crc32
 
@@ -26,7 +26,6 @@ from lockflight.handlers.priority import rests
 from lockflight.handlers.priority import urgency as urgency  # Released versions defined it here.
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.analysis.watch import is_monitored
-from lockflight.policy.records import prune_guard, rollback_releases
 from lockflight.policy.terms.internal_errors import internal_error_of
 from lockflight.ports.errors import ConflictError, GoneError, PortError
 from lockflight.work_queue import WorkQueue
@@ -44,9 +43,10 @@ from lockflight.workflow.promotion import reconcile as promotion_reconcile
 from lockflight.workflow.promotion.metrics import is_measuring
 from lockflight.workflow.promotion.monitor import soaking_promotions
 from lockflight.workflow.promotion.reconcile import interrupt
+from lockflight.workflow.retention.protection import protect
 from lockflight.workflow.runtime import internal_errors, unreadable
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.keys import NAMESPACE, Index, Key, key_of, version_in_force
+from lockflight.workflow.runtime.keys import NAMESPACE, Key, key_of, version_in_force
 from lockflight.workflow.runtime.store import is_open
 
 # Adds objects to the queue when the store changes.
@@ -340,7 +340,7 @@ async def reconcile(deps: Deps, key: Key) -> datetime | None:
                     obj = await unreadable.unmark(deps, obj)
                 next_check = await _reconcile_object(deps, obj)
             await trail.seal_rule(deps, obj)
-            await _guard_from_pruning(deps, key)
+            await protect(deps, key)
             await internal_errors.unmark(deps, key)
             await make_room_for_approvals(deps, key)
             return next_check
@@ -399,32 +399,6 @@ async def _reconcile_rule(
             return await rules.reconcile_standard_change(deps, rule)
         case Delegation():
             return await rules.reconcile_delegation(deps, rule)
-
-
-async def _guard_from_pruning(deps: Deps, key: Key) -> None:
-    """Annotate objects from GitOps, so that the tool does not prune them while they are in use."""
-    obj = deps.store.find(key)
-    if isinstance(obj, Promotion | ChangeRequest):
-        await _set_annotations(deps, obj, prune_guard(obj.metadata, in_use=obj.status.in_use))
-    elif isinstance(obj, Release):
-        # All releases of the application, because each new one changes which are needed for a rollback.
-        place = (Index.RELEASES_OF_APPLICATION, key.namespace, obj.spec.application)
-        releases = deps.store.siblings(key.namespace, obj.spec.application).values()
-        for each, annotations in deps.store.cached(("prune guards", *place), [place], lambda: _prune_guards(releases)):
-            await _set_annotations(deps, each, annotations)
-
-
-def _prune_guards(releases: Collection[Release]) -> list[tuple[Release, Mapping[str, str | None]]]:
-    """The releases whose annotations have to change, and how."""
-    kept = rollback_releases(releases)
-    guards = ((r, prune_guard(r.metadata, in_use=r.status.in_use or r.metadata.name in kept)) for r in releases)
-    return [(each, annotations) for each, annotations in guards if annotations]
-
-
-async def _set_annotations(deps: Deps, obj: AnyObject, annotations: Mapping[str, str | None]) -> None:
-    if annotations:
-        meta = obj.metadata
-        deps.store.put(await deps.hub.annotate(obj.kind, meta.namespace, meta.name, annotations))
 
 
 async def _read_again(deps: Deps, key: Key) -> None:

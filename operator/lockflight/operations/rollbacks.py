@@ -19,6 +19,7 @@ from lockflight.operations.errors import (
     AlreadyExistsError,
     CliError,
     ForbiddenError,
+    NotFoundError,
 )
 from lockflight.operations.manifests import Manifest
 from lockflight.operations.objects import (
@@ -40,7 +41,7 @@ from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.waves import environment_targets
 from lockflight.policy.environments.way_back import changed_only_values, release_before, way_back
 from lockflight.policy.snapshot import ApplicationReleases, TargetPromotions
-from lockflight.policy.terms.progress import promoted_application
+from lockflight.policy.terms.progress import execution_start, promoted_application
 from lockflight.policy.terms.versions import version_order
 
 
@@ -194,8 +195,16 @@ def copy_in(target: Environment, application: str, namespace: str) -> TargetStat
 def ran_before(app: Session, target: Environment, running: TargetStatus) -> Release:
     """The previous verified release. Raises CliError if there is none."""
     name, deployed = target.metadata.name, earlier_releases(app, target, running)
+    deleted = _deleted_release_before(_history(app, target, running), running, deployed[0] if deployed else None)
     if deployed:
+        if deleted:
+            app.note(
+                f"! {deleted} ran in {name} later, but was deleted: to return to that, {_how_to_restore(app, deleted)}"
+            )
         return deployed[0]
+    if deleted:
+        msg = f"{deleted} ran in {name} before {running.release}, but its Release was deleted"
+        raise CliError(msg, advice=_how_to_restore(app, deleted))
     which = "verified release" if _has_had_other_release(app, target, running) else "release"
     msg = f"no {which} of {running.application} ran in {name} before {running.release}"
     removal = f"remove {running.application} --env {name}"
@@ -204,6 +213,35 @@ def ran_before(app: Session, target: Environment, running: TargetStatus) -> Rele
         urgent = app.command(f"emergency remove {running.application} --env {name} --incident INCIDENT")
         advice += f" --reason WHY --assessment RISK; in an incident, run {urgent}"
     raise CliError(f"{msg}, so there is nothing to go back to", advice=advice)
+
+
+def release_to_return_to(app: Session, name: str) -> Release:
+    """The release that somebody has named. Raises NotFoundError, with how to bring it back."""
+    try:
+        return get(app, Release, name)
+    except NotFoundError as error:
+        raise NotFoundError(str(error), advice=f"if it was deleted, {_how_to_restore(app, name)}") from error
+
+
+def _how_to_restore(app: Session, name: str) -> str:
+    command = app.command(f"release restore {name} --archive ARCHIVE")
+    return f"create it again with the same version and content, or if retention has archived it, run {command}"
+
+
+def _deleted_release_before(history: TargetHistory, running: TargetStatus, existing: Release | None) -> str | None:
+    """The last verified release before the one that runs, if it is gone, and came later than ``existing``."""
+    arrivals = [each.deployed_at for each in history.verified_passages(existing)] if existing else []
+    verified = (
+        each for each in history.promotions if each.status.verified_at and each.spec.action is not Action.REMOVE
+    )
+    gone = [
+        (started_at, each.spec.release_ref.name)
+        for each in verified
+        if each.spec.release_ref.name not in history.releases
+        and all(at < execution_start(each) for at in arrivals)
+        and (started_at := execution_start(each)) <= running.deployed_at
+    ]
+    return max(gone)[1] if gone else None
 
 
 def _has_had_other_release(app: Session, target: Environment, running: TargetStatus) -> bool:

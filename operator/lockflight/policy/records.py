@@ -1,9 +1,7 @@
-"""The audit entries that are due for an object, and when a finished object can be deleted."""
+"""The audit entries that are due for an object."""
 
-from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
-from datetime import UTC, datetime
+from dataclasses import replace
 from hashlib import sha256
 from typing import Any, Final
 
@@ -13,12 +11,12 @@ from lockflight.api.auditrecord import AuditAction, AuditSubject
 from lockflight.api.authorization import Authorization
 from lockflight.api.change_records import Review, Submission
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
-from lockflight.api.common import GROUP, Decision, Meta, Schema, find
+from lockflight.api.common import Decision, Schema, find
 from lockflight.api.deployer import ToolStatus
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.governance import approval_numbers
 from lockflight.api.kinds import Living, Rule
-from lockflight.api.promotion import Action, Attestation, Phase, Promotion, VerificationStatus
+from lockflight.api.promotion import Attestation, Phase, Promotion, VerificationStatus
 from lockflight.api.reasons import APPROVED, HELD, READY, SUCCEEDED
 from lockflight.api.release import Release
 from lockflight.api.tickets import TicketApproval, TicketRecord, TicketStage
@@ -26,20 +24,25 @@ from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.artifacts.listing import artifacts_of_start
 from lockflight.policy.audit.chain import AuditEntry, rules_in_force
 from lockflight.policy.audit.deliveries import course_facts, origin_facts
-from lockflight.policy.changes.automatic import is_active_or_succeeded
 from lockflight.policy.changes.bulk import change_name_in_stack
 from lockflight.policy.changes.counted import counted_approvals
 from lockflight.policy.changes.tickets import current_ticket
 from lockflight.policy.changes.unauthorized import change_application as change_application
 from lockflight.policy.custody.facts import custody_facts
 from lockflight.policy.environments.revisions import with_restored_images
+from lockflight.policy.retention.finished import KEPT_PROMOTIONS as KEPT_PROMOTIONS
+from lockflight.policy.retention.finished import FinishedObjects as FinishedObjects
+from lockflight.policy.retention.finished import ended_at as ended_at
+from lockflight.policy.retention.needs import rollback_releases as rollback_releases
+from lockflight.policy.retention.prune_guard import ARGO_CD as ARGO_CD
+from lockflight.policy.retention.prune_guard import FLUX as FLUX
+from lockflight.policy.retention.prune_guard import PRUNE_GUARD_ANNOTATION as PRUNE_GUARD_ANNOTATION
+from lockflight.policy.retention.prune_guard import prune_guard as prune_guard
 from lockflight.policy.scans.judgment import relied_on, started_at
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.source.judgment import recorded_reviews
-from lockflight.policy.terms.debts import open_debts
-from lockflight.policy.terms.progress import clusters_with_release, execution_order, has_left_changes
+from lockflight.policy.terms.progress import clusters_with_release, has_left_changes
 from lockflight.policy.terms.status_text import describe_analysis
-from lockflight.policy.terms.versions import version_order
 
 _DECISIONS: Final = {
     ("approvals", "Approved"): AuditAction.APPROVED,
@@ -366,18 +369,6 @@ def _end(change: ChangeRequest) -> str:
     return f"{phase.value if phase else ''}/{change.metadata.generation}"
 
 
-def ended_at(obj: Promotion | ChangeRequest) -> datetime | None:
-    """When the object ended; for a change, the latest known time. None if it has not ended."""
-    if isinstance(obj, Promotion):
-        return obj.status.finished_at
-    if obj.status.phase is None or not obj.status.phase.ended:
-        return None
-    transitions = [condition.last_transition_time for condition in obj.status.conditions]
-    transitions += [row.at for row in obj.status.observed]
-    transitions += [use.at for use in obj.status.used_by]
-    return max([*transitions, *filter(None, [obj.metadata.creation_timestamp])], default=None)
-
-
 def rule_entries(rule: Living) -> Iterator[AuditEntry]:
     """The audit entries for approvals of a rule object, and for the edit that they have put in force."""
     if not isinstance(rule, Rule):
@@ -489,184 +480,3 @@ def _dumped(rows: Iterable[Schema]) -> list[dict[str, Any]]:
 def _without_empty_values(facts: Mapping[str, Any]) -> dict[str, Any]:
     """The facts without empty values."""
     return {key: value for key, value in facts.items() if value not in (None, [], {}, "")}
-
-
-KEPT_PROMOTIONS: Final = 20
-"""The number of latest promotions to keep for each application and environment, whatever their age.
-
-Helm keeps ten revisions; a freeze looks at five deployments, the risk of a change at fewer than twenty.
-"""
-
-_INSTANCE: Final = "app.kubernetes.io/instance"
-"""The label with which older versions of Argo CD track objects. Objects created by the operator or `lockflight` do
-not have it.
-"""
-
-_MANAGERS: Final = ("argocd.argoproj.io", "kustomize.toolkit.fluxcd.io", "helm.toolkit.fluxcd.io", "meta.helm.sh")
-
-
-_Target = tuple[str, str | None]
-"""An environment, and an application; None for promotions whose Release was deleted."""
-
-
-@dataclass(frozen=True, slots=True)
-class FinishedObjects:
-    """The objects of one stack, to find those that can be deleted."""
-
-    promotions: Sequence[Promotion]
-    changes: Sequence[ChangeRequest]
-    releases: Mapping[str, Release]
-
-    def prunable(self, before: datetime) -> Iterator[Promotion | ChangeRequest]:
-        """Objects that ended before ``before`` and are no longer needed, promotions first."""
-        targets = self._targets()
-        highest = {target: self._highest_promoted(promotions) for target, promotions in targets.items()}
-        promotions = tuple(self._promotions(before, targets, highest))
-        yield from promotions
-        leaving = {p.metadata.name for p in promotions}
-        in_use = {name for p in self.promotions if p.metadata.name not in leaving for name in _changes_used(p)}
-        for change in self.changes:
-            if _is_older(change, before) and change.metadata.name not in in_use and self._is_unused(change, highest):
-                yield change
-
-    def _promotions(
-        self, before: datetime, targets: Mapping[_Target, Sequence[Promotion]], highest: Mapping[_Target, str | None]
-    ) -> Iterator[Promotion]:
-        changes = {c.metadata.name: c for c in self.changes}
-        used_promotions = {use.promotion_uid for c in self.changes if _change_is_needed(c) for use in c.status.used_by}
-        for promotions in targets.values():
-            finished = sorted(
-                (p for p in promotions if p.status.execution is not None),
-                key=lambda p: p.status.execution.started_at if p.status.execution else before,
-            )
-            latest = {p.metadata.uid for p in finished[-KEPT_PROMOTIONS:]}
-            for p in promotions:
-                change = changes.get(p.status.change or "")
-                if (
-                    _is_older(p, before)
-                    and p.metadata.uid not in latest
-                    and p.metadata.uid not in used_promotions
-                    and not (change is not None and _change_is_needed(change))
-                    and not _removal_is_needed(p, promotions)
-                    and self._is_replaced(p.spec.release_ref.name, p.spec.environment_ref.name, highest)
-                ):
-                    yield p
-
-    def _targets(self) -> Mapping[_Target, list[Promotion]]:
-        targets = defaultdict(list)
-        for p in self.promotions:
-            release = self.releases.get(p.spec.release_ref.name)
-            targets[p.spec.environment_ref.name, release.spec.application if release else None].append(p)
-        return targets
-
-    def _highest_promoted(self, promotions: Iterable[Promotion]) -> str | None:
-        """The highest version with a successful or active promotion among these."""
-        releases = (self.releases.get(p.spec.release_ref.name) for p in promotions if is_active_or_succeeded(p))
-        return max((each.spec.version for each in releases if each is not None), key=version_order, default=None)
-
-    def _is_replaced(self, release: str, environment: str, highest: Mapping[_Target, str | None]) -> bool:
-        """Whether nothing will promote the release again: it is deleted, or a higher version was promoted."""
-        current = self.releases.get(release)
-        if current is None:
-            return True
-        version = highest.get((environment, current.spec.application))
-        return version is not None and version_order(version) > version_order(current.spec.version)
-
-    def _is_unused(self, change: ChangeRequest, highest: Mapping[_Target, str | None]) -> bool:
-        """Whether the change is not needed, and would not be drafted again."""
-        release = change.spec.release
-        if _change_is_needed(change) or change.spec.releases:
-            return False
-        return not release or all(self._is_replaced(release, name, highest) for name in change.spec.environments)
-
-
-def _removal_is_needed(p: Promotion, in_environment: Iterable[Promotion]) -> bool:
-    """Whether a removal must stay, because without it an older promotion would seem to be running."""
-    return p.spec.action is Action.REMOVE and any(
-        execution_order(other) < execution_order(p) for other in in_environment
-    )
-
-
-def _is_older(obj: Promotion | ChangeRequest, before: datetime) -> bool:
-    """Whether the object ended before ``before``. Objects synced by a GitOps tool stay: it would create them again."""
-    final = obj.status.phase is not None and (
-        obj.status.phase.final if isinstance(obj, Promotion) else obj.status.phase.ended
-    )
-    ended = ended_at(obj)
-    return final and ended is not None and ended < before and not _managed(obj.metadata)
-
-
-def _managed(meta: Meta) -> bool:
-    keys = (*meta.labels, *meta.annotations)
-    return any(key == _INSTANCE or key.partition("/")[0] in _MANAGERS for key in keys)
-
-
-def _change_is_needed(change: ChangeRequest) -> bool:
-    """Whether the change is still needed: it is open, has debts, or counts as a use of a StandardChange."""
-    ended = change.status.phase is not None and change.status.phase.ended
-    return not ended or bool(open_debts(change)) or change.spec.standard_change_ref is not None
-
-
-def _changes_used(promotion: Promotion) -> tuple[str | None, ...]:
-    change_ref = promotion.spec.change_request_ref
-    return promotion.status.change, change_ref.name if change_ref else None
-
-
-# Keep Argo CD and Flux from deleting an object in use when its file is removed from Git.
-#
-# The API server refuses to delete what is in use. Argo CD would then stop its sync before it creates anything, and Flux
-# would report a failure for as long as the release runs. Both skip an object that says so in an annotation.
-
-
-PRUNE_GUARD_ANNOTATION: Final = f"{GROUP}/prune-guard"
-"""Lists the annotations that Lockflight added; all others came from Git and stay."""
-
-ARGO_CD: Final = {
-    # Neither when the file is gone nor when the whole Application is deleted.
-    "argocd.argoproj.io/sync-options": "Prune=false,Delete=false",
-    # The Application counts as synced all the same.
-    "argocd.argoproj.io/compare-options": "IgnoreExtraneous",
-}
-FLUX: Final = {"kustomize.toolkit.fluxcd.io/prune": "disabled"}
-
-_ARGO_CD_TRACKS: Final = ("argocd.argoproj.io/tracking-id", "app.kubernetes.io/instance", "argocd.argoproj.io/instance")
-"""The last one is the label in Argo CD's official chart."""
-_FLUX_TRACKS: Final = "kustomize.toolkit.fluxcd.io/name"
-_NONE: Final = (datetime.min.replace(tzinfo=UTC), "")
-
-
-def prune_guard(meta: Meta, *, in_use: bool) -> Mapping[str, str | None]:
-    """The annotations to change so that a GitOps tool does not delete an object in use.
-
-    None removes an annotation. Empty if nothing has to change, or if no tool synced the object.
-    """
-    own_keys = {key for key in meta.annotations.get(PRUNE_GUARD_ANNOTATION, "").split(",") if key in ARGO_CD | FLUX}
-    if not in_use:
-        return (
-            dict.fromkeys((*sorted(own_keys), PRUNE_GUARD_ANNOTATION))
-            if PRUNE_GUARD_ANNOTATION in meta.annotations
-            else {}
-        )
-    missing = {key: value for key, value in _required_annotations(meta).items() if key not in meta.annotations}
-    return {**missing, PRUNE_GUARD_ANNOTATION: ",".join(sorted(own_keys | missing.keys()))} if missing else {}
-
-
-def rollback_releases(releases: Iterable[Release]) -> frozenset[str]:
-    """The names of the releases that a rollback would return to: the last verified one in each environment."""
-    last_verified: dict[str, tuple[datetime, str]] = {}
-    for release in releases:
-        for row in release.status.environments:
-            if row.verified_at is not None and row.running_since is None:
-                last_verified[row.name] = max(
-                    last_verified.get(row.name, _NONE), (row.verified_at, release.metadata.name)
-                )
-    return frozenset(name for _, name in last_verified.values())
-
-
-def _required_annotations(meta: Meta) -> Mapping[str, str]:
-    requested: dict[str, str] = {}
-    if any(key in meta.annotations or key in meta.labels for key in _ARGO_CD_TRACKS):
-        requested |= ARGO_CD
-    if _FLUX_TRACKS in meta.labels:
-        requested |= FLUX
-    return requested

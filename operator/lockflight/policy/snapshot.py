@@ -18,7 +18,7 @@ from lockflight.api.former_arguments import with_former_order
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Action, Phase, Promotion, WaveStatus
 from lockflight.api.release import Release
-from lockflight.api.release_record import AdverseEvent, RecordedPromotion
+from lockflight.api.release_record import AdverseEvent, RecordedPromotion, UsedVersion
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.removals import Removal
 from lockflight.api.replacing import ImmutableChange
@@ -111,6 +111,14 @@ class ApplicationReleases(dict[str, Release]):
         for release in self.values():
             if release.status.digest is not None:
                 releases[version_label(release.spec.version), short_digest(release.status.digest)].append(release)
+        return dict(releases)
+
+    @cached_property
+    def by_version(self) -> Mapping[str, list[Release]]:
+        """Releases by version. Several can have the same one."""
+        releases = defaultdict(list)
+        for release in self.values():
+            releases[release.spec.version].append(release)
         return dict(releases)
 
     @cached_property
@@ -350,6 +358,8 @@ class Snapshot:
     """Before a rollback: how the values of its revisions differ from today's. Only the operator knows."""
     cannot_return: str | None = None
     """Before the start: why today's cluster cannot hold the objects of the way back."""
+    used_versions: tuple[UsedVersion, ...] = ()
+    """The content that has reached UAT under the version of the release. Only the operator knows it."""
 
     @property
     def assumptions(self) -> frozenset[str]:
@@ -429,9 +439,12 @@ def needs_release_and_environment(gate: Callable[[GateInput, datetime], Verdict]
             name = spec.release_ref.name
             if "Release" in s.unreadable:
                 return waiting(reasons.RELEASE_MISSING, _unreadable("release", name, s.unreadable["Release"]))
+            advice = "create it, or promote another"
+            if s.promotion.rolls_back:
+                advice = f"create it again, or run lockflight -n {s.stack} release restore {name} --archive ARCHIVE"
             return waiting(
                 reasons.RELEASE_MISSING,
-                f"spec.releaseRef: release {name} does not exist in {s.stack}: create it, or promote another",
+                f"spec.releaseRef: release {name} does not exist in {s.stack}: {advice}",
             )
         if s.environment is None or s.effective is None:
             name = spec.environment_ref.name

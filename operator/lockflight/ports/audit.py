@@ -56,7 +56,7 @@ async def read_archive(archive: Archive, stack: str) -> AsyncIterator[tuple[str,
 
 @dataclass(frozen=True, slots=True)
 class DocumentArchive:
-    """Keeps the signed documents of charts and images beside the audit records, under their digests."""
+    """Keeps signed documents and pruned objects beside the audit records, under their digests."""
 
     archive: Archive
     retention: timedelta
@@ -64,6 +64,10 @@ class DocumentArchive:
     async def keep(self, stack: str, document: bytes, now: datetime) -> None:
         """Store it; no effect if it is already stored. Raises PortError."""
         await self.archive.put(document_path(stack, content_digest(document)), document, now + self.retention)
+
+    async def keep_pruned(self, stack: str, name: str, content: bytes, now: datetime) -> None:
+        """The same for a file with objects about the release of this name."""
+        await self.archive.put(archived_path(stack, name, content_digest(content)), content, now + self.retention)
 
 
 async def read_document(archive: Archive, stack: str, digest: str) -> bytes | None:

@@ -36,8 +36,13 @@ class Hub(Protocol):
         """Create a Lockflight object; None if the name already exists."""
         ...
 
-    async def remove(self, kind: str, namespace: str, name: str, uid: str) -> None:
-        """Delete the object with this UID; no effect if it no longer exists."""
+    async def remove(
+        self, kind: str, namespace: str, name: str, uid: str, *, resource_version: str | None = None
+    ) -> None:
+        """Delete the object with this UID; no effect if it no longer exists.
+
+        With ``resource_version``, raises ConflictError if it is outdated.
+        """
         ...
 
     async def annotate(self, kind: str, namespace: str, name: str, annotations: Mapping[str, str | None]) -> AnyObject:

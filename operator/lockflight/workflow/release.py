@@ -64,7 +64,13 @@ from lockflight.policy.terms.services import service_of
 from lockflight.ports.charts import ChartError, combine_errors
 from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Severity
-from lockflight.workflow.audit.release_record import adverse_events, earlier_passages, names_of, seal_adverse_events
+from lockflight.workflow.audit.release_record import (
+    ArchiveNeededError,
+    adverse_events,
+    earlier_passages,
+    names_of,
+    seal_adverse_events,
+)
 from lockflight.workflow.change.assess import Assessment, assess
 from lockflight.workflow.change.data_obstacles import data_obstacles
 from lockflight.workflow.change.losses import warn_of_losses, with_losses
@@ -222,6 +228,9 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     if release.status.digest is None and status.digest is not None:
         try:
             status = await _with_record(deps, release.with_fields(status=status))
+        except ArchiveNeededError as error:
+            problem = ChartError(reasons.ARCHIVE_FAILING, str(error), final=False)
+            status, retry_at = _not_ready(deps, release, status.with_fields(digest=None), problem)
         except UnreadableRecordError as error:
             message = f"this content has failed before, but {error}: {UPGRADE_ADVICE}, or else release other content"
             problem = ChartError(reasons.RECORD_UNREADABLE, message, final=True)
@@ -266,11 +275,19 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     written = await set_promotable_condition(deps, written, effective_environments, promotions)
     times = (retry_at, route_ends_at, leaves_at, due_by, next_check, await draft_changes(deps, written))
     # Last, because they may need the archive, for which nothing else waits.
-    await _record_failures(deps, written)
-    await seal_adverse_events(deps, stack, [release.metadata.name])
-    await keep_scans(deps, _latest(deps, written), effective_environments.values())
-    await seal_reading(deps, written)
+    await seal_release(deps, written, effective_environments.values())
     return min((t for t in times if t is not None), default=None)
+
+
+async def seal_release(deps: Deps, release: Release, environments: Iterable[EffectiveEnvironment] = ()) -> None:
+    """Record all that has to outlast the release. ``environments`` only matter for new scans. Raises PortError."""
+    stack = release.metadata.namespace
+    if (held := hold_entry(release)) is not None:
+        await deps.audit.seal(stack, held)
+    await _record_failures(deps, release)
+    await seal_adverse_events(deps, stack, [release.metadata.name])
+    await keep_scans(deps, _latest(deps, release), environments)
+    await seal_reading(deps, release)
 
 
 def _open_bulk_changes(deps: Deps, release: Release) -> Iterator[BulkChangeUse]:

@@ -248,6 +248,7 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.EVIDENCE_FAILED: "Evidence failed",
         reasons.FINDINGS_NOT_WAIVED: "Has vulnerabilities",
         reasons.DOWNGRADE: "A newer version runs",
+        reasons.VERSION_REUSED: "Reuses a version",
         reasons.BASE_NOT_RUNNING: "Hotfix has the wrong base",
         reasons.HOTFIX_NOT_INCLUDED: "Lacks a hotfix",
         reasons.RECORD_UNREADABLE: "Audit record is unreadable",

@@ -4,10 +4,13 @@ A release contains all lower versions of its application, except that a hotfix c
 contains. A deployment covers its release, and whatever that contains and a running release lacks. See ADR 0187.
 """
 
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final
+from functools import cached_property
+from itertools import groupby
+from typing import Any, Final
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.coverage import (
@@ -22,7 +25,7 @@ from lockflight.api.coverage import (
 )
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.services import Departure
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.git_links import comparison_url, is_same_repository
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.persons import BUILT_IN, fold
@@ -32,6 +35,7 @@ from lockflight.policy.terms.status_text import describe_versions as describe_ve
 from lockflight.policy.terms.versions import is_version, version_order
 
 _MAX_RUNNING: Final = 32
+_Order = tuple[Any, ...]
 
 
 def running_versions(*targets: Iterable[Revision]) -> tuple[str, ...]:
@@ -135,31 +139,103 @@ def listed_per_environment(environments: int) -> int:
     return min(MAX_LISTED, 2 * MAX_LISTED // max(environments, 1))
 
 
+def deciding_environments(environments: Iterable[EffectiveEnvironment]) -> frozenset[str]:
+    """The names of those in which people approve or sign off."""
+    return frozenset(
+        each.name for each in environments if each.spec.change_control or (each.spec.exit and each.spec.exit.sign_offs)
+    )
+
+
 def contributions_to_keep(
-    release: Release, releases: Mapping[str, Release], *, runs: bool, is_in_production: bool
+    release: Release,
+    releases: Mapping[str, Release],
+    *,
+    runs: bool,
+    is_in_production: bool,
+    is_furthest: bool = False,
+    deciding: Collection[str] = (),
 ) -> tuple[Contribution, ...]:
     """Who made other releases of the application, for the status of ``release``, so that deleting one frees nobody.
 
     A release that runs cannot be deleted, and keeps all that it lacks. Until the application ``is_in_production``, it
-    keeps all others. One that no longer runs keeps only what it had of deleted releases.
+    keeps all others. The one that ``is_furthest`` in the tiers also keeps an outline of what it contains, for the time
+    after a rollback. One that no longer runs keeps what it had of deleted releases, until a running one has that.
     """
+    existing = {each.spec.version for each in releases.values()}
+    steps = _Steps(releases.values(), deciding)
+    contained: Collection[str] = ()
     if runs:
-        own = _lineage(release, releases)
-        known = _names_by_version(releases.values())
-        kept = {v: names for v, names in known.items() if not (is_in_production and own.contains(v))}
+        own, kept = _lineage(release, releases), _names_by_version(releases.values())
         kept.pop(release.spec.version, None)
+        contained = {version for version in kept if is_in_production and own.contains(version)}
     else:
-        existing = {each.spec.version for each in releases.values()}
-        recorded = _names_by_version((), release.status.contributions)
-        kept = {version: names for version, names in recorded.items() if version not in existing}
+        recorded, known = _names_by_version((), release.status.contributions), KnownAuthors(releases, deciding)
+        deleted = {version: names for version, names in recorded.items() if version not in existing}
+        kept = {version: {name for name in names if not known.has(name, version)} for version, names in deleted.items()}
     versions_by_name: dict[str, list[str]] = defaultdict(list)
     for version in sorted(kept, key=_order):
-        for name in kept[version]:
+        for name in kept[version] if is_furthest or version not in contained else ():
             versions_by_name[name].append(version)
+
+    def shortened(versions: Sequence[str]) -> tuple[str, ...]:
+        outline = steps.outline(versions)
+        listed = [each for each in versions if each in outline or each not in contained]
+        # Too many: the outline bars the same people, and the rest of a deleted release is only shown.
+        listed.sort(key=lambda each: (each in outline, each in existing))
+        return tuple(sorted(listed[-MAX_VERSIONS:], key=_order))
+
     return tuple(
-        Contribution(name=name, versions=tuple(versions[-MAX_VERSIONS:]))
+        Contribution(name=name, versions=shortened(versions))
         for name, versions in sorted(versions_by_name.items())[:MAX_AUTHORS]
     )
+
+
+class _Steps:
+    """The versions that have been where people decide. A deployment there covers whole steps from one to another."""
+
+    def __init__(self, releases: Iterable[Release], deciding: Collection[str]) -> None:
+        decided = (each for each in releases if any(passage.name in deciding for passage in each.status.environments))
+        self._ends = sorted(_order(each.spec.version) for each in decided)
+
+    def of(self, version: str) -> int:
+        """The number of the step with this version."""
+        return bisect_left(self._ends, _order(version))
+
+    def outline(self, versions: Iterable[str]) -> set[str]:
+        """Of these versions, lowest first: the lowest and the highest in each step."""
+        by_step = [list(each) for _, each in groupby(versions, key=self.of)]
+        return {version for each in by_step for version in (each[0], each[-1])}
+
+
+class KnownAuthors:
+    """The authors of other releases that the running ones keep, which therefore stay barred if those are deleted."""
+
+    def __init__(self, releases: Mapping[str, Release], deciding: Collection[str]) -> None:
+        self._releases, self._deciding = releases, deciding
+
+    def has(self, name: str, version: str) -> bool:
+        """Whether they name that author for the version, or for a lower and a higher one of the same step."""
+        kept = self._kept.get((name, self._steps.of(version)))
+        return kept is not None and kept[0] <= _order(version) <= kept[1]
+
+    def covers(self, release: Release) -> bool:
+        """Whether they have all that the release knows about authors."""
+        return all(self.has(name, version) for version, names in _names_by_version([release]).items() for name in names)
+
+    @cached_property
+    def _steps(self) -> _Steps:
+        return _Steps(self._releases.values(), self._deciding)
+
+    @cached_property
+    def _kept(self) -> Mapping[tuple[str, int], Sequence[_Order]]:
+        """By author and step: the lowest and the highest version."""
+        running = (each for each in self._releases.values() if any(p.running_since for p in each.status.environments))
+        kept: dict[tuple[str, int], Sequence[_Order]] = {}
+        for version, names in _names_by_version((), (c for each in running for c in each.status.contributions)).items():
+            for name in names:
+                versions = (*kept.get((name, self._steps.of(version)), ()), _order(version))
+                kept[name, self._steps.of(version)] = min(versions), max(versions)
+        return kept
 
 
 @dataclass(frozen=True, slots=True)
@@ -258,7 +334,7 @@ def _comparisons(release: Release, releases: Iterable[Release], running: Collect
             yield Comparison(base=base, head=head, url=None if has_moved else comparison_url(repository, base, head))
 
 
-def _order(version: str) -> tuple[object, ...]:
+def _order(version: str) -> _Order:
     """Also orders versions that differ only in their build metadata."""
     return *version_order(version), version
 

@@ -122,6 +122,13 @@ def earlier_passage(
     )
 
 
+def passages_of_pruned(pruned: Release) -> tuple[EarlierPassage, ...]:
+    """The proofs that a pruned release had of being verified, for the Release that brings it back."""
+    verified = (each for each in pruned.status.environments if each.verified_at and each.digest == pruned.status.digest)
+    own = {each.name: EarlierPassage.model_validate(each.dump(set(EarlierPassage.model_fields))) for each in verified}
+    return tuple(({each.name: each for each in pruned.status.earlier_passages or ()} | own).values())
+
+
 def _images(start: AuditRecordSpec) -> set[str]:
     """Images that cannot be read count as unknown, like those of an archived record."""
     try:

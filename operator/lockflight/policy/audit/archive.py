@@ -8,7 +8,7 @@ import base64
 import json
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from itertools import takewhile
 from typing import Any, Final
@@ -339,20 +339,26 @@ def imported_entry(last: AuditRecord, began: datetime, user: str, archived: Iter
 
     It takes over what the ``archived`` records say about releases.
     """
-    facts: dict[str, Any] = {"upTo": _place(head_of(last.spec)), "began": f"{began:%Y-%m-%dT%H:%M:%SZ}"}
+    return imported_entries(last, began, user, ReleaseRecords(record.spec for record in archived))[0]
+
+
+def imported_entries(last: AuditRecord, began: datetime, user: str, releases: ReleaseRecords) -> list[AuditEntry]:
+    """The same, followed by more if one cannot take it all. The last has the key that a single one would have."""
+    link = {"upTo": _place(head_of(last.spec)), "began": f"{began:%Y-%m-%dT%H:%M:%SZ}"}
     # The person has named the hash of the last one, which covers all of them.
-    if releases := ReleaseRecords(record.spec for record in archived).link(last.spec.sequence):
-        facts["releases"] = releases
-    entry = _about(AuditAction.IMPORTED, last, facts)
-    return AuditEntry(entry.action, entry.subject, entry.key, by=user, facts=facts)
+    *first, final = [link | {"releases": part} for part in releases.links(last.spec.sequence)] or [link]
+    entry = replace(_about(AuditAction.IMPORTED, last, final), by=user)
+    return [*(replace(entry, key=f"{entry.key}/{number}", facts=facts) for number, facts in enumerate(first, 1)), entry]
+
+
+def link_uid(head: Head) -> str:
+    """A record read from an archive has no UID of this cluster: its hash tells it from every other."""
+    return head.hash.removeprefix("sha256:")[:36]
 
 
 def _about(action: AuditAction, last: AuditRecord, facts: Mapping[str, Any]) -> AuditEntry:
     meta, head = last.metadata, head_of(last.spec)
-    # A record read from an archive has no UID of this cluster: its hash tells it from every other.
-    subject = AuditSubject(
-        kind="AuditRecord", namespace=meta.namespace, name=meta.name, uid=head.hash.removeprefix("sha256:")[:36]
-    )
+    subject = AuditSubject(kind="AuditRecord", namespace=meta.namespace, name=meta.name, uid=link_uid(head))
     return AuditEntry(action, subject, key=str(head.sequence), facts=facts)
 
 

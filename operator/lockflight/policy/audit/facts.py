@@ -9,12 +9,12 @@ from typing import Any, Final, TypeVar
 from pydantic import BaseModel, ConfigDict, TypeAdapter, ValidationError
 
 from lockflight.api.auditrecord import AuditRecordSpec, record_name
-from lockflight.api.common import ChangeType, Digest, ObjectName, Schema, Time
+from lockflight.api.common import ChangeType, Digest, ObjectName, Schema, Tier, Time
 from lockflight.api.evidence import EvidenceWord
 from lockflight.api.failures import EvidenceFailure
 from lockflight.api.promotion import Action, Phase
 from lockflight.api.release import ReleaseType
-from lockflight.api.release_record import AdverseEvent
+from lockflight.api.release_record import AdverseEvent, PrunedEntry
 from lockflight.api.scans import Scan
 
 _M = TypeVar("_M", bound=BaseModel)
@@ -54,6 +54,7 @@ class StartFacts(ActionFacts):
     release: ObjectName
     version: str
     release_digest: Digest
+    tier: Tier | None = None
     adoption: bool | None = None
     reversible: bool | None = None
     change: _Change | None = None
@@ -115,12 +116,19 @@ class _Summary(Schema):
 
     promotions: tuple[Any, ...] = ()
     events: tuple[Any, ...] = ()
+    versions: tuple[Any, ...] = ()
 
 
 class LinkFacts(_Facts):
     """Of a record Archived or Imported."""
 
     releases: _Summary = _Summary()
+
+
+class PrunedFacts(_Facts):
+    """Of a record Pruned."""
+
+    entries: tuple[PrunedEntry, ...]
 
 
 class RestoreFacts(_Facts):

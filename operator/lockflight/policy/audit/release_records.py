@@ -7,7 +7,7 @@ A record that cannot be read counts as the worst that it may have said, for what
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from itertools import product
@@ -17,14 +17,16 @@ from pydantic import BaseModel
 
 from lockflight.api.address import cluster_of
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
+from lockflight.api.common import Schema, Tier
 from lockflight.api.environment import HelmRevision, RemovedTarget
 from lockflight.api.history import EventType, HistoryEvent
 from lockflight.api.promotion import Action, Phase
-from lockflight.api.release_record import UNKNOWN, UNKNOWN_DIGEST, AdverseEvent, RecordedPromotion
+from lockflight.api.release_record import UNKNOWN, UNKNOWN_DIGEST, AdverseEvent, RecordedPromotion, UsedVersion
 from lockflight.policy.audit.facts import (
     ActionFacts,
     EventFacts,
     LinkFacts,
+    PrunedFacts,
     RemovalFacts,
     RestoreFacts,
     ResultFacts,
@@ -38,10 +40,11 @@ from lockflight.policy.audit.facts import (
 MAX_PROMOTIONS: Final = 32
 """How many are kept for each application and environment. Helm keeps ten revisions."""
 MAX_LINKED: Final = 300
-"""How many promotions, and how many events, a record Archived takes over. It has to fit into etcd."""
+"""How many promotions, events, and versions a record Archived takes over, of each. It has to fit into etcd."""
 _MAX_LINKED_COMMENT: Final = 128
 _FAILED: Final = (Phase.FAILED, Phase.ROLLED_BACK)
 _ROUTINE: Final = (EventType.FAILED, EventType.BACKED_OUT, EventType.ROLLED_BACK)
+_FROM_UAT: Final = (Tier.UAT, Tier.PRODUCTION)
 _M = TypeVar("_M", bound=BaseModel)
 
 
@@ -102,6 +105,8 @@ class ReleaseRecords:
         """By UID, the removals that have not ended: the environment, and each place."""
         self._removals = defaultdict[str, dict[tuple[str, str], RemovedTarget]](dict)
         """By environment, and then by application and namespace."""
+        self._versions = defaultdict[tuple[str, str], dict[str, tuple[UsedVersion, int]]](dict)
+        """By application and version, and then by digest, each with the number of its last record."""
         self.problems: dict[int, str] = {}
         """By number, the records that cannot be read, and why."""
         for spec in records:
@@ -121,6 +126,10 @@ class ReleaseRecords:
         own = self._events.get(application, {})
         return self._events[UNKNOWN] | own if self._events.get(UNKNOWN) else own
 
+    def used_versions(self, application: str, version: str) -> tuple[UsedVersion, ...]:
+        """The content that has reached UAT under this version. Only before version 0.4.0 could there be several."""
+        return tuple(used for used, _ in self._versions.get((application, version), {}).values())
+
     def add(self, spec: AuditRecordSpec) -> None:
         """Take in a record. One that cannot be read must not stop the chain."""
         match spec.action:
@@ -132,6 +141,8 @@ class ReleaseRecords:
                 self._add_result(spec)
             case AuditAction.ARCHIVED | AuditAction.IMPORTED:
                 self._add_linked(spec)
+            case AuditAction.PRUNED:
+                self._add_pruned(spec)
             case AuditAction.RESTORED:
                 facts = self._read(RestoreFacts, spec.facts, spec)
                 self._distrust_after(0 if isinstance(facts, _Unreadable) else facts.signed_up_to)
@@ -162,20 +173,70 @@ class ReleaseRecords:
             if recorded_in > sequence:
                 events = self._events[application]
                 events[event_id] = events[event_id].with_fields(lifted=False)
+        for used, recorded_in in self._all_versions():
+            if recorded_in > sequence:
+                self._versions[used.application, used.version][used.digest] = used.with_fields(file=None), recorded_in
+
+    def last_to_link(self) -> int | None:
+        """The number of the last record up to which ``link`` leaves nothing out; None if that holds for all."""
+        promotions = (each.sequence for each in self._all_promotions())
+        versions = (recorded_in for _, recorded_in in self._all_versions())
+        numbers = (sorted(each) for each in (promotions, self._recorded_in.values(), versions))
+        return min((each[MAX_LINKED] - 1 for each in numbers if len(each) > MAX_LINKED), default=None)
 
     def link(self, up_to: int) -> dict[str, Any]:
         """What only the records up to this number say, which leave the cluster. Of too much, what restricts most."""
+        return next(self.links(up_to), {})
+
+    def links(self, up_to: int) -> Iterator[dict[str, Any]]:
+        """All of it, in parts that each fit into a record."""
         promotions = sorted(
             (each for each in self._all_promotions() if each.sequence <= up_to),
             key=lambda each: (each.reversible is False or each.unreadable is not None, each.started_at),
         )
         leaving = (key for key, recorded_in in self._recorded_in.items() if recorded_in <= up_to)
         events = sorted((self._events[application][event_id] for application, event_id in leaving), key=_importance)
-        linked = {
-            "promotions": [each.dump() for each in promotions[-MAX_LINKED:]],
-            "events": [_shortened(each).dump() for each in events[-MAX_LINKED:]],
+        versions = [used for used, recorded_in in self._all_versions() if recorded_in <= up_to]
+        linked: dict[str, Sequence[Schema]] = {
+            "promotions": promotions,
+            "events": [*map(_shortened, events)],
+            "versions": versions,
         }
-        return {name: entries for name, entries in linked.items() if entries}
+        while linked := {name: entries for name, entries in linked.items() if entries}:
+            yield {name: [each.dump() for each in entries[-MAX_LINKED:]] for name, entries in linked.items()}
+            linked = {name: entries[:-MAX_LINKED] for name, entries in linked.items()}
+
+    def _all_versions(self) -> list[tuple[UsedVersion, int]]:
+        return [each for by_digest in self._versions.values() for each in by_digest.values()]
+
+    def _add_version(self, used: UsedVersion, sequence: int) -> None:
+        by_digest = self._versions[used.application, used.version]
+        known, _ = by_digest.get(used.digest, (used, 0))
+        by_digest[used.digest] = used if used.file else known, sequence
+
+    def _add_pruned(self, spec: AuditRecordSpec) -> None:
+        facts = self._read(PrunedFacts, spec.facts, spec)
+        for entry in () if isinstance(facts, _Unreadable) else facts.entries:
+            pruned = entry.release
+            if pruned is None or pruned.digest is None:
+                continue
+            if pruned.tier in _FROM_UAT:
+                used = UsedVersion(
+                    application=pruned.application,
+                    version=pruned.version,
+                    digest=pruned.digest,
+                    release=entry.name,
+                    file=entry.file,
+                )
+                self._add_version(used, spec.sequence)
+            elif pruned.is_last_build:
+                self._forget_failed_tests(pruned.application, pruned.digest)
+
+    def _forget_failed_tests(self, application: str, digest: str) -> None:
+        """They only void earlier approvals, and the build never had any. Kept, they would grow with all builds."""
+        events = self._events[application]
+        for event in [each for each in events.values() if each.release_digest == digest and _is_routine(each)]:
+            del events[event.id], self._recorded_in[application, event.id]
 
     def _all_promotions(self) -> list[RecordedPromotion]:
         return [each for promotions in self._promotions.values() for each in promotions.values()]
@@ -222,6 +283,14 @@ class ReleaseRecords:
                 release_created_at=facts.origin.created_at if facts.origin else None,
             )
             self._add_promotion(promotion)
+            if facts.tier in _FROM_UAT and facts.action is Action.DEPLOY and not facts.adoption:
+                used = UsedVersion(
+                    application=facts.application,
+                    version=facts.version,
+                    digest=facts.release_digest,
+                    release=facts.release,
+                )
+                self._add_version(used, spec.sequence)
 
     def _add_removal(self, spec: AuditRecordSpec) -> None:
         facts = self._read(RemovalFacts, spec.facts, spec)
@@ -282,6 +351,9 @@ class ReleaseRecords:
             # It may have been lifted, or have returned, while the link was worked out.
             if known is None or known.revision <= event.revision:
                 self._add_event(event, sequence)
+        for index, entry in enumerate(facts.releases.versions):
+            if not isinstance(used := self._read(UsedVersion, entry, spec, index), _Unreadable):
+                self._add_version(used, sequence)
 
     def _promotion(self, uid: str) -> RecordedPromotion:
         return self._promotions[self._targets[uid]][uid]
@@ -304,8 +376,11 @@ class ReleaseRecords:
 
 
 def _importance(event: AdverseEvent) -> tuple[bool, bool, float]:
-    is_routine = event.event.type in _ROUTINE and not event.in_production
-    return not event.lifted, not is_routine, event.at.timestamp() if event.at else 0
+    return not event.lifted, not _is_routine(event), event.at.timestamp() if event.at else 0
+
+
+def _is_routine(event: AdverseEvent) -> bool:
+    return event.event.type in _ROUTINE and not event.in_production
 
 
 def _shortened(event: AdverseEvent) -> AdverseEvent:

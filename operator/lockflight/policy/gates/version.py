@@ -40,9 +40,8 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         highest = max((*running, *irreversible), key=version_order, default=None)
     except ValueError as error:
         return waiting(reasons.CANNOT_EVALUATE, f"the version that runs in {inputs.effective.name} is invalid: {error}")
-    wrong_base = _wrong_base(inputs)
-    if wrong_base is not None:
-        return wrong_base
+    if (refusal := _reused(inputs) or _wrong_base(inputs)) is not None:
+        return refusal
     if highest is not None and version_order(inputs.release.spec.version) < version_order(highest):
         if (verdict := _displaces(inputs, highest, now)) is not None:
             return verdict
@@ -139,6 +138,19 @@ def _displaces(inputs: GateInput, highest: str, now: datetime) -> Verdict | None
         reasons.NOT_A_HOTFIX if is_hotfix else reasons.ROUTE_NOT_PERMITTED,
         f"{message}; {step}" if step else message,
         waiting_for=request.waiting_for,
+    )
+
+
+def _reused(inputs: GateInput) -> Verdict | None:
+    """Return a verdict if other content has reached UAT under this version. Adopted releases share their versions."""
+    release = inputs.release
+    used = {each.digest: each.release for each in inputs.snapshot.used_versions}
+    if not used or release.status.digest in (None, *used) or release.spec.adopts:
+        return None
+    return denied(
+        reasons.VERSION_REUSED,
+        f"version {release.spec.version} has reached UAT with other content, as release {min(used.values())}: create "
+        "a release with another version",
     )
 
 

@@ -11,15 +11,15 @@ from collections.abc import Sequence
 from hashlib import sha256
 from typing import Final
 
-from pydantic import ConfigDict
-
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec, AuditSubject
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import Digest, ObjectName, Schema, Tier, Time
+from lockflight.api.common import Schema
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
+from lockflight.api.release_record import PrunedEntry as PrunedEntry
+from lockflight.api.release_record import PrunedVersion as PrunedVersion
 from lockflight.policy.audit.chain import AuditEntry
-from lockflight.policy.audit.facts import read_facts
+from lockflight.policy.audit.facts import PrunedFacts, read_facts
 
 RELEASES_FOLDER: Final = "releases/"
 _NO_RELEASE: Final = "_"
@@ -43,42 +43,6 @@ class ArchivedObjects(Schema):
         return *((self.release,) if self.release else ()), *self.promotions, *self.changes
 
 
-class PrunedVersion(Schema):
-    """A Release that has left."""
-
-    model_config = ConfigDict(extra="ignore")
-
-    application: ObjectName
-    version: ObjectName
-    digest: Digest | None = None
-    """None if it never became ready."""
-    tier: Tier | None = None
-    """The highest in which a deployment of it has started."""
-
-
-class PrunedEntry(Schema):
-    """One file in the archive, as a record Pruned names it."""
-
-    model_config = ConfigDict(extra="ignore")
-
-    name: ObjectName
-    """Of the release that the objects are about; empty for a change without one."""
-    file: Digest
-    since: Time
-    """When the first of the objects was created."""
-    until: Time
-    """When something last happened to one of them."""
-    release: PrunedVersion | None = None
-    promotions: tuple[ObjectName, ...] = ()
-    changes: tuple[ObjectName, ...] = ()
-
-
-class _PrunedFacts(Schema):
-    model_config = ConfigDict(extra="ignore")
-
-    entries: tuple[PrunedEntry, ...]
-
-
 def pruned_record(stack: str, entries: Sequence[PrunedEntry]) -> AuditEntry:
     """The audit entry to seal before these objects are deleted. The same files give the same entry."""
     identity = sha256(" ".join(each.file for each in entries).encode()).hexdigest()[:36]
@@ -88,7 +52,7 @@ def pruned_record(stack: str, entries: Sequence[PrunedEntry]) -> AuditEntry:
 
 def pruned_entries(spec: AuditRecordSpec) -> tuple[PrunedEntry, ...]:
     """What a record Pruned names; nothing for any other record. Raises UnreadableRecordError."""
-    return read_facts(_PrunedFacts, spec).entries if spec.action is AuditAction.PRUNED else ()
+    return read_facts(PrunedFacts, spec).entries if spec.action is AuditAction.PRUNED else ()
 
 
 def release_folder(stack: str, name: str) -> str:

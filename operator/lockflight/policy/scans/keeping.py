@@ -36,11 +36,12 @@ def latest_scans(scans: Iterable[Scan]) -> tuple[Scan, ...]:
         listed = sum(len(each.ids) for each in scan.findings)
         return scan.scanned_at, [counts.get(severity, 0) for severity in Severity], len(scan.groups), listed
 
-    latest = {_origin(scan): scan for scan in sorted(scans, key=precedence)}
+    latest = {scan_origin(scan): scan for scan in sorted(scans, key=precedence)}
     return tuple(latest[origin] for origin in sorted(latest))
 
 
-def _origin(scan: Scan) -> tuple[str, ...]:
+def scan_origin(scan: Scan) -> tuple[str, ...]:
+    """What a later scan has in common with the one that it replaces."""
     return scan.image, scan.by or "", scan.scanner, scan.platform or ""
 
 
@@ -84,7 +85,7 @@ def scan_entry(release: Release, scan: Scan, last: AuditRecordSpec | None, lowes
 
 def _findings(scans: Iterable[Scan], lowest: Severity) -> dict[tuple[str, ...], tuple[Tally, set[str]]]:
     tallies = ((scan, Tally.of(scan.findings).at_least(lowest)) for scan in scans)
-    return {_origin(scan): (tally, tally.named.keys() & (scan.unfixed or ())) for scan, tally in tallies if tally}
+    return {scan_origin(scan): (tally, tally.named.keys() & (scan.unfixed or ())) for scan, tally in tallies if tally}
 
 
 def with_recorded(scans: Sequence[Scan], recorded: Iterable[Scan]) -> tuple[Scan, ...]:

@@ -15,7 +15,7 @@ from typing import Final
 import structlog
 
 from lockflight.api import reasons
-from lockflight.api.auditrecord import AuditRecord, record_name
+from lockflight.api.auditrecord import AuditAction, AuditRecord, record_name
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import STACK_LABEL, Condition, condition, merge
 from lockflight.api.environment import Environment
@@ -29,8 +29,9 @@ from lockflight.policy.audit.archive import (
     ChainSummary,
     TrailOrders,
     archived_entry,
-    imported_entry,
+    imported_entries,
     legal_hold_entry,
+    link_uid,
     parse_restore_order,
     read_record,
     record_line,
@@ -40,9 +41,10 @@ from lockflight.policy.audit.archive import (
     stack_folder,
     verify_next,
 )
-from lockflight.policy.audit.chain import Head, checkpoint_content, genesis, head_of
+from lockflight.policy.audit.chain import AuditEntry, Head, checkpoint_content, genesis, head_of
+from lockflight.policy.audit.release_records import ReleaseRecords
 from lockflight.policy.backup.proof import revived
-from lockflight.policy.records import FinishedObjects, ended_at
+from lockflight.policy.retention.finished import FinishedObjects, ended_at
 from lockflight.ports.audit import Archive, ChainStore, Checkpoints, Span
 from lockflight.ports.errors import PortError, TamperedError
 from lockflight.workflow.audit import trail
@@ -197,6 +199,9 @@ class Archiver:
             return
         records, summary = await self._first_records(stack)
         leaves = records_to_archive(records, now - self.retention.cluster)
+        # The record Archived has limited room for what they say, so the others leave in the next round.
+        if (last := summary.releases.last_to_link()) is not None:
+            leaves = leaves[: max(last - span.first + 1, 1)]
         # An earlier process may have stopped after recording the deletion, but before it was complete.
         archived = [record for record in leaves if record.spec.sequence <= link]
         leaves = tuple(archived) or leaves
@@ -226,32 +231,46 @@ class Archiver:
         """
         span = (await self.trail.spans()).get(stack)
         ordered_by, head = parse_restore_order(text)
-        if span is not None and span.head.sequence >= head.sequence:
+        has_begun = span is not None and span.head.sequence >= head.sequence
+        is_last_link = span is not None and span.link is not None and span.link.up_to == head
+        is_complete = await self.deps.audit.sealed(stack, link_uid(head), AuditAction.IMPORTED, str(head.sequence))
+        if has_begun and (is_complete or not is_last_link or await self._was_archived_up_to(stack, head)):
             return
-        records = [await self._archived(name) for name in await self.archive.names(stack_folder(stack))]
-        archived = genesis(stack)
-        for record in records:
+        entries = await self._read_for_import(stack, None if has_begun else span, ordered_by, head, has_begun=has_begun)
+        await self.trail.resume(stack, head, entries[0])
+        for entry in entries[1:]:
+            await self.trail.seal(stack, entry)
+        log.info("the audit trail continues from the archive", stack=stack, head=head.sequence, by=ordered_by)
+
+    async def _was_archived_up_to(self, stack: str, head: Head) -> bool:
+        return await self.deps.audit.sealed(stack, link_uid(head), AuditAction.ARCHIVED, str(head.sequence))
+
+    async def _read_for_import(
+        self, stack: str, span: Span | None, ordered_by: str, head: Head, *, has_begun: bool
+    ) -> Sequence[AuditEntry]:
+        """Verify the archive record by record, and compare it with the ``span`` in the cluster.
+
+        If the import ``has_begun`` before, the archive may go on beyond ``head``.
+        """
+        archived, releases, later, ends = genesis(stack), ReleaseRecords(), list[AuditRecord](), list[AuditRecord]()
+        for name in (await self.archive.names(stack_folder(stack)))[: head.sequence if has_begun else None]:
+            record = await self._archived(name)
             if record.spec.stack != stack:
                 msg = f"{record.metadata.name} belongs to stack {record.spec.stack}, not {stack}"
                 raise BrokenChainError(msg)
-            archived = verify_next(archived, record.spec)
+            archived, ends = verify_next(archived, record.spec), [*ends[:1], record]
+            releases.add(record.spec)
+            if span is not None and archived.sequence == span.head.sequence and archived != span.head:
+                msg = f"record {span.head.sequence} of {stack} in the cluster differs from the one in the archive"
+                raise BrokenChainError(msg)
+            if span is not None and archived.sequence > span.head.sequence:
+                later.append(record)
         if archived != head:
             end = f"{archived.sequence} {archived.hash}"
             msg = f"the archive ends with {end}, but {head.sequence} {head.hash} was requested"
             raise BrokenChainError(msg)
-        await self._check_agreement(stack, span, records)
-        if span is not None:
-            self._check_not_revived(records[span.head.sequence :])
-        await self.trail.resume(stack, head, imported_entry(records[-1], records[0].spec.instant, ordered_by, records))
-        log.info("the audit trail continues from the archive", stack=stack, head=head.sequence, by=ordered_by)
-
-    async def _check_agreement(self, stack: str, span: Span | None, records: Sequence[AuditRecord]) -> None:
-        """Raise BrokenChainError if the cluster has other records of the chain than the archive."""
-        if span is None:
-            return
-        if records[span.head.sequence - 1].spec.hash != span.head.hash:
-            msg = f"record {span.head.sequence} of {stack} in the cluster differs from the one in the archive"
-            raise BrokenChainError(msg)
+        self._check_not_revived(later)
+        return imported_entries(ends[-1], ends[0].spec.instant, ordered_by, releases)
 
     def _check_not_revived(self, later: Sequence[AuditRecord]) -> None:
         """Raise BrokenChainError if a snapshot of etcd brought back a decision that ``later`` records have ended."""

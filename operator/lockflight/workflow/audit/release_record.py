@@ -2,17 +2,28 @@
 
 from collections.abc import Iterable
 
+import structlog
+
 from lockflight.api.auditrecord import AuditRecord, record_name
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import EarlierPassage, Release
-from lockflight.api.release_record import AdverseEvent, RecordedPromotion
-from lockflight.policy.approvals.lasting import earlier_passage
+from lockflight.api.release_record import AdverseEvent, RecordedPromotion, UsedVersion
+from lockflight.policy.approvals.lasting import earlier_passage, passages_of_pruned
 from lockflight.policy.changes.adverse import adverse_entries, standing_events
 from lockflight.policy.terms.services import names_in_stack, service_of
+from lockflight.ports.audit import read_pruned
+from lockflight.ports.errors import PortError, TamperedError
 from lockflight.workflow.audit.adverse_events import fates_of, shown_events
 from lockflight.workflow.runtime.deps import Deps
+
+log = structlog.get_logger()
+
+
+class ArchiveNeededError(Exception):
+    """A release that was pruned cannot be brought back while the archive does not answer."""
 
 
 async def adverse_events(deps: Deps, release: Release, change: ChangeRequest | None) -> tuple[AdverseEvent, ...]:
@@ -85,4 +96,42 @@ async def earlier_passages(deps: Deps, release: Release) -> tuple[EarlierPassage
         if (last := max(verified, key=lambda each: (not each.is_rollback, each.started_at), default=None)) is not None:
             start = await deps.hub.get("AuditRecord", deps.options.root_namespace, record_name(stack, last.sequence))
             passages.append(earlier_passage(last, environment, start.spec if isinstance(start, AuditRecord) else None))
-    return tuple(passages)
+    recorded = {each.name: each for each in passages}
+    return tuple((recorded | {each.name: each for each in await _archived_passages(deps, release)}).values())
+
+
+async def used_versions(deps: Deps, release: Release) -> tuple[UsedVersion, ...]:
+    """The content that has reached UAT under the version of the release.
+
+    Releases are asked, too, because earlier versions of Lockflight have not kept that when they archived records.
+    """
+    stack, spec = release.metadata.namespace, release.spec
+    recorded = (await deps.audit.release_records(stack)).used_versions(spec.application, spec.version)
+    with deps.store.without_tracking():
+        same_version = deps.store.siblings(stack, spec.application).by_version.get(spec.version, ())
+        from_uat = {e.metadata.name for e in deps.store.list(Environment, stack) if e.spec.tier.rank >= Tier.UAT.rank}
+    shown = (
+        UsedVersion(
+            application=spec.application, version=spec.version, digest=passage.digest, release=each.metadata.name
+        )
+        for each in same_version
+        for passage in each.status.environments
+        if passage.name in from_uat and each.spec.adopts is None
+    )
+    return *recorded, *shown
+
+
+async def _archived_passages(deps: Deps, release: Release) -> tuple[EarlierPassage, ...]:
+    """Those of the pruned Release that it brings back. Raises ArchiveNeededError."""
+    used = next((each for each in await used_versions(deps, release) if each.digest == release.status.digest), None)
+    if used is None or used.file is None or deps.documents is None:
+        return ()
+    try:
+        archived = await read_pruned(deps.documents.archive, release.metadata.namespace, used.release, used.file)
+    except (TamperedError, ValueError) as error:
+        log.error("a pruned release proves nothing", release=used.release, problem=str(error))
+        return ()
+    except PortError as error:
+        msg = f"the archive has the proofs of {used.release}, and will be asked again: {error}"
+        raise ArchiveNeededError(msg) from error
+    return passages_of_pruned(archived.release) if archived and archived.release else ()

@@ -8,7 +8,12 @@ from lockflight.api.coverage import Contribution, Coverage
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
-from lockflight.policy.approvals.coverage import contributions_to_keep, coverage, running_versions
+from lockflight.policy.approvals.coverage import (
+    contributions_to_keep,
+    coverage,
+    deciding_environments,
+    running_versions,
+)
 from lockflight.policy.changes.fixes.undoing import later_fixes
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.versions import version_order
@@ -53,8 +58,8 @@ def kept_contributions(
     deps: Deps, release: Release, environments: Collection[EffectiveEnvironment], *, runs: bool
 ) -> tuple[Contribution, ...]:
     """``status.contributions`` of a release. It is empty in a stack in which nobody approves or signs off."""
-    decides = any(each.spec.change_control is not None or _has_sign_offs(each) for each in environments)
-    if not decides or not (runs or release.status.contributions):
+    deciding = deciding_environments(environments)
+    if not deciding or not (runs or release.status.contributions):
         return ()
     stack, application = release.metadata.namespace, release.spec.application
     others = deps.store.by_index(Release, Index.VERSIONS_OF_APPLICATION, stack, application)
@@ -62,7 +67,15 @@ def kept_contributions(
     releases = {each.metadata.name: each for each in (*others, release)}
     passages = (passage for each in releases.values() for passage in each.status.environments)
     is_in_production = not production or any(passage.name in production for passage in passages)
-    return contributions_to_keep(release, releases, runs=runs, is_in_production=is_in_production)
+    ranks = {each.name: each.spec.tier.rank for each in environments}
+
+    def highest_tier(running: Release) -> int:
+        return max((ranks.get(each.name, 0) for each in running.status.environments if each.running_since), default=-1)
+
+    is_furthest = highest_tier(release) == max(map(highest_tier, releases.values()))
+    return contributions_to_keep(
+        release, releases, runs=runs, is_in_production=is_in_production, is_furthest=is_furthest, deciding=deciding
+    )
 
 
 def _has_sign_offs(effective: EffectiveEnvironment) -> bool:

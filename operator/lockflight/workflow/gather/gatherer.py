@@ -52,7 +52,7 @@ from lockflight.policy.terms.helm_history import replaced_revisions
 from lockflight.policy.terms.plan import Plan, PlanProblem, Ref, Revision, deployer_user
 from lockflight.policy.terms.rights import Signature
 from lockflight.ports.errors import GoneError, PortError, RefusedError, UnreachableError
-from lockflight.workflow.audit.release_record import adverse_events, names_of, recorded_in_target
+from lockflight.workflow.audit.release_record import adverse_events, names_of, recorded_in_target, used_versions
 from lockflight.workflow.gather import clusters, live_objects, selftest
 from lockflight.workflow.gather.adoption import find_adoption_problem
 from lockflight.workflow.gather.artifacts import with_artifact_facts
@@ -340,6 +340,7 @@ async def _with_record(deps: Deps, s: Snapshot) -> Snapshot:
     return replace(
         s,
         recorded_promotions=await recorded_in_target(deps, s.environment, s.release),
+        used_versions=await used_versions(deps, s.release),
         adverse_events=await adverse_events(deps, s.release, s.change) if people_decide else (),
         rejected_changes=await _recorded_rejections(deps, s, s.release),
     )

@@ -567,6 +567,7 @@ def _as_last_read(s: Snapshot, last: Snapshot) -> Snapshot:
         rejected_changes=last.rejected_changes,
         adverse_events=s.adverse_events or last.adverse_events,
         recorded_promotions=last.recorded_promotions,
+        used_versions=last.used_versions,
         admission=last.admission,
         running_footprints=last.running_footprints,
         drift=last.drift,

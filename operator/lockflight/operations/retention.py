@@ -1,0 +1,105 @@
+"""Reads what retention decides on, and creates pruned releases again."""
+
+import asyncio
+from contextlib import suppress
+from datetime import timedelta
+
+from lockflight.api import reasons
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import find
+from lockflight.api.environment import Environment
+from lockflight.api.kinds import RELEASE
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Release
+from lockflight.api.standardchange import StandardChange
+from lockflight.operations.errors import CliError, NotFoundError
+from lockflight.operations.manifests import Manifest
+from lockflight.operations.objects import create, get, list_all, wait_for
+from lockflight.operations.reading import objects_in_root
+from lockflight.operations.session import Session
+from lockflight.policy.environments.effective import merge_baseline
+from lockflight.policy.retention.archived import digest_of_path, release_folder
+from lockflight.policy.retention.reasons import Stack
+from lockflight.policy.terms.baselines import baseline_for_tier
+from lockflight.ports.audit import Archive, read_pruned
+from lockflight.ports.errors import PortError
+
+
+def read_stack_for_retention(app: Session) -> Stack:
+    """All objects of the stack. Raises CliError."""
+    environments, baselines = list_all(app, Environment, app.namespace), objects_in_root(app, Environment, app.root)
+    return Stack(
+        releases={each.metadata.name: each for each in list_all(app, Release, app.namespace)},
+        promotions=list_all(app, Promotion, app.namespace),
+        changes=list_all(app, ChangeRequest, app.namespace),
+        environments=environments,
+        effective={
+            each.metadata.name: merge_baseline(each, baseline_for_tier(baselines, each.spec.tier), environments)
+            for each in environments
+        },
+        standard_changes=(
+            *list_all(app, StandardChange, app.namespace),
+            *objects_in_root(app, StandardChange, app.root),
+        ),
+    )
+
+
+def restore_release(app: Session, archive: Archive, name: str) -> list[tuple[Manifest, str]]:
+    """Create the bases that are missing, and last the release, each with ``created`` or ``unchanged``.
+
+    Only the spec comes from here. The operator takes the proofs from the file that the audit trail names.
+    Raises CliError.
+    """
+    with suppress(NotFoundError):
+        return [(app.api.get(RELEASE, app.namespace, name), "unchanged")]
+    release = _archived_release(app, archive, name)
+    if release is None:
+        msg = f"the archive has no release {name} of {app.namespace}: check the name and --archive"
+        raise NotFoundError(msg)
+    missing = {name: release}
+    while release is not None and (base := release.spec.based_on) and not _exists(app, base.name):
+        release = None if base.name in missing else _archived_release(app, archive, base.name)
+        missing |= {base.name: release} if release else {}
+    return [(create(app, Release, key, each.spec.dump()), "created") for key, each in reversed(missing.items())]
+
+
+def wait_until_proven(app: Session, name: str, timeout: timedelta) -> Release:
+    """The release once it has its digest, which comes with its proofs. Raises CliError."""
+    state = [f"the operator has not processed {name} yet"]
+
+    def look() -> Release | None:
+        release = get(app, Release, name)
+        if (ready := find(release.status.conditions, reasons.READY)) is not None:
+            state[0] = f"release {name} is not resolved: {ready.message}"
+        stalled = find(release.status.conditions, reasons.STALLED)
+        if stalled is not None and stalled.status == "True":
+            raise CliError(state[0])
+        return release if release.status.digest else None
+
+    return wait_for(app, timeout, look, lambda: state[0])
+
+
+def _exists(app: Session, name: str) -> bool:
+    with suppress(NotFoundError):
+        return bool(app.api.get(RELEASE, app.namespace, name))
+    return False
+
+
+def _archived_release(app: Session, archive: Archive, name: str) -> Release | None:
+    """If several have had that name: the last one that was verified somewhere, or else the last one."""
+
+    async def read() -> list[Release]:
+        digests = filter(None, map(digest_of_path, await archive.names(release_folder(app.namespace, name))))
+        files = [await read_pruned(archive, app.namespace, name, digest) for digest in digests]
+        return [each.release for each in files if each is not None and each.release is not None]
+
+    def precedence(release: Release) -> tuple[bool, float]:
+        created_at = release.metadata.creation_timestamp
+        return any(
+            each.verified_at for each in release.status.environments
+        ), created_at.timestamp() if created_at else 0
+
+    try:
+        return max(asyncio.run(read()), key=precedence, default=None)
+    except (PortError, ValueError) as error:
+        raise CliError(str(error)) from error
