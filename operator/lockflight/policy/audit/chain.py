@@ -194,16 +194,60 @@ def verify_records(
     chain, such as checkpoints. With ``partial``, archived records before an Imported one may be missing. No findings:
     the chain is intact.
     """
-    return tuple(_flaws(stack, records, after or genesis(stack), holds, partial=partial))
-
-
-def _flaws(
-    stack: str, records: Iterable[AuditRecord], start: Head, holds: Iterable[Head], *, partial: bool
-) -> Iterator[Finding]:
-    head, identities = start, set[bytes]()
-    missing = {expected_head: None for expected_head in holds if expected_head != start}
+    verifier = ChainVerifier(stack, holds, partial=partial)
     for record in records:
-        name, spec = record.metadata.name, record.spec
+        verifier.add(record)
+    return verifier.findings(after or genesis(stack))
+
+
+class ChainVerifier:
+    """The same as ``verify_records``, one record at a time. Only a later record may tell where the chain begins."""
+
+    def __init__(self, stack: str, holds: Iterable[Head] = (), *, partial: bool = False) -> None:
+        self._stack, self._is_partial = stack, partial
+        self._missing = dict.fromkeys(holds)
+        self._identities = set[bytes]()
+        self._first: AuditRecord | None = None
+        self._head: Head | None = None
+        self._findings: list[Finding] = []
+        """Without those that are about the content or the place of the first record."""
+
+    def add(self, record: AuditRecord) -> None:
+        """Take in the next record."""
+        spec = record.spec
+        if self._head is None:
+            self._first = record
+        else:
+            self._findings += self._flaws(record, self._head)
+        if spec.action is AuditAction.IMPORTED:
+            # In another cluster every decision is another one.
+            self._identities = set()
+        # As written: a version that could not read former spellings recorded such entries again in its own.
+        written = spec.dump()
+        entry_identity = _identity(spec.subject.uid, written["action"], written["key"])
+        if entry_identity in self._identities:
+            message = f"repeats {spec.action} of {spec.subject.kind} {spec.subject.name}"
+            self._findings.append(Finding(Flaw.REPEATED, record.metadata.name, message))
+        self._identities.add(entry_identity)
+        self._head = head_of(spec)
+        self._missing.pop(self._head, None)
+
+    def findings(self, start: Head, held_from: int = 0) -> tuple[Finding, ...]:
+        """The flaws of a chain that begins after ``start``. Holds before the number ``held_from`` are ignored."""
+        last = (self._head or start).sequence
+        cut_off = (
+            Finding(
+                Flaw.CUT_OFF,
+                record_name(self._stack, place.sequence),
+                f"the chain does not contain this record with hash {place.hash}; it ends with number {last}",
+            )
+            for place in self._missing
+            if place != start and place.sequence >= held_from
+        )
+        return *(self._flaws(self._first, start) if self._first else ()), *self._findings, *cut_off
+
+    def _flaws(self, record: AuditRecord, head: Head) -> Iterator[Finding]:
+        name, spec, stack = record.metadata.name, record.spec, self._stack
         if spec.stack != stack or name != record_name(spec.stack, spec.sequence):
             yield Finding(Flaw.MISNAMED, name, f"contains record number {spec.sequence} of {spec.stack}")
         actual = hash_of(spec)
@@ -211,10 +255,8 @@ def _flaws(
             yield Finding(
                 Flaw.EDITED, name, f"was modified: its content has the hash {actual}, recorded is {spec.hash}"
             )
-        if spec.action is AuditAction.IMPORTED:
-            # In another cluster every decision is another one.
-            identities = set()
-            head = (_imported(spec) if partial else None) or head
+        if spec.action is AuditAction.IMPORTED and self._is_partial:
+            head = _imported(spec) or head
         if spec.sequence > head.sequence + 1:
             yield Finding(
                 Flaw.GAP, name, f"records missing before it: {_range(stack, head.sequence + 1, spec.sequence - 1)}"
@@ -227,20 +269,6 @@ def _flaws(
             yield Finding(
                 Flaw.UNLINKED, name, f"refers to a previous record with hash {spec.previous}, but that has {head.hash}"
             )
-        # As written: a version that could not read former spellings recorded such entries again in its own.
-        written = spec.dump()
-        entry_identity = _identity(spec.subject.uid, written["action"], written["key"])
-        if entry_identity in identities:
-            yield Finding(Flaw.REPEATED, name, f"repeats {spec.action} of {spec.subject.kind} {spec.subject.name}")
-        identities.add(entry_identity)
-        head = head_of(spec)
-        missing.pop(head, None)
-    for place in missing:
-        yield Finding(
-            Flaw.CUT_OFF,
-            record_name(stack, place.sequence),
-            f"the chain does not contain this record with hash {place.hash}; it ends with number {head.sequence}",
-        )
 
 
 def _imported(spec: AuditRecordSpec) -> Head | None:
