@@ -44,7 +44,7 @@ class FolderArchive:
 
     async def names(self, folder: str, after: str = "") -> Sequence[str]:
         """The names that start with ``folder`` and follow ``after``, sorted. Raises PortError."""
-        return [name for name in await self._run_in_thread(self._names, folder) if name > after]
+        return await self._run_in_thread(self._names, folder, after)
 
     async def _run_in_thread(self, action: Callable[P, T], *arguments: P.args, **kwargs: P.kwargs) -> T:
         try:
@@ -71,17 +71,22 @@ class FolderArchive:
         except FileNotFoundError:
             return None
 
-    def _names(self, folder: str) -> list[str]:
+    def _names(self, folder: str, after: str) -> list[str]:
         directory = self._folder / folder
         if not self._folder.is_dir():
             raise FileNotFoundError(2, "the volume is not mounted")
         if not directory.is_dir():
             return []
-        return sorted(
-            path.relative_to(self._folder).as_posix()
-            for path in directory.rglob("*")
-            if path.is_file() and not path.name.startswith(".")
-        )
+        names: list[str] = []
+        for parent, _, files_there in os.walk(directory, onerror=_raise):
+            place = Path(parent).relative_to(self._folder).as_posix()
+            paths = (f"{place}/{name}".removeprefix("./") for name in files_there if not name.startswith("."))
+            names += (path for path in paths if path > after)
+        return sorted(names)
+
+
+def _raise(error: OSError) -> None:
+    raise error
 
 
 def _write(path: Path, content: bytes) -> None:

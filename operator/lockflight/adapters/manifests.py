@@ -7,7 +7,7 @@ from typing import Any
 from lockflight.adapters.api_client import MERGE_PATCH, AlreadyExistsError, KubeClient, path_of
 from lockflight.api.common import API_VERSION, GROUP, VERSION, Manifest
 from lockflight.api.kinds import BY_NAME
-from lockflight.policy.backup.format import Serialized
+from lockflight.policy.backup.serialized import Serialized
 from lockflight.ports.errors import GoneError
 
 
@@ -21,7 +21,7 @@ class KubeManifests:
         """All objects of a kind, read in pages."""
         manifests = Serialized()
         async for item in self._client.all_items(path_of("apis", GROUP, VERSION, BY_NAME[kind].plural)):
-            manifests.extend([{"apiVersion": API_VERSION, "kind": kind, **item}])
+            manifests.append({"apiVersion": API_VERSION, "kind": kind, **item})
         return manifests
 
     async def create(self, manifest: Manifest, *, dry_run: bool = False) -> Manifest | None:

@@ -1,70 +1,36 @@
-"""A backup as it is stored in the archive: all objects and the ends of all audit chains, signed by the operator."""
+"""A backup as it is stored in the archive: all objects and the ends of all audit chains, signed by the operator.
+
+It is a gzip file of several members. The first has two lines: the head as JSON, and its signature. Each further member
+is a page of objects, one in each line, and the head has their digest. In format v1, the objects are in the head.
+"""
 
 import base64
-import io
+import gzip
 import json
 import zlib
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from typing import Any, Final, overload
+from hashlib import sha256
+from itertools import accumulate, pairwise
+from typing import Any, Final
 
 from lockflight.api.common import Manifest
 from lockflight.policy.audit.chain import Head
+from lockflight.policy.backup.serialized import Page, compact
+from lockflight.policy.backup.serialized import Serialized as Serialized  # Released versions defined it here.
 
-FORMAT: Final = "lockflight.dev/backup/v1"
+FORMAT: Final = "lockflight.dev/backup/v2"
+_FIRST_FORMAT: Final = "lockflight.dev/backup/v1"
 FOLDER: Final = "backups/"
 SUFFIX: Final = ".json.gz"
 SNAPSHOT_PREFIX: Final = "snapshot-"
 """Begins the name of a backup that holds what was found in a snapshot of etcd."""
 MAX_BYTES: Final = 256 * 1024 * 1024
-"""Maximum size of an unpacked backup."""
-_SIGNATURE_BYTES: Final = 90
-"""Of the signature in Base64, and the ends of both lines."""
+"""Maximum size of a backup as it is stored, and of its head once that is unpacked."""
 _GZIP: Final = zlib.MAX_WBITS | 16
 DIGEST_KEY: Final = "secretsDigest"
 """Among the chart values of a backup: the key for digests of secret values."""
-
-
-class Serialized(Sequence[Manifest]):
-    """Objects that are kept as compressed JSON, and parsed on access. Those of a large hub would not fit otherwise."""
-
-    def __init__(self, manifests: Sequence[Manifest] = ()) -> None:
-        self._compressed: list[bytes] = []
-        self.extend(manifests)
-
-    @property
-    def texts(self) -> list[bytes]:
-        """The JSON of all objects at once."""
-        return list(self.each_text())
-
-    def each_text(self) -> Iterator[bytes]:
-        """The JSON of one object after the other."""
-        return map(zlib.decompress, self._compressed)
-
-    def extend(self, manifests: Sequence[Manifest]) -> None:
-        """Add objects at the end."""
-        if isinstance(manifests, Serialized):
-            self._compressed += manifests._compressed  # noqa: SLF001
-        else:
-            self._compressed += (zlib.compress(_compact(each), zlib.Z_BEST_SPEED) for each in manifests)
-
-    def __len__(self) -> int:
-        return len(self._compressed)
-
-    @overload
-    def __getitem__(self, index: int) -> Manifest: ...
-    @overload
-    def __getitem__(self, index: slice) -> Sequence[Manifest]: ...
-    def __getitem__(self, index: int | slice) -> Manifest | Sequence[Manifest]:
-        if isinstance(index, slice):
-            return [self[each] for each in range(len(self))[index]]
-        manifest: Manifest = json.loads(zlib.decompress(self._compressed[index]))
-        return manifest
-
-
-def _compact(data: Mapping[str, Any]) -> bytes:
-    return json.dumps(data, separators=(",", ":")).encode()
 
 
 class BackupError(ValueError):
@@ -112,8 +78,9 @@ def latest_backup(paths: Sequence[str]) -> str | None:
 
 
 def pack(backup: Backup, sign: Callable[[bytes], bytes]) -> bytes:
-    """Two lines, compressed: the content as JSON, and its signature. Raises BackupError if it is too large."""
-    head = _compact(
+    """The file, for which no object is unpacked. Raises BackupError if it is too large."""
+    pages = Serialized(backup.objects).pages()
+    head = compact(
         {
             "format": FORMAT,
             "name": backup.name,
@@ -124,28 +91,42 @@ def pack(backup: Backup, sign: Callable[[bytes], bytes]) -> bytes:
                 for stack, chain in sorted(backup.chains.items())
             ],
             "chartValues": dict(backup.chart_values),
+            "pages": [{"objects": page.objects, "bytes": len(page.packed), "sha256": _digest(page)} for page in pages],
         }
     )
-    # The signature covers the content as a whole, so that has to be in memory, but only once.
-    buffer = io.BytesIO()
-    buffer.write(head.removesuffix(b"}") + b',"objects":[')
-    for index, text in enumerate(Serialized(backup.objects).each_text()):
-        buffer.write(b"," + text if index else text)
-        if buffer.tell() > MAX_BYTES:
-            break
-    buffer.write(b"]}")
-    if buffer.tell() + _SIGNATURE_BYTES > MAX_BYTES:
-        msg = f"the objects take more than {MAX_BYTES >> 20} MiB: lower retention.objectDays in the operator's chart"
+    members = [gzip.compress(b"%s\n%s\n" % (head, base64.b64encode(sign(head))), mtime=0)]
+    members += (page.packed for page in pages)
+    if sum(map(len, members)) > MAX_BYTES:
+        msg = (
+            f"the compressed objects take more than {MAX_BYTES >> 20} MiB: set or lower retention.buildDays in the "
+            "operator's chart"
+        )
         raise BackupError(msg)
-    content, writer = buffer.getvalue(), zlib.compressobj(wbits=_GZIP)
-    return writer.compress(content) + writer.compress(b"\n" + base64.b64encode(sign(content)) + b"\n") + writer.flush()
+    return b"".join(members)
 
 
 def unpack(name: str, packed: bytes, is_signed: Callable[[bytes, bytes], bool]) -> Backup:
     """The backup with this name. Nothing is parsed before the signature is verified. Raises BackupError."""
+    head, rest = _verified_head(name, packed, is_signed)
+    data, objects = _read_head(head)
+    if data.get("format") not in (FORMAT, _FIRST_FORMAT):
+        msg = f"backup {name} has the format {data.get('format')}, but this operator reads {FORMAT}: upgrade it"
+        raise BackupError(msg)
+    if data["name"] != name:
+        msg = f"backup {name} is a copy of {data['name']}: restore that one"
+        raise BackupError(msg)
+    if data["format"] == FORMAT:
+        objects = _verified_objects(name, data["pages"], rest)
+    chains = {row["stack"]: ChainRange(row["first"], Head(row["sequence"], row["hash"])) for row in data["chains"]}
+    at = datetime.fromisoformat(data["at"])
+    return Backup(name, at, data["root"], chains, objects, data.get("chartValues", {}))
+
+
+def _verified_head(name: str, packed: bytes, is_signed: Callable[[bytes, bytes], bool]) -> tuple[str, bytes]:
+    """The head, and the members after it."""
     reader = zlib.decompressobj(wbits=_GZIP)
     try:
-        content, _, encoded = reader.decompress(packed, MAX_BYTES + 1).partition(b"\n")
+        head, _, encoded = reader.decompress(packed, MAX_BYTES + 1).partition(b"\n")
         signature = base64.b64decode(encoded) if reader.eof else None
     except (zlib.error, ValueError) as error:
         msg = f"backup {name} is damaged ({error}): restore an earlier one"
@@ -154,20 +135,36 @@ def unpack(name: str, packed: bytes, is_signed: Callable[[bytes, bytes], bool]) 
         cause = f"larger than {MAX_BYTES >> 20} MiB" if reader.unconsumed_tail else "truncated"
         msg = f"backup {name} is {cause}: restore an earlier one"
         raise BackupError(msg)
-    if not is_signed(content, signature):
+    if not is_signed(head, signature):
         msg = (
             f"the signature of backup {name} does not match the operator's key: it was edited, or made with another "
             "key. Give the operator the lost hub's Secret checkpoints.secretName or, if it had none, the key of its "
             "Secret lockflight-secrets-digest, with --set-file secretsDigest.key=FILE"
         )
         raise BackupError(msg)
-    data = json.loads(content)
-    if data.get("format") != FORMAT:
-        msg = f"backup {name} has the format {data.get('format')}, but this operator reads {FORMAT}: upgrade it"
+    return head.decode(), reader.unused_data
+
+
+def _read_head(head: str) -> tuple[dict[str, Any], Serialized]:
+    """The head without the objects of format v1, which are parsed one at a time: at once, they would not fit."""
+    key, objects, decoder = '"objects":[', Serialized(), json.JSONDecoder()
+    if (start := head.find(key)) < 0:
+        return json.loads(head), objects
+    position = start = start + len(key)
+    while head[position] != "]":
+        manifest, position = decoder.raw_decode(head, position + (head[position] == ","))
+        objects.append(manifest)
+    return json.loads(head[:start] + head[position:]), objects
+
+
+def _verified_objects(name: str, rows: Sequence[Mapping[str, Any]], packed: bytes) -> Serialized:
+    ends = list(accumulate((row["bytes"] for row in rows), initial=0))
+    pages = [Page(row["objects"], packed[start:end]) for row, (start, end) in zip(rows, pairwise(ends), strict=True)]
+    if list(map(_digest, pages)) != [row["sha256"] for row in rows]:
+        msg = f"backup {name} is truncated, or it was edited: its objects are not the signed ones. Restore another one"
         raise BackupError(msg)
-    if data["name"] != name:
-        msg = f"backup {name} is a copy of {data['name']}: restore that one"
-        raise BackupError(msg)
-    chains = {row["stack"]: ChainRange(row["first"], Head(row["sequence"], row["hash"])) for row in data["chains"]}
-    at = datetime.fromisoformat(data["at"])
-    return Backup(name, at, data["root"], chains, data["objects"], data.get("chartValues", {}))
+    return Serialized.of_pages(pages)
+
+
+def _digest(page: Page) -> str:
+    return sha256(page.packed).hexdigest()

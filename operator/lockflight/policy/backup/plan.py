@@ -4,9 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any, Final, cast
-
-from pydantic import ValidationError
+from typing import Any, Final
 
 from lockflight.api.address import cluster_of
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
@@ -14,21 +12,24 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import API_VERSION, CREATOR_ANNOTATION, EDITORS_ANNOTATION, Decision, Manifest, Meta
 from lockflight.api.environment import Environment, UnknownTarget
 from lockflight.api.governance import LONGEST
-from lockflight.api.kinds import BY_NAME, Living
+from lockflight.api.kinds import Living
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Passage, Release
 from lockflight.api.restored import Origin
 from lockflight.policy.approvals.lasting import digest_subject, recorded_failures, recorded_hold, with_earlier_failures
 from lockflight.policy.audit.chain import DELETED_RULE_KEY, RULE_KINDS, rule_spec
 from lockflight.policy.backup.format import Backup, BackupError
+from lockflight.policy.backup.objects import ManifestsByKey
+from lockflight.policy.backup.objects import ObjectKey as ObjectKey  # Released versions defined these here.
+from lockflight.policy.backup.objects import object_key as object_key
+from lockflight.policy.backup.objects import parse as parse
 from lockflight.policy.backup.proof import EFFECTS, Effect, Trail, describe
+from lockflight.policy.backup.serialized import Serialized
 from lockflight.policy.scans.keeping import after_restore
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import Revision, short_digest
 from lockflight.policy.terms.progress import promoted_application
 
-ObjectKey = tuple[str, str, str]
-"""Kind, namespace, and name."""
 Target = tuple[str, str, str]
 """Stack, environment, and application."""
 
@@ -69,7 +70,7 @@ class Survey:
 class RestorePlan:
     """What a restore writes."""
 
-    objects: list[dict[str, Any]] = field(default_factory=list)
+    objects: Serialized = field(default_factory=Serialized)
     """With their origin, status, and generation."""
     removals: list[ObjectKey] = field(default_factory=list)
     """Objects in the cluster that are outdated."""
@@ -78,22 +79,9 @@ class RestorePlan:
     """By stack: namespace and name of the Helm releases that were lost with the hub."""
 
 
-def object_key(manifest: Manifest) -> ObjectKey:
-    """Kind, namespace, and name of an object."""
-    return manifest["kind"], manifest["metadata"]["namespace"], manifest["metadata"]["name"]
-
-
 def object_name(key: ObjectKey) -> str:
     """An object in a message."""
     return f"{key[0]} {key[1]}/{key[2]}"
-
-
-def parse(manifest: Manifest) -> Living | None:
-    """The object; None if it cannot be read."""
-    try:
-        return cast("Living", BY_NAME[manifest["kind"]].model.model_validate(manifest))
-    except (ValidationError, KeyError):
-        return None
 
 
 def plan_restore(backup: Backup, trail: Trail, existing: Sequence[Manifest], survey: Survey) -> RestorePlan:
@@ -104,9 +92,7 @@ def plan_restore(backup: Backup, trail: Trail, existing: Sequence[Manifest], sur
 class _Planner:
     def __init__(self, backup: Backup, trail: Trail, existing: Sequence[Manifest], survey: Survey) -> None:
         self._backup, self._trail, self._lost = backup, trail, survey.lost
-        self._existing = {object_key(manifest): manifest for manifest in existing}
-        self._manifests = {object_key(manifest): manifest for manifest in backup.objects}
-        self._objects = {key: obj for key, manifest in self._manifests.items() if (obj := parse(manifest))}
+        self._existing, self._manifests = ManifestsByKey(existing), ManifestsByKey(backup.objects)
         self._plan = RestorePlan(notes=list(survey.notes))
         self._problems: list[str] = []
         self._untracked = {*survey.lost, *_deployed_later(trail)}
@@ -123,19 +109,19 @@ class _Planner:
             if EFFECTS.get(spec.action) is Effect.RESTRICTS
         }
         """The last record of each hold that was set or ended after the backup, and of evidence that failed."""
+        self._promotions: dict[str, tuple[str, str, str]] = {}
+        """By UID: stack, release, and environment."""
         self._unsettled = self._unsettled_promotions()
         """By stack, release, and environment: why it is not known how its promotion there ended."""
         self._unrecorded: set[tuple[str, str, str]] = set()
         """Stack, release, and environment of deployments that only the target cluster shows."""
         for (stack, environment), revisions in survey.revisions.items():
             self._find_unrecorded(stack, environment, revisions)
-        self._left_out = {
-            obj.metadata.uid for obj in self._objects.values() if isinstance(obj, Promotion) and self._reason(obj)
-        }
+        self._left_out = {uid for uid, place in self._promotions.items() if place in self._unsettled}
 
     def run(self) -> RestorePlan:
         for key in sorted(self._manifests.keys() | self._versions.keys()):
-            obj = self._objects.get(key)
+            obj = parse(self._manifests[key]) if key in self._manifests else None
             if obj is None and key in self._manifests:
                 self._unreadable(key)
             elif key[0] in _RESTRICTING:
@@ -143,7 +129,7 @@ class _Planner:
             elif obj is None:
                 self._note(key, "is not restored, because it was created after the backup")
             elif objection := self._objection(obj):
-                self._leave_out(key, objection)
+                self._leave_out(key, obj, objection)
             else:
                 self._restore(key, obj)
         self._note_later_objects()
@@ -163,8 +149,9 @@ class _Planner:
             if spec.subject.kind == "Promotion" and "release" in spec.facts:
                 place = (spec.stack, spec.facts["release"], spec.facts["environment"])
                 unsettled.setdefault(place, f"a promotion went on after the backup ({describe(spec)})")
-        for obj in self._objects.values():
+        for obj in map(parse, self._backup.objects):
             if isinstance(obj, Promotion):
+                self._promotions[obj.metadata.uid] = _place(obj)
                 is_under_way = obj.status.execution is not None and not (obj.status.phase or Phase.WAITING).final
                 objection = self._trail.objection(obj)
                 if objection is None and is_under_way and _target(obj) in self._untracked:
@@ -180,14 +167,14 @@ class _Planner:
 
     def _find_unrecorded(self, stack: str, environment: str, revisions: Sequence[Revision]) -> None:
         """Labels prove nothing, so like later records, they only take something away."""
-        here = [obj for obj in self._objects.values() if obj.metadata.namespace == stack]
-        releases = [obj for obj in here if isinstance(obj, Release)]
-        known = {row.promotion_uid for obj in here if isinstance(obj, Environment) for row in obj.status.targets}
+        environments = (obj for obj in self._manifests.parsed("Environment", stack) if isinstance(obj, Environment))
+        known = {row.promotion_uid for obj in environments for row in obj.status.targets}
         newest = {each.helm_release: each for each in sorted(revisions, key=lambda each: each.revision)}
         for revision in newest.values():
             uid = revision.promotion_uid
-            if not uid or uid in known or self._trail.applied(uid) or uid in self._trail.later_by_uid:
+            if not uid or uid in known or uid in self._trail.started or uid in self._trail.later_by_uid:
                 continue
+            releases = [obj for obj in self._manifests.parsed("Release", stack) if isinstance(obj, Release)]
             where = f"revision {revision.revision} of {revision.helm_release} in {environment}"
             self._plan.notes.append(
                 Note(stack, f"Helm has {where} of stack {stack}, but the archive has no record of it")
@@ -396,11 +383,11 @@ class _Planner:
             self._problems.append(f"{object_name(key)} in the backup cannot be read: create it as it should be")
         self._note(key, "is not restored, because it cannot be read")
 
-    def _leave_out(self, key: ObjectKey, reason: str) -> None:
+    def _leave_out(self, key: ObjectKey, obj: Living, reason: str) -> None:
         self._note(key, f"is not restored: {reason}")
         existing = self._existing.get(key)
         found = parse(existing) if existing is not None else None
-        if found is not None and found.metadata.uid == self._objects[key].metadata.uid:
+        if found is not None and found.metadata.uid == obj.metadata.uid:
             self._plan.removals.append(key)
 
     def _note_later_objects(self) -> None:

@@ -16,13 +16,15 @@ from typing import Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, record_name
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import Manifest
 from lockflight.api.history import EventType
 from lockflight.api.in_force import InForce
 from lockflight.api.kinds import AnyObject, Living, Rule
 from lockflight.api.promotion import Promotion
-from lockflight.api.release import Passage
-from lockflight.policy.audit.chain import STAYS_IN_FORCE, AuditEntry, identity, verify_records
+from lockflight.api.release import Passage, Release
+from lockflight.policy.audit.chain import STAYS_IN_FORCE, AuditEntry, ChainVerifier, genesis, identity
 from lockflight.policy.backup.format import Backup, BackupError
+from lockflight.policy.backup.objects import parse
 from lockflight.policy.records import change_entries, promotion_entries, rule_entries
 
 _DECISIVE_FACTS: Final = (
@@ -38,6 +40,8 @@ _DECISIVE_FACTS: Final = (
     "revertDrift",
 )
 """What a person's entry and its record must agree on, besides the author."""
+_PROVING_FACTS: Final = (*_DECISIVE_FACTS, "phase", "application", "environment", "releaseDigest")
+"""All that is kept of a signed record."""
 
 
 class Effect(Enum):
@@ -103,7 +107,7 @@ EFFECTS: Final[Mapping[AuditAction, Effect]] = {
 
 @dataclass(slots=True)
 class Trail:
-    """The archived records, divided at the time of a backup."""
+    """The archived records, divided at the time of a backup. Of the signed ones, only what its objects need."""
 
     signed: dict[bytes, AuditRecordSpec] = field(default_factory=dict)
     """By identity."""
@@ -114,6 +118,8 @@ class Trail:
     """Later records about an object, and about deployments that used it."""
     starts: dict[str, AuditRecordSpec] = field(default_factory=dict)
     """The first signed record Applied of each promotion, by UID. Its key may name a cluster."""
+    started: set[str] = field(default_factory=set)
+    """The UIDs of all promotions with such a record, including those that the backup does not refer to."""
 
     def objection(self, obj: Living) -> str | None:
         """Why the decisions in an object cannot be taken as they are; None if they can."""
@@ -155,29 +161,72 @@ class Trail:
 
 def divide(backup: Backup, archived: Mapping[str, Sequence[AuditRecord]]) -> Trail:
     """Verify that the archive has the chains that the backup names, and divide them. Raises BackupError."""
-    trail = Trail()
-    for stack, chain in sorted(backup.chains.items()):
-        findings = verify_records(stack, archived.get(stack, ()), holds=[chain.head])
-        if findings:
-            msg = (
-                f"the archive does not have the audit trail that backup {backup.name} belongs to: {findings[0].flaw}: "
-                f"{findings[0].record}: {findings[0].message}. Give the operator the complete archive of the lost hub"
-            )
-            raise BackupError(msg)
+    divider = TrailDivider(backup)
     for stack, records in sorted(archived.items()):
-        signed_up_to = backup.chains[stack].head.sequence if stack in backup.chains else 0
-        for spec in (record.spec for record in records):
-            if spec.sequence > signed_up_to:
-                trail.later.append(spec)
-                for uid in _concerned(spec):
-                    trail.later_by_uid[uid].append(spec)
-                continue
-            trail.signed[identity(spec.subject.uid, spec.action, spec.key)] = spec
-            if spec.action is AuditAction.APPLIED:
-                trail.starts.setdefault(spec.subject.uid, spec)
-            if spec.action is AuditAction.FINISHED and spec.facts.get("phase") == "Succeeded":
-                trail.passed.add((stack, spec.facts.get("environment"), spec.facts.get("releaseDigest")))
-    return trail
+        for record in records:
+            divider.add(stack, record)
+    return divider.trail()
+
+
+class TrailDivider:
+    """The same as ``divide``, one record at a time: years of them do not fit into memory."""
+
+    def __init__(self, backup: Backup) -> None:
+        self._backup, self._trail = backup, Trail()
+        self._verifiers = {stack: ChainVerifier(stack, [chain.head]) for stack, chain in backup.chains.items()}
+        self._needed = {each for manifest in backup.objects for each in _references(manifest)}
+
+    def add(self, stack: str, record: AuditRecord) -> None:
+        """Take in the next record of a stack."""
+        spec, chain = record.spec, self._backup.chains.get(stack)
+        if chain is not None:
+            self._verifiers[stack].add(record)
+        if chain is not None and spec.sequence <= chain.head.sequence:
+            self._add_signed(stack, spec)
+            return
+        self._trail.later.append(spec)
+        for uid in _concerned(spec):
+            self._trail.later_by_uid[uid].append(spec)
+
+    def trail(self) -> Trail:
+        """The result, after the last record. Raises BackupError."""
+        for stack, verifier in sorted(self._verifiers.items()):
+            if findings := verifier.findings(genesis(stack)):
+                msg = (
+                    f"the archive does not have the audit trail that backup {self._backup.name} belongs to: "
+                    f"{findings[0].flaw}: {findings[0].record}: {findings[0].message}. Give the operator the complete "
+                    "archive of the lost hub"
+                )
+                raise BackupError(msg)
+        return self._trail
+
+    def _add_signed(self, stack: str, spec: AuditRecordSpec) -> None:
+        trail, uid, facts = self._trail, spec.subject.uid, spec.facts
+        if (entry := identity(uid, spec.action, spec.key)) in self._needed:
+            trail.signed[entry] = _as_proof(spec)
+        if spec.action is AuditAction.APPLIED:
+            trail.started.add(uid)
+            if uid in self._needed and uid not in trail.starts:
+                trail.starts[uid] = _as_proof(spec)
+        has_passed = spec.action is AuditAction.FINISHED and facts.get("phase") == "Succeeded"
+        if has_passed and facts.get("releaseDigest") in self._needed:
+            trail.passed.add((stack, facts.get("environment"), facts.get("releaseDigest")))
+
+
+def _references(manifest: Manifest) -> Iterator[str | bytes]:
+    """What a restore of the object looks up: identities of entries, UIDs of promotions, and digests of releases."""
+    obj = parse(manifest)
+    yield (manifest.get("restored") or manifest["metadata"]).get("uid", "")
+    if obj is not None:
+        yield from (entry.id for entry in _decisions(obj))
+    if isinstance(obj, Release):
+        for passage in (*obj.status.environments, *(each.as_passage() for each in obj.status.earlier_passages or ())):
+            yield from (passage.promotion_uid, passage.digest)
+
+
+def _as_proof(spec: AuditRecordSpec) -> AuditRecordSpec:
+    facts = {name: spec.facts[name] for name in _PROVING_FACTS if name in spec.facts}
+    return spec.with_fields(facts=facts, previous="", hash="")
 
 
 def revived(objects: Iterable[AnyObject], later: Iterable[AuditRecordSpec]) -> str | None:

@@ -3,14 +3,18 @@
 Until a stack has its records again, the operator refuses to add one, so nothing can be deployed there.
 """
 
+import asyncio
+from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, Self
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditSubject
 from lockflight.api.common import Manifest
+from lockflight.policy.audit.archive import legal_hold_of
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.backup.format import SNAPSHOT_PREFIX, Backup, BackupError
+from lockflight.policy.backup.objects import ManifestsByKey
 from lockflight.policy.backup.orders import LATEST, SNAPSHOT, Order
 from lockflight.policy.backup.plan import (
     ObjectKey,
@@ -19,7 +23,8 @@ from lockflight.policy.backup.plan import (
     object_name,
     plan_restore,
 )
-from lockflight.policy.backup.proof import Trail, divide
+from lockflight.policy.backup.proof import Trail, TrailDivider
+from lockflight.policy.backup.serialized import Serialized
 from lockflight.ports.audit import Span
 from lockflight.ports.errors import RefusedError
 from lockflight.workflow.audit.trail import AuditTrail, record_manifest
@@ -51,13 +56,14 @@ class Restore:
     @classmethod
     async def prepare(cls, deps: Deps, store: BackupStore, order: Order, unfinished: str) -> Self:
         """Check the backup against the archive and the cluster. ``unfinished`` is a partly restored backup."""
-        spans = await _trail(deps).spans()
+        in_cluster = _trail(deps)
+        spans = await in_cluster.spans()
         backup = await _backup(store, order, unfinished, spans)
         root = deps.options.root_namespace
         if backup.root != root:
             msg = f"backup {backup.name} is of an operator in namespace {backup.root}: install the operator there"
             raise BackupError(msg)
-        if not unfinished and await _trail(deps).sealed(root, await _hub_uid(store), AuditAction.RESTORED, backup.name):
+        if not unfinished and await in_cluster.sealed(root, await _hub_uid(store), AuditAction.RESTORED, backup.name):
             raise AlreadyRestoredError(backup.name)
         if not unfinished and order.backup != SNAPSHOT and (stacks := sorted(spans.keys() & backup.chains.keys())):
             msg = (
@@ -65,17 +71,10 @@ class Restore:
                 "from a snapshot, run lockflight restore --snapshot"
             )
             raise BackupError(msg)
-        archived = await store.records()
-        trail = divide(backup, archived)
+        trail, holds, missing = await _read_archive(store, backup, spans)
         existing = await store.objects()
-        plan = await _plan(store, backup, trail, archived, existing)
-        missing = [
-            record
-            for stack, records in sorted(archived.items())
-            for record in records[_first_missing(stack, backup, spans) - 1 :]
-        ]
-        by_key = {object_key(manifest): manifest for manifest in existing}
-        restore = cls(deps, store, order, backup, plan, by_key, missing)
+        plan = await _plan(store, backup, trail, holds, existing)
+        restore = cls(deps, store, order, backup, plan, ManifestsByKey(existing), missing)
         await restore._check_accepted()
         if order.backup == SNAPSHOT and not unfinished and not order.dry_run:
             await store.save(backup)
@@ -95,8 +94,9 @@ class Restore:
         for record in self.records:
             await self.deps.hub.create(record_manifest(record.spec, self.backup.root))
         trail, hub_uid = _trail(self.deps), await _hub_uid(self.store)
+        counts = Counter(manifest["metadata"]["namespace"] for manifest in self.plan.objects)
         for stack in sorted({self.backup.root, *self.backup.chains, *(note.stack for note in self.plan.notes)}):
-            await trail.seal(stack, self._entry(stack, hub_uid))
+            await trail.seal(stack, self._entry(stack, hub_uid, counts[stack]))
 
     async def _check_accepted(self) -> None:
         """Raise BackupError if the API server would refuse an object."""
@@ -128,12 +128,12 @@ class Restore:
             # Otherwise Helm and GitOps tools would conflict with the operator when they change the spec.
             await manifests.patch(wanted, {"metadata": {"managedFields": managers}})
 
-    def _entry(self, stack: str, hub_uid: str) -> AuditEntry:
+    def _entry(self, stack: str, hub_uid: str, objects: int) -> AuditEntry:
         chain = self.backup.chains.get(stack)
         facts: dict[str, Any] = {
             "backup": self.backup.name,
             "signedUpTo": chain.head.sequence if chain else 0,
-            "objects": sum(manifest["metadata"]["namespace"] == stack for manifest in self.plan.objects),
+            "objects": objects,
             "notes": [note.text for note in self.plan.notes if note.stack == stack][:_MAX_RECORDED_NOTES],
             "lost": self.plan.lost.get(stack, []),
         }
@@ -164,6 +164,36 @@ async def _backup(store: BackupStore, order: Order, unfinished: str, spans: Mapp
     return await store.load(unfinished)
 
 
+async def _read_archive(
+    store: BackupStore, backup: Backup, spans: Mapping[str, Span]
+) -> tuple[Trail, Mapping[str, Sequence[AuditRecord]], Sequence[AuditRecord]]:
+    """The verified trail, its records of legal holds by stack, and the records that the cluster lacks."""
+    # In a thread, because the liveness probe needs the event loop.
+    divider = await asyncio.to_thread(TrailDivider, backup)
+    holds, missing = defaultdict[str, list[AuditRecord]](list), Serialized()
+    async for stack, record in store.each_record():
+        divider.add(stack, record)
+        if legal_hold_of(record.spec) is not None:
+            holds[stack].append(record)
+        if record.spec.sequence >= _first_missing(stack, backup, spans):
+            missing.append(record.dump())
+    return divider.trail(), holds, _Records(missing)
+
+
+@dataclass(frozen=True, slots=True)
+class _Records(Sequence[AuditRecord]):
+    """Records that are parsed on access."""
+
+    _manifests: Sequence[Manifest]
+
+    def __len__(self) -> int:
+        return len(self._manifests)
+
+    def __getitem__(self, index: Any) -> Any:
+        found = self._manifests[index]
+        return _Records(found) if isinstance(index, slice) else AuditRecord.model_validate(found)
+
+
 def _first_missing(stack: str, backup: Backup, spans: Mapping[str, Span]) -> int:
     if stack in spans:
         return spans[stack].head.sequence + 1
@@ -174,7 +204,7 @@ async def _plan(
     store: BackupStore,
     backup: Backup,
     trail: Trail,
-    archived: Mapping[str, Sequence[AuditRecord]],
+    holds: Mapping[str, Sequence[AuditRecord]],
     existing: Sequence[Manifest],
 ) -> RestorePlan:
     """Raises BackupError with everything that is in the way or lacking, so that one attempt shows it all."""
@@ -182,12 +212,12 @@ async def _plan(
     if absent := await missing_stacks(store, backup):
         names = ", ".join(absent)
         problems.append(f"these stacks are missing: {names}. Install the chart lockflight-stack for each, as it was")
-    problems += await lost_legal_holds(store.deps, backup, archived)
+    problems += await lost_legal_holds(store.deps, backup, holds)
     survey = await survey_targets(store.deps, backup, absent)
     problems += survey.problems
     survey.notes += await lacking(store, backup, absent)
     try:
-        plan = plan_restore(backup, trail, existing, survey)
+        plan = await asyncio.to_thread(plan_restore, backup, trail, existing, survey)
     except BackupError as error:
         problems.append(str(error))
     else:

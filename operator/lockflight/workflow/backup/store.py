@@ -5,7 +5,8 @@ anyway. A key in the archive would let whoever writes there forge approvals.
 """
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections import Counter
+from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Final
@@ -27,7 +28,6 @@ from lockflight.policy.backup.format import (
     Backup,
     BackupError,
     ChainRange,
-    Serialized,
     backup_name,
     backup_path,
     latest_backup,
@@ -35,6 +35,7 @@ from lockflight.policy.backup.format import (
     unpack,
 )
 from lockflight.policy.backup.orders import LATEST
+from lockflight.policy.backup.serialized import Serialized
 from lockflight.ports.audit import Archive, ChainStore, Span, read_archive, stacks_in_archive
 from lockflight.ports.backup import Manifests, SigningKey
 from lockflight.workflow.audit.reading import stream_records
@@ -138,14 +139,21 @@ class BackupStore:
         return await asyncio.to_thread(unpack, name, packed, self.key.is_signed)
 
     async def records(self) -> Mapping[str, Sequence[AuditRecord]]:
-        """All records by stack: those in the archive, followed by later ones in the cluster."""
-        chains = {
-            stack: [read_record(path, content) async for path, content in read_archive(self.archive, stack)]
-            for stack in await stacks_in_archive(self.archive)
-        }
+        """The same as ``each_record`` at once, by stack."""
+        chains: dict[str, list[AuditRecord]] = {}
+        async for stack, record in self.each_record():
+            chains.setdefault(stack, []).append(record)
+        return chains
+
+    async def each_record(self) -> AsyncIterator[tuple[str, AuditRecord]]:
+        """Each record with the stack in whose chain it is: those in the archive, then later ones in the cluster."""
+        counts = Counter[str]()
+        for stack in await stacks_in_archive(self.archive):
+            async for path, content in read_archive(self.archive, stack):
+                counts[stack] += 1
+                yield stack, read_record(path, content)
         # A snapshot of etcd can have records that were not archived yet.
         async for record in stream_records(self.deps.hub, self.deps.options.root_namespace):
-            chain = chains.setdefault(record.spec.stack, [])
-            if record.spec.sequence > len(chain):
-                chain.append(record)
-        return chains
+            if record.spec.sequence > counts[record.spec.stack]:
+                counts[record.spec.stack] += 1
+                yield record.spec.stack, record

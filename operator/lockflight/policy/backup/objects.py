@@ -1,0 +1,50 @@
+"""The objects of a backup by their keys. None of them stays in memory."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import cast
+
+from pydantic import ValidationError
+
+from lockflight.api.common import Manifest
+from lockflight.api.kinds import BY_NAME, Living
+
+ObjectKey = tuple[str, str, str]
+"""Kind, namespace, and name."""
+
+
+def object_key(manifest: Manifest) -> ObjectKey:
+    """Kind, namespace, and name of an object."""
+    return manifest["kind"], manifest["metadata"]["namespace"], manifest["metadata"]["name"]
+
+
+def parse(manifest: Manifest) -> Living | None:
+    """The object; None if it cannot be read."""
+    try:
+        return cast("Living", BY_NAME[manifest["kind"]].model.model_validate(manifest))
+    except (ValidationError, KeyError):
+        return None
+
+
+class ManifestsByKey(Mapping[ObjectKey, Manifest]):
+    """Keeps only the place of each."""
+
+    def __init__(self, manifests: Sequence[Manifest]) -> None:
+        self._manifests = manifests
+        self._places = {object_key(manifest): place for place, manifest in enumerate(manifests)}
+
+    def __getitem__(self, key: ObjectKey) -> Manifest:
+        return self._manifests[self._places[key]]
+
+    def __contains__(self, key: object) -> bool:
+        return key in self._places
+
+    def __iter__(self) -> Iterator[ObjectKey]:
+        return iter(self._places)
+
+    def __len__(self) -> int:
+        return len(self._places)
+
+    def parsed(self, kind: str, namespace: str | None = None) -> Iterator[Living]:
+        """The objects of a kind that can be read."""
+        keys = (key for key in self._places if key[0] == kind and namespace in (None, key[1]))
+        return filter(None, (parse(self[key]) for key in keys))
