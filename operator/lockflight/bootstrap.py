@@ -46,7 +46,7 @@ from lockflight.handlers import kopf_runtime, watch
 from lockflight.handlers.controller import Enqueuer, reconcile
 from lockflight.handlers.health import Http, Vitals
 from lockflight.handlers.kopf_runtime import Watches
-from lockflight.handlers.priority import RESTING, rank
+from lockflight.handlers.priority import RESTING, rank, stacks_in_order
 from lockflight.handlers.watch import Intake, Resync
 from lockflight.policy.analysis.servers import DEFAULT_DELAY, describe_servers
 from lockflight.policy.backup.format import DIGEST_KEY
@@ -256,14 +256,18 @@ async def operator(
             group=lambda key: key.namespace,
             order=partial(rank, deps),
             background=RESTING,
+            # Such a stack would only occupy workers.
+            is_blocked=lambda stack: trail.is_being_read(str(stack)),
         )
+        trail.needed_first, trail.on_read = partial(stacks_in_order, deps), queue.look_again
         deps.free_worker = queue.free_worker
         stack.push_async_callback(deps.lookups.close)
         intake = Intake(store, partial(_report_unreadable, deps))
         cluster.on_unreadable = intake.on_update
         admission_changed = asyncio.Event()
         enqueuer = Enqueuer(deps, queue)
-        lists = Resync(KubeListing(client), intake, machine, metrics)
+        listing = KubeListing(client)
+        lists = Resync(listing, intake, machine, metrics)
         vitals = Vitals(
             lists, queue, store, metrics, longest_silence=timedelta(seconds=3 * settings.resync_seconds + 60)
         )
@@ -284,7 +288,8 @@ async def operator(
             store=store,
             enqueuer=enqueuer,
             watches=Watches(
-                watch.registry(intake, lists.mark_current, admission_changed.set), kopf_runtime.kopf_settings()
+                watch.registry(intake, lists.mark_current, admission_changed.set, listing.listed_at),
+                kopf_runtime.kopf_settings(),
             ),
             leader=leader,
             queue=queue,

@@ -24,7 +24,7 @@ log = structlog.get_logger()
 # Kubernetes.
 _WORK_GRACE = timedelta(seconds=22)
 _WATCH_GRACE = 5.0
-# Watches start with a list of their own, so an earlier comparison would only find changes they are about to report.
+# A watch that cannot begin where the first list ended lists again, and so misses what was deleted in between.
 _FIRST_RESYNC = 30.0
 _AUDIT_RETRY = timedelta(seconds=10)
 

@@ -118,6 +118,7 @@ class WorkQueue(Generic[K]):
     Keys with the lowest number in ``order`` come first. Keys of one ``group`` take turns with those of other groups and
     never use more than half of the workers. By default, each key is a group of its own. Keys with the number
     ``background`` are processed one at a time, so that they take little of the event loop from work that has begun.
+    A group that ``is_blocked`` gets no worker, until :meth:`look_again` is called.
 
     ``work`` processes a key once and returns when to do it again, or None. Any exception is a bug: it is passed to
     ``failed`` with the delay before the next attempt. The delay starts at one second and doubles up to five minutes. It
@@ -135,6 +136,7 @@ class WorkQueue(Generic[K]):
         group: Callable[[K], Hashable] = lambda key: key,
         order: Callable[[K], int] = lambda _: 0,
         background: int | None = None,
+        is_blocked: Callable[[Hashable], bool] = lambda _: False,
     ) -> None:
         self._work = work
         self._clock = clock
@@ -144,6 +146,7 @@ class WorkQueue(Generic[K]):
         self._group = group
         self._order = order
         self._background = background
+        self._is_blocked = is_blocked
         self._in_background: K | None = None
         self._ready: defaultdict[int, FairQueue[K]] = defaultdict(FairQueue)
         self._ranks: dict[K, int] = {}
@@ -203,6 +206,10 @@ class WorkQueue(Generic[K]):
         self._stop_working(cast("K", _CURRENT.get()))
         self._changed.set()
 
+    def look_again(self) -> None:
+        """A group may no longer be blocked."""
+        self._changed.set()
+
     async def run(self) -> None:
         """Process keys until canceled or stopped."""
         while not self._stopping:
@@ -248,8 +255,8 @@ class WorkQueue(Generic[K]):
             self._running[key] = asyncio.create_task(self._process(key), name=f"process {key}")
 
     def _may_start(self, group: Hashable) -> bool:
-        """Whether the group is below its share of workers, so that one is always free for others."""
-        return self._busy[group] < max(1, self._concurrency // 2)
+        """Whether the group is below its share of workers, so that one is always free for others, and not blocked."""
+        return self._busy[group] < max(1, self._concurrency // 2) and not self._is_blocked(group)
 
     async def _pause(self) -> None:
         if not self._heap:

@@ -153,9 +153,10 @@ class FakeCluster:
 
     async def stream(self, kind: str, namespace: str | None = None, selector: str = "") -> AsyncIterator[AnyObject]:
         self._check_request("list", kind, namespace or "", "")
-        key, _, value = selector.partition("=")
+        key, is_negated, values = selector.removesuffix(")").partition(" notin (")
+        key, _, values = (key, "", values) if is_negated else selector.partition("=")
         for (_, where, _), raw in sorted(item for item in self._objects.items() if item[0][0] == kind):
-            if selector and (raw["metadata"].get("labels") or {}).get(key) != value:
+            if selector and ((raw["metadata"].get("labels") or {}).get(key) in values.split(",")) == bool(is_negated):
                 continue
             if namespace in (None, where):
                 try:

@@ -1,5 +1,7 @@
 """A long audit trail is never in the operator's memory at once."""
 
+import asyncio
+import gzip
 import tracemalloc
 import weakref
 from collections.abc import AsyncIterator
@@ -10,11 +12,13 @@ import pytest
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditSubject
 from lockflight.api.kinds import AnyObject
 from lockflight.policy.audit.chain import AuditEntry
-from lockflight.policy.backup.format import Backup, Serialized, pack, unpack
+from lockflight.policy.backup.format import Backup, ChainRange, pack, unpack
+from lockflight.policy.backup.proof import divide
 from lockflight.workflow.audit import archive
 from lockflight.workflow.audit.helm_comparison import RecordComparer
 from tests.fakes.manifests import FakeKey
 from tests.unit.policy.builders import NOW, release
+from tests.waiting import MAX_WAIT
 from tests.workflow.test_archiving import STACK, Kept
 from tests.workflow.world import ROOT
 
@@ -65,6 +69,35 @@ async def test_the_start_continues_chains_whose_names_interleave(long: LongTrail
     assert 0 < long.most_held <= FEW
 
 
+async def test_the_chain_that_is_needed_first_is_continued_while_the_others_are_read(
+    long: LongTrail, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    subject = AuditSubject(kind="Promotion", namespace="urgent", name="p", uid="uid-p")
+    await long.trail.seal("urgent", AuditEntry(AuditAction.APPLIED, subject))
+    stream, goes_on, listed = long.world.cluster.stream, asyncio.Event(), list[str]()
+
+    async def slow(*args: Any) -> AsyncIterator[AnyObject]:
+        async for record in stream(*args):
+            if record.metadata.name.startswith(STACK):
+                await goes_on.wait()
+            listed.append(record.metadata.name)
+            yield record
+
+    monkeypatch.setattr(long.world.cluster, "stream", slow)
+    long.restart()
+    long.trail.needed_first = lambda: ["urgent"]
+    spans = asyncio.create_task(long.trail.spans())
+
+    async with asyncio.timeout(MAX_WAIT):
+        await asyncio.create_task(long.trail.seal("urgent", AuditEntry(AuditAction.FINISHED, subject)))
+
+    assert (long.trail.is_being_read("urgent"), long.trail.is_being_read(STACK)) == (False, True)
+    goes_on.set()
+    assert {stack: span.head.sequence for stack, span in (await spans).items()} == {"urgent": 2, STACK: 2 * PROMOTIONS}
+    assert len(listed) == 1 + 2 * PROMOTIONS
+    assert not long.trail.is_being_read("a new stack")
+
+
 async def test_a_comparison_forgets_the_records_of_finished_promotions(long: LongTrail) -> None:
     await RecordComparer(long.world.process.deps, long.trail).compare(STACK)
 
@@ -100,15 +133,25 @@ async def test_archiving_lists_only_the_stack_whose_records_leave(long: LongTrai
     assert long.most_held == 2 * PROMOTIONS
 
 
-def test_a_backup_does_not_hold_its_content_twice() -> None:
-    manifest, key = release("1.0.0").dump() | {"note": "the same words " * 1000}, FakeKey()
+def test_a_backup_is_never_unpacked_as_a_whole() -> None:
+    manifests, key = [release(f"1.0.{n}").dump() | {"note": "the same words " * 2000} for n in range(600)], FakeKey()
     tracemalloc.start()
     try:
-        objects = Serialized([manifest] * 300)
-        packed = pack(Backup("b", NOW, ROOT, {}, objects), key.sign)
+        packed = pack(Backup("b", NOW, ROOT, {}, manifests), key.sign)
+        objects = unpack("b", packed, key.is_signed).objects
+        is_same = all(objects[index] == manifest for index, manifest in enumerate(manifests))
         peak = tracemalloc.get_traced_memory()[1]
     finally:
         tracemalloc.stop()
 
-    assert peak < 1.5 * sum(map(len, objects.texts))
-    assert unpack("b", packed, key.is_signed).objects == objects[:] == [manifest] * 300
+    assert is_same
+    assert objects == objects[:] == manifests
+    assert peak < 0.2 * len(gzip.decompress(packed))
+
+
+async def test_a_restore_keeps_only_the_records_that_its_objects_need(long: LongTrail) -> None:
+    chains = {STACK: ChainRange(1, (await long.trail.spans())[STACK].head)}
+
+    trail = divide(Backup("b", NOW, ROOT, chains, ()), {STACK: long.records})
+
+    assert (trail.signed, trail.starts, len(trail.started)) == ({}, {}, PROMOTIONS)

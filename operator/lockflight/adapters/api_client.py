@@ -36,6 +36,8 @@ MERGE_PATCH = "application/merge-patch+json"
 _APPLY: Final = "application/apply-patch+yaml"
 _JSON = "application/json"
 _PAGE = "500"
+_ITEMS_PER_TURN = 20
+"""Otherwise, each request of a deployment would wait until a whole page has been processed."""
 _CHUNK = 16_384
 LARGEST_OF_OTHERS: Final = 64 * 1_048_576
 """Bytes of an answer of a target cluster. A compromised one could otherwise use up the memory of the operator."""
@@ -269,11 +271,20 @@ class KubeClient:
         self, path: str, query: Mapping[str, str] | None = None, *, accept: str = _JSON
     ) -> AsyncIterator[dict[str, Any]]:
         """Every item of a list, read in pages. Raises PortError."""
+        async for page in self.pages(path, query, accept=accept):
+            for number, item in enumerate(items_of(page), 1):
+                if number % _ITEMS_PER_TURN == 0:
+                    await asyncio.sleep(0)
+                yield item
+
+    async def pages(
+        self, path: str, query: Mapping[str, str] | None = None, *, accept: str = _JSON
+    ) -> AsyncIterator[dict[str, Any]]:
+        """The pages of a list. Raises PortError."""
         page_query = {"limit": _PAGE, **(query or {})}
         while True:
             page = await self.get(path, page_query, accept=accept)
-            for item in items_of(page):
-                yield item
+            yield page
             next_page = page.get("metadata", {}).get("continue")
             if not next_page:
                 return

@@ -11,7 +11,7 @@ from typing import Any, Protocol
 
 from pydantic import ValidationError
 
-from lockflight.adapters.api_client import MERGE_PATCH, AlreadyExistsError, KubeClient, path_of
+from lockflight.adapters.api_client import MERGE_PATCH, AlreadyExistsError, KubeClient, items_of, path_of
 from lockflight.adapters.replacing import Replacements
 from lockflight.adapters.target import Jobs, LiveObjects, PodLogs
 from lockflight.adapters.versioned import Items, VersionedLists, read_versions
@@ -384,11 +384,17 @@ class KubeListing:
 
     def __init__(self, client: KubeClient) -> None:
         self._client = client
+        self.listed_at: dict[str, str] = {}
+        """By path: the resourceVersion of the last complete list of ``objects``."""
 
     async def objects(self, kind: Resource) -> AsyncIterator[Mapping[str, Any]]:
         """Every object of a kind. Raises PortError."""
-        async for item in self._client.all_items(_listing_path(kind)):
-            yield item
+        path, version = _listing_path(kind), ""
+        async for page in self._client.pages(path):
+            version = page["metadata"]["resourceVersion"]
+            for item in items_of(page):
+                yield item
+        self.listed_at[path] = version
 
     async def metadata(self, kind: Resource) -> AsyncIterator[Mapping[str, Any]]:
         """The metadata of every object of a kind. Raises PortError."""

@@ -30,7 +30,7 @@ class Session(kopf.AiohttpSession):
     aiohttp_session: aiohttp.ClientSession = field(compare=False)
 
 
-def session(credentials: kopf.ConnectionInfo) -> Session:
+def session(credentials: kopf.ConnectionInfo, listed_at: dict[str, str] | None = None) -> Session:
     """A session with the same credentials. Must be called in the event loop; Kopf closes it."""
     has_ca = bool(credentials.ca_path or credentials.ca_data)
     client = network.session(
@@ -38,7 +38,7 @@ def session(credentials: kopf.ConnectionInfo) -> Session:
         limit=0,
         headers=credentials.as_http_headers(),
         proxy=credentials.proxy_url,
-        response_class=_Response,
+        response_class=_response_class(listed_at),
     )
     return Session(
         server=credentials.server,
@@ -50,7 +50,13 @@ def session(credentials: kopf.ConnectionInfo) -> Session:
     )
 
 
+def _response_class(listed_at: dict[str, str] | None) -> type[aiohttp.ClientResponse]:
+    return type("Response", (_Response,), {"listed_at": {} if listed_at is None else listed_at})
+
+
 class _Response(aiohttp.ClientResponse):
+    listed_at: dict[str, str]
+
     async def start(self, connection: Any) -> "_Response":
         await super().start(connection)
         if self.url.query.get("watch") == "true":
@@ -64,7 +70,12 @@ class _Response(aiohttp.ClientResponse):
         loads: Callable[..., Any] = read_json,
         content_type: str | None = None,
     ) -> Any:
-        return loads(await self.read())
+        content = await self.read()
+        path = next((each for each in self.listed_at if self.url.path.endswith(each)), None)
+        if self.ok and path is not None:
+            # Kopf cannot be told where to begin a watch. It would pass all of history through its workers again.
+            return {"items": [], "metadata": {"resourceVersion": self.listed_at.pop(path)}}
+        return loads(content)
 
 
 class _Lines:
@@ -95,21 +106,25 @@ _SERVER_TIMEOUT = 300
 _CLIENT_TIMEOUT = 310
 
 
-async def log_in(**kwargs: object) -> Session | None:
-    """The credentials of the operator. Called again when the API server refuses a rotated token."""
+async def log_in(*, listed_at: dict[str, str] | None = None, **kwargs: object) -> Session | None:
+    """The credentials of the operator. Called again when the API server refuses a rotated token.
+
+    ``listed_at`` has the resourceVersions of lists that are in the store, by path. Their first watches begin there.
+    """
     if files := os.environ.get("KUBECONFIG"):
-        return _kubeconfig_session(await KubeMiddleware.log_in(load_kubeconfig(files)))
+        return _kubeconfig_session(await KubeMiddleware.log_in(load_kubeconfig(files)), listed_at)
     if credentials := kopf.login_with_service_account(**kwargs):  # type: ignore[arg-type]
         # Kopf would call kubernetes.default.svc, and receive no events while the cluster's DNS is down.
         credentials = replace(credentials, server=api_address())
-    return session(credentials) if credentials is not None else None
+    return session(credentials, listed_at) if credentials is not None else None
 
 
-def _kubeconfig_session(middleware: KubeMiddleware) -> Session:
+def _kubeconfig_session(middleware: KubeMiddleware, listed_at: dict[str, str] | None) -> Session:
     """Kopf's own reader knows only some fields, so the watches could have another user than the other requests."""
     server, proof = middleware.credentials.context.server, middleware.credentials.proof()
     compared = kopf.ConnectionInfo(server=server, token=proof.authorization, certificate_data=proof.certificate)
-    client = network.session(context=proof.tls, limit=0, middlewares=(middleware,), response_class=_Response)
+    responses = _response_class(listed_at)
+    client = network.session(context=proof.tls, limit=0, middlewares=(middleware,), response_class=responses)
     return Session(server=server, credentials=compared, aiohttp_session=client)
 
 

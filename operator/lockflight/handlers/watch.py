@@ -5,6 +5,7 @@ import gc
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Any, Protocol
 
 import kopf
@@ -272,12 +273,15 @@ class Resync:
 
 
 def registry(
-    intake: Intake, report: Callable[[str], None], admission_changed: Callable[[], None]
+    intake: Intake,
+    report: Callable[[str], None],
+    admission_changed: Callable[[], None],
+    listed_at: dict[str, str] | None = None,
 ) -> kopf.OperatorRegistry:
     """One event handler per kind. ``report`` is called with the kind of every event, ``admission_changed`` for every
-    policy event."""
+    policy event. For ``listed_at``, see ``log_in``."""
     handlers = kopf.OperatorRegistry()
-    kopf.on.login(registry=handlers, id="login")(log_in)
+    kopf.on.login(registry=handlers, id="login")(partial(log_in, listed_at=listed_at))
     for kind in WATCHED:
         _watch(handlers, kind, intake, report)
     for plural in ADMISSION:

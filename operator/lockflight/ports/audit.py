@@ -134,8 +134,8 @@ class Audit(Protocol):
         """The time of the stack's oldest record in the cluster. Raises PortError."""
         ...
 
-    async def rules(self) -> Sequence[SealedRule]:
-        """The latest record of every rule object in every stack. Raises PortError."""
+    async def rules(self, stack: str | None = None) -> Sequence[SealedRule]:
+        """The latest record of every rule object in one stack, or in all. Raises PortError."""
         ...
 
     async def rule(self, kind: str, namespace: str, name: str) -> AuditRecord | None:

@@ -33,6 +33,7 @@ class Bench:
     concurrency: int = 256
     urgent: tuple[str, ...] = ()
     background: int | None = None
+    blocked: set[str] = field(default_factory=set)
     started: list[tuple[str, datetime]] = field(default_factory=list)
     active: dict[str, asyncio.Future[datetime | None]] = field(default_factory=dict)
     canceled: list[str] = field(default_factory=list)
@@ -47,6 +48,7 @@ class Bench:
             rng=random.Random(7),  # noqa: S311
             order=lambda key: 0 if key in self.urgent else 1,
             background=self.background,
+            is_blocked=self.blocked.__contains__,
         )
 
     @asynccontextmanager
@@ -425,3 +427,15 @@ async def test_background_keys_go_one_at_a_time_and_delay_no_other() -> None:
         await bench.fail("old-1", ValueError("a bug"))
         await bench.end("old-2")
         assert bench.keys == ["old-1", "live", "old-2", "old-3"]
+
+
+async def test_a_blocked_group_takes_no_worker_until_the_queue_looks_again() -> None:
+    bench = Bench(concurrency=2, blocked={"a", "b"})
+    async with bench.running():
+        for key in "abc":
+            await bench.add(key)
+        assert bench.keys == ["c"]
+        bench.blocked.remove("b")
+        bench.queue.look_again()
+        await settle()
+        assert bench.keys == ["c", "b"]

@@ -70,7 +70,7 @@ async def _seal_values(
     """Returns whether the record is up to date."""
     root = deps.options.root_namespace
     subject = AuditSubject(kind=kind, namespace=root, name=name, uid=name)
-    last = next((each for each in await deps.audit.rules() if each.kind == kind), None)
+    last = next((each for each in await deps.audit.rules(root) if each.kind == kind), None)
     if last is None and not may_be_first:
         return False
     # The key names the content, because the record may only be in the archive, for which no deployment waits.

@@ -11,10 +11,10 @@ without a lock. Records of different stacks are ordered only by their time.
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any
+from typing import Any, Final
 
 from lockflight.api.auditrecord import ACTION_LABEL, AuditAction, AuditRecord, AuditRecordSpec, record_name
 from lockflight.api.changerequest import ChangeRequest
@@ -72,6 +72,9 @@ from lockflight.workflow.audit.reading import stream_records
 from lockflight.workflow.audit.release_record import seal_adverse_events, seal_events_of_promotion
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Key, key_of
+
+_MAX_READ_ALONE: Final = 4
+"""For each chain that is read before the others, the API server goes through the records of all."""
 
 
 @dataclass(slots=True)
@@ -153,6 +156,8 @@ class AuditTrail:
     second reads what the first one wrote and continues from there. A record is only created when all earlier
     ones are known, so nothing is recorded twice. The heads and the identities of all entries are read once and
     kept in memory (about 100 bytes per record).
+
+    Reading years of records takes a while, so the chains of ``needed_first`` can be used before the others are read.
     """
 
     def __init__(
@@ -164,9 +169,18 @@ class AuditTrail:
         self._hub = hub
         self._clock = clock
         self._root = root
-        self._chains: dict[str, _Chain] | None = None
-        self._reading = asyncio.Lock()
+        self.needed_first: Callable[[], Iterable[str]] = tuple
+        self.on_read: Callable[[], None] = lambda: None
+        """Called when the answer of ``is_being_read`` may have changed."""
+        self._chains: dict[str, _Chain] = {}
+        self._is_complete = False
+        self._readers = 0
+        self._reading, self._has_read = asyncio.Lock(), asyncio.Event()
         self._writing: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
+
+    def is_being_read(self, stack: str) -> bool:
+        """Whether any use of this chain would now wait for records to be read."""
+        return self._readers > 0 and not self._is_read(stack)
 
     async def seal(self, stack: str, entry: AuditEntry) -> None:
         """Add ``entry`` to the chain of ``stack`` unless it is there already. Raises PortError."""
@@ -178,7 +192,7 @@ class AuditTrail:
 
     async def spans(self) -> Mapping[str, Span]:
         """The records in the cluster, by stack. Raises PortError."""
-        await self._chain(self._root)
+        await self._read_until(None)
         return {
             stack: Span(
                 chain.first,
@@ -191,14 +205,14 @@ class AuditTrail:
                 chain.unread,
                 chain.first_deployments.any_after(chain.compared_up_to),
             )
-            for stack, chain in (self._chains or {}).items()
+            for stack, chain in self._chains.items()
             if chain.first and not chain.problem
         }
 
     async def problems(self) -> Mapping[str, str]:
         """By stack, why its chain cannot be continued, and has no span. Raises PortError."""
-        await self._chain(self._root)
-        return {stack: chain.problem for stack, chain in (self._chains or {}).items() if chain.problem}
+        await self._read_until(None)
+        return {stack: chain.problem for stack, chain in self._chains.items() if chain.problem}
 
     async def pruned(self, stack: str, first: int) -> None:
         """Note that the records before number ``first`` were deleted from the cluster. Raises PortError."""
@@ -234,10 +248,12 @@ class AuditTrail:
         """When the oldest record of the stack in the cluster was created. Raises PortError."""
         return (await self._chain(stack)).began
 
-    async def rules(self) -> Sequence[SealedRule]:
-        """The last record of every rule object in all stacks. Raises PortError."""
-        await self._chain(self._root)
-        return [rule for chain in (self._chains or {}).values() for rule in chain.rules.values()]
+    async def rules(self, stack: str | None = None) -> Sequence[SealedRule]:
+        """The last record of every rule object in one stack, or in all. Raises PortError."""
+        if stack is not None:
+            return list((await self._chain(stack)).rules.values())
+        await self._read_until(None)
+        return [rule for chain in self._chains.values() for rule in chain.rules.values()]
 
     async def rule(self, kind: str, namespace: str, name: str) -> AuditRecord | None:
         """The last record of a rule object, from the archive if necessary. Raises PortError."""
@@ -300,16 +316,50 @@ class AuditTrail:
         chain.compared = True
 
     async def _chain(self, stack: str) -> _Chain:
-        async with self._reading:
-            if self._chains is None:
-                self._chains = await self._read()
+        await self._read_until(stack)
         if stack not in self._chains:
             self._chains[stack] = _Chain(genesis(stack))
         return self._chains[stack]
 
-    async def _read(self) -> dict[str, _Chain]:
+    def _is_read(self, stack: str | None) -> bool:
+        """None stands for all stacks."""
+        return self._is_complete or stack in self._chains
+
+    async def _read_until(self, stack: str | None) -> None:
+        if self._is_read(stack):
+            return
+        self._readers += 1
+        try:
+            while not self._is_read(stack):
+                if self._reading.locked():
+                    # Waiting for the lock would mean waiting for its next holder, too.
+                    await self._has_read.wait()
+                else:
+                    await self._read_next()
+        finally:
+            self._readers -= 1
+            self.on_read()
+
+    async def _read_next(self) -> None:
+        """Read the chain that is needed first, or else all that are left."""
+        try:
+            async with self._reading:
+                needed = self.needed_first() if len(self._chains) < _MAX_READ_ALONE else ()
+                if stack := next((each for each in needed if each not in self._chains), None):
+                    read = await self._read(f"{STACK_LABEL}={stack}")
+                    self._chains[stack] = read.get(stack) or _Chain(genesis(stack))
+                else:
+                    others = f"{STACK_LABEL} notin ({','.join(self._chains)})" if self._chains else ""
+                    self._chains = await self._read(others) | self._chains
+                    self._is_complete = True
+        finally:
+            self._has_read.set()
+            self._has_read.clear()
+            self.on_read()
+
+    async def _read(self, selector: str) -> dict[str, _Chain]:
         chains: dict[str, _Chain] = {}
-        async for record in stream_records(self._hub, self._root):
+        async for record in stream_records(self._hub, self._root, selector):
             spec = record.spec
             if spec.stack not in chains:
                 chains[spec.stack] = _Chain(genesis(spec.stack))
