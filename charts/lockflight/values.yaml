@@ -39,6 +39,8 @@ settings:
   # A chart's archive with its subcharts. Without them, Helm cannot store more than 1 MiB.
   chartMaxBytes: 10485760
   valuesMaxBytes: 262144
+  # What Lockflight's objects may take in etcd, for the forecast of limits: three quarters of etcd's default quota.
+  etcdBytes: 1536Mi
   # Revisions that Helm keeps per release.
   historyMax: 10
   leaseSeconds: 15
@@ -110,6 +112,12 @@ archive:
   directory:
     # A PersistentVolumeClaim in the operator's namespace; its file system needs hard links.
     claimName: ""
+    # With a size, such as 100Gi, the chart creates that claim (by default lockflight-archive), and never deletes it.
+    size: ""
+    # Empty: the cluster's default class. Choose one with reclaimPolicy Retain that allows expansion.
+    storageClassName: ""
+    # A standby needs ReadWriteMany. It cannot be changed later.
+    accessMode: ReadWriteOnce
   s3:
     endpoint: https://s3.amazonaws.com
     region: us-east-1
@@ -130,6 +138,8 @@ archive:
 backups:
   # Interval at which the operator puts a backup into the archive; 0: only on `lockflight backup`. See docs/backup.md.
   seconds: 3600
+  # Days until the operator deletes a backup from a volume; 0: never. For a bucket, use a lifecycle rule.
+  days: 0
 
 retention:
   # Days until finished promotions and changes are deleted; 0: never. See docs/retention.md.

@@ -990,6 +990,15 @@ rules:
   verbs:
   - get
   - update
+- apiGroups:
+  - coordination.k8s.io
+  resources:
+  - leases
+  resourceNames:
+  - lockflight-limits
+  verbs:
+  - get
+  - patch
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -1171,6 +1180,10 @@ spec:
           value: '10485760'
         - name: LOCKFLIGHT_VALUES_MAX_BYTES
           value: '262144'
+        - name: LOCKFLIGHT_ETCD_BYTES
+          value: 1536Mi
+        - name: LOCKFLIGHT_MEMORY_LIMIT
+          value: 1Gi
         - name: LOCKFLIGHT_HISTORY_MAX
           value: '10'
         - name: LOCKFLIGHT_LEASE_SECONDS

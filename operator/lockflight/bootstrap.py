@@ -7,11 +7,12 @@ from contextlib import AsyncExitStack, asynccontextmanager, closing
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import partial
+from pathlib import Path
 
 import structlog
 
 from lockflight.adapters.api_client import KubeClient
-from lockflight.adapters.archive import open_archive
+from lockflight.adapters.archive import FolderArchive, open_archive
 from lockflight.adapters.charts import ChartCache
 from lockflight.adapters.clock import SystemClock
 from lockflight.adapters.cluster_tokens import ClusterTokens
@@ -25,6 +26,7 @@ from lockflight.adapters.kube import KubeAdmission, KubeCluster, KubeListing
 from lockflight.adapters.lease import LeaseLeader
 from lockflight.adapters.logins import Logins
 from lockflight.adapters.manifests import KubeManifests
+from lockflight.adapters.meter import PodMeter
 from lockflight.adapters.metrics import PrometheusMetrics
 from lockflight.adapters.notify import Messenger
 from lockflight.adapters.prometheus import PrometheusServers
@@ -51,6 +53,7 @@ from lockflight.handlers.watch import Intake, Resync
 from lockflight.policy.analysis.servers import DEFAULT_DELAY, describe_servers
 from lockflight.policy.backup.format import DIGEST_KEY
 from lockflight.policy.backup.schedule import Schedule
+from lockflight.policy.limits.usage import Capacity
 from lockflight.policy.retention.plan import Periods
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.persons import Persons
@@ -69,9 +72,11 @@ from lockflight.workflow.audit.archive import (
 )
 from lockflight.workflow.audit.helm_comparison import RecordComparer, keep_comparing_records
 from lockflight.workflow.audit.trail import AuditTrail, queue_unsealed
+from lockflight.workflow.backup.old_backups import OldBackups
 from lockflight.workflow.backup.orders import BackupOrders
 from lockflight.workflow.figures import Figures, keep_computing
 from lockflight.workflow.gather.selftest import check_forever
+from lockflight.workflow.limits import Lookout
 from lockflight.workflow.live.compare import keep_comparing
 from lockflight.workflow.notifications.delivery import Delivery, keep_delivering
 from lockflight.workflow.past_builds import keep_labeling
@@ -126,6 +131,7 @@ class Operator:
     backups: BackupOrders | None = None
     labeling: Callable[[], Coroutine[None, None, None]] = _do_nothing
     """Continuously labels the builds that are past."""
+    lookout: Lookout | None = None
 
 
 @asynccontextmanager
@@ -280,6 +286,7 @@ async def operator(
             settings.restoring,
             Schedule(timedelta(seconds=settings.backup_seconds)),
             partial(_chart_values, settings, deps.options.secrets_key),
+            old_backups=_old_backups(settings, archive),
         )
         yield Operator(
             settings=settings,
@@ -305,6 +312,7 @@ async def operator(
             record_comparison=partial(keep_comparing_records, RecordComparer(deps, trail)),
             archiving=_archiving(settings, archiver),
             backups=backups,
+            lookout=Lookout(deps, trail, _meter(settings, client), _capacity(settings), lambda: backups.last_bytes),
             http=Http(
                 healthy=vitals.healthy,
                 ready=vitals.ready,
@@ -325,6 +333,30 @@ def _archive(settings: Settings) -> Archive | None:
         credentials=settings.archive_credentials,
         lock=settings.archive_lock,
         workload_identity=settings.archive_workload_identity,
+    )
+
+
+def _old_backups(settings: Settings, archive: Archive | None) -> OldBackups | None:
+    if not settings.backup_days or not isinstance(archive, FolderArchive):
+        return None
+    return OldBackups(timedelta(days=settings.backup_days), archive.delete)
+
+
+def _meter(settings: Settings, client: KubeClient) -> PodMeter:
+    folder = Path(settings.archive) if settings.archive.startswith("/") else None
+    return PodMeter(client, settings.root_namespace, folder)
+
+
+def _capacity(settings: Settings) -> Capacity:
+    return Capacity(
+        operator_memory=settings.memory_limit,
+        web_memory=settings.web_memory_limit,
+        etcd=settings.etcd_bytes,
+        has_backups=bool(settings.archive),
+        build_days=settings.build_days,
+        release_days=settings.release_days,
+        object_days=settings.object_days,
+        record_days=settings.archive_cluster_days if settings.archive else 0,
     )
 
 

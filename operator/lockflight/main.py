@@ -17,6 +17,7 @@ from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Clock
 from lockflight.settings import Settings
 from lockflight.workflow.backup.orders import keep_answering, wait_for_restore
+from lockflight.workflow.limits import keep_looking_ahead
 
 log = structlog.get_logger()
 
@@ -93,6 +94,8 @@ async def _work(operator: bootstrap.Operator, stopping: asyncio.Event) -> None:
         tasks.create_task(operator.pruning(), name="pruning")
         tasks.create_task(operator.labeling(), name="labeling")
         tasks.create_task(operator.figures(), name="figures")
+        if operator.lookout is not None:
+            tasks.create_task(keep_looking_ahead(operator.lookout), name="limits")
         tasks.create_task(operator.notifications(), name="notifications")
         tasks.create_task(operator.record_comparison(), name="record comparison")
         tasks.create_task(operator.checkpoints(), name="checkpoints")

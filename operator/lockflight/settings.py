@@ -13,6 +13,7 @@ from lockflight.admission.writers import Guard
 from lockflight.api.git_servers import GitServerEntry
 from lockflight.api.identities import NO_IDENTITIES, Identities
 from lockflight.policy.analysis.servers import MetricsServer
+from lockflight.policy.live.facts import normalize_quantity
 from lockflight.policy.plans.images import parse_image
 from lockflight.policy.plans.registries import RegistryIdentity
 
@@ -187,6 +188,23 @@ class Settings(BaseSettings):
 
     backup_seconds: Annotated[int, Field(ge=0, le=604_800)] = 3_600
     """Interval in seconds for backups, if there is an archive and a key; 0: only on order."""
+
+    backup_days: Annotated[int, Field(ge=0, le=3_650)] = 0
+    """Days until a backup is deleted from an archive in a folder; 0: never."""
+
+    memory_limit: float = 0
+    """The operator's limit, such as 1Gi, for the forecast of limits. 0: none."""
+
+    web_memory_limit: float = 0
+    """The same for the web pod."""
+
+    etcd_bytes: float = 0
+    """What Lockflight's objects may take in etcd, for the same forecast."""
+
+    @field_validator("memory_limit", "web_memory_limit", "etcd_bytes", mode="before")
+    @classmethod
+    def _quantity(cls, value: object) -> str:
+        return normalize_quantity(str(value))
 
     @field_validator("guard")
     @classmethod

@@ -11,6 +11,7 @@ from click.testing import CliRunner
 from lockflight.cli.main import cli
 from lockflight.devcluster.external import ClusterLike
 from lockflight.devcluster.operator import install
+from lockflight.policy.limits.outlook import ANNOTATION, Limit, parse_outlook
 from tests.apiserver import RequestRefusedError
 from tests.e2e.conftest import Operator
 from tests.e2e.operators import CHART_VALUES
@@ -61,6 +62,7 @@ def test_records_are_archived_held_and_restored(operator: Operator, archive: Pat
     stack.wait_for_phase(stack.promote(stack.release("1.0.0"), "integration"), "Succeeded")
     eventually(lambda: "Finished" in records(stack).values(), "the end to be sealed")
     eventually(lambda: archived(archive, stack) == records(stack).keys(), "the archive to have all")
+    limits_are_measured(stack)
     place = ("--archive", str(archive))
     assert audit(stack, "admin", "verify", *place)["findings"] == []
 
@@ -96,3 +98,15 @@ def test_records_are_archived_held_and_restored(operator: Operator, archive: Pat
     eventually(lambda: len(archived(archive, stack)) == lost + len(records(stack)), "the archive to go on")
     eventually(lambda: audit(stack, "admin", "verify", *place)["findings"] == [], "the whole trail to fit")
     assert audit(stack, "admin", "verify")["findings"] == [], "also what is in the cluster by itself"
+
+
+def limits_are_measured(stack: Stack) -> None:
+    """With the rights of the chart, and on the real volume."""
+
+    def measured() -> set[Limit]:
+        leases = stack.objects("leases", namespace=ROOT)
+        texts = (each["metadata"].get("annotations", {}).get(ANNOTATION, "") for each in leases)
+        return {each.limit for text in texts for each in parse_outlook(text).limits}
+
+    expected = {Limit.OPERATOR_MEMORY, Limit.ETCD, Limit.BACKUP_SIZE, Limit.ARCHIVE_SPACE}
+    eventually(lambda: expected <= measured(), "the forecast in the Lease")

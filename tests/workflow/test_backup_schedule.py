@@ -1,13 +1,16 @@
 """Backups happen by themselves, and a restore says what the new hub lacks."""
 
+import gzip
 import math
 from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
+from pathlib import Path
 
 import pytest
 from pydantic import ValidationError
 
+from lockflight.adapters.archive import FolderArchive
 from lockflight.api.auditrecord import AuditAction, record_name
 from lockflight.api.common import API_VERSION
 from lockflight.handlers.watch import Intake
@@ -18,6 +21,7 @@ from lockflight.policy.backup.orders import BACKUP_ANSWER, Answer, State, parse_
 from lockflight.policy.backup.schedule import Schedule
 from lockflight.policy.record_comparison import ActualState
 from lockflight.ports.errors import RefusedError, UnreachableError
+from lockflight.workflow.backup.old_backups import OldBackups
 from lockflight.workflow.backup.orders import BackupOrders
 from tests.fakes.manifests import FakeKey
 from tests.workflow.hubs import Hub, backed_up_hub
@@ -64,6 +68,22 @@ async def test_a_backup_is_made_after_the_start_and_then_every_hour(hub: Hub) ->
     assert [await after(hub, orders, minutes) for minutes in (0, 1, 59, 1, 1)] == [0, 1, 0, 1, 0]
     assert age(orders) == 60
     assert (await (await hub.lose()).restore()).backup == last_attempt(hub).backup
+
+
+async def test_old_backups_are_deleted_only_after_a_new_one_was_written(hub: Hub, tmp_path: Path) -> None:
+    volume = FolderArchive(tmp_path)
+    for name, content in {**hub.archive.contents, f"{FOLDER}mine.json.gz": b"kept"}.items():
+        await volume.put(name, content, hub.clock.now())
+    archiver = replace(hub.archiver(), archive=volume)
+    orders = await started(hub, archiver=archiver, old_backups=OldBackups(timedelta(days=35), volume.delete))
+    before = await volume.names("")
+
+    await after(hub, orders, minutes=34 * 24 * 60)
+    assert set(before) < set(await volume.names(""))
+    await after(hub, orders, minutes=2 * 24 * 60)
+    assert set(before) - set(await volume.names("")) == set(backups(hub))
+    *_, latest, _ = await volume.names(FOLDER)
+    assert orders.last_bytes == len(gzip.decompress((tmp_path / latest).read_bytes()))
 
 
 async def test_without_a_schedule_only_orders_count(hub: Hub) -> None:

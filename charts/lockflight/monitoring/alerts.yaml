@@ -81,6 +81,21 @@ groups:
     annotations:
       summary: The last backup is {{ $value | humanizeDuration }} old.
       runbook_url: runbook:LockflightBackupOverdue
+  # The operator forecasts these itself. With 45 days, 30 are left even if a new rate took two weeks to show.
+  - alert: LockflightLimitAhead
+    expr: min by (limit) (lockflight_limit_remaining_seconds) < 45 * 86400
+    for: 1h
+    labels: {severity: warning}
+    annotations:
+      summary: At the present rate, the limit {{ $labels.limit }} is reached in {{ $value | humanizeDuration }}.
+      runbook_url: runbook:LockflightLimitAhead
+  - alert: LockflightRuleExpires
+    expr: min by (stack, kind, rule) (lockflight_rule_remaining_seconds) < 45 * 86400
+    for: 1h
+    labels: {severity: warning}
+    annotations:
+      summary: The {{ $labels.kind }} {{ $labels.rule }} in {{ $labels.stack }} runs out in {{ $value | humanizeDuration }}.
+      runbook_url: runbook:LockflightRuleExpires
   - alert: LockflightAuditFindings
     expr: max by (stack) (lockflight_audit_findings) > 0
     for: 5m

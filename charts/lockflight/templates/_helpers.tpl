@@ -23,6 +23,17 @@ lockflight-secrets-digest
 {{- dig "seconds" 3600 (.Values.backups | default dict) | int }}
 {{- end }}
 
+{{/* The memory limit in these resources, quoted; 0 if there is none. */}}
+{{- define "lockflight.memoryLimit" -}}
+{{- ((.).limits).memory | default 0 | quote }}
+{{- end }}
+
+{{/* The claim of an archive on a volume. */}}
+{{- define "lockflight.claimName" -}}
+{{- $directory := .Values.archive.directory }}
+{{- $directory.claimName | default ($directory.size | empty | ternary "" "lockflight-archive") | required "archive.directory.claimName: name the volume claim, or set archive.directory.size to have it created" }}
+{{- end }}
+
 {{/* The plurals of the kinds that the CRDs declare, as YAML. */}}
 {{- define "lockflight.kinds" -}}
 {{- range $path, $text := .Files.Glob "files/crds/*.yaml" }}

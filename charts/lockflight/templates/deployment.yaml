@@ -1,6 +1,6 @@
 {{- $replicas := dig "replicas" 1 .Values.AsMap | int }}
 {{- if and (gt $replicas 1) (eq .Values.archive.kind "Directory") }}
-{{- with lookup "v1" "PersistentVolumeClaim" .Release.Namespace .Values.archive.directory.claimName }}
+{{- with lookup "v1" "PersistentVolumeClaim" .Release.Namespace (include "lockflight.claimName" .) }}
 {{- if and .spec (not (has "ReadWriteMany" .spec.accessModes)) }}
 {{- fail "replicas: the standby could not mount the archive on another node: use a claim with ReadWriteMany, or archive.kind S3" }}
 {{- end }}
@@ -62,6 +62,10 @@ spec:
         runAsGroup: 65532
         fsGroup: 65532
         {{- end }}
+        {{- if eq .Values.archive.kind "Directory" }}
+        # Otherwise, the kubelet visits every file of the archive before each start.
+        fsGroupChangePolicy: OnRootMismatch
+        {{- end }}
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: lockflight
@@ -80,6 +84,11 @@ spec:
         - {name: LOCKFLIGHT_IMAGE_MIRRORS, value: {{ .Values.settings.imageMirrors | toJson | quote }}}
         - {name: LOCKFLIGHT_CHART_MAX_BYTES, value: {{ .Values.settings.chartMaxBytes | int64 | quote }}}
         - {name: LOCKFLIGHT_VALUES_MAX_BYTES, value: {{ .Values.settings.valuesMaxBytes | int64 | quote }}}
+        - {name: LOCKFLIGHT_ETCD_BYTES, value: {{ .Values.settings.etcdBytes | default "1536Mi" | quote }}}
+        - {name: LOCKFLIGHT_MEMORY_LIMIT, value: {{ include "lockflight.memoryLimit" .Values.resources }}}
+        {{- if .Values.web.enabled }}
+        - {name: LOCKFLIGHT_WEB_MEMORY_LIMIT, value: {{ include "lockflight.memoryLimit" .Values.web.resources }}}
+        {{- end }}
         - {name: LOCKFLIGHT_HISTORY_MAX, value: {{ .Values.settings.historyMax | quote }}}
         - {name: LOCKFLIGHT_LEASE_SECONDS, value: {{ .Values.settings.leaseSeconds | quote }}}
         - {name: LOCKFLIGHT_RESYNC_SECONDS, value: {{ .Values.settings.resyncSeconds | quote }}}
@@ -123,6 +132,7 @@ spec:
         - {name: LOCKFLIGHT_ARCHIVE_LOCK, value: {{ .s3.lock | quote }}}
         {{- else }}
         - {name: LOCKFLIGHT_ARCHIVE, value: /var/lib/lockflight/archive}
+        - {name: LOCKFLIGHT_BACKUP_DAYS, value: {{ ($.Values.backups).days | default 0 | quote }}}
         {{- end }}
         - {name: LOCKFLIGHT_ARCHIVE_CLUSTER_DAYS, value: {{ .clusterDays | quote }}}
         - {name: LOCKFLIGHT_ARCHIVE_DAYS, value: {{ .archiveDays | quote }}}
@@ -233,7 +243,7 @@ spec:
           items: [{key: accessKey, path: accessKey}, {key: secretKey, path: secretKey}]
       {{- else if eq .Values.archive.kind "Directory" }}
       - name: archive
-        persistentVolumeClaim: {claimName: {{ required "archive.directory.claimName: name the volume claim" .Values.archive.directory.claimName | quote }}}
+        persistentVolumeClaim: {claimName: {{ include "lockflight.claimName" . | quote }}}
       {{- end }}
       {{- with .Values.checkpoints.secretName }}
       - name: checkpoints

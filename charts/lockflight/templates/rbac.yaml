@@ -228,6 +228,11 @@ rules:
   resources: [leases]
   resourceNames: [lockflight]
   verbs: [get, update]
+# Where it keeps the measurements for the forecast of limits.
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  resourceNames: [lockflight-limits]
+  verbs: [get, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

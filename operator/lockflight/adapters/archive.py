@@ -26,8 +26,8 @@ _MAX_FILE_BYTES = 1024 * MIB
 class FolderArchive:
     """Stores each name as one file, which is either complete or absent and never overwritten.
 
-    The file system must support hard links, which make sure that an existing file is not replaced. Files are never
-    deleted here: retention is up to the owner of the volume.
+    The file system must support hard links, which make sure that an existing file is not replaced. How long
+    records stay is up to the owner of the volume.
     """
 
     def __init__(self, folder: Path) -> None:
@@ -45,6 +45,10 @@ class FolderArchive:
     async def names(self, folder: str, after: str = "") -> Sequence[str]:
         """The names that start with ``folder`` and follow ``after``, sorted. Raises PortError."""
         return await self._run_in_thread(self._names, folder, after)
+
+    async def delete(self, name: str) -> None:
+        """Delete an old backup; no effect if it is gone. This is no part of the port. Raises PortError."""
+        await self._run_in_thread((self._folder / name).unlink, missing_ok=True)
 
     async def _run_in_thread(self, action: Callable[P, T], *arguments: P.args, **kwargs: P.kwargs) -> T:
         try:

@@ -65,6 +65,8 @@ class PrometheusMetrics:
         self._gauge("audit_checkpoint_failing", "1 while the last checkpoint could not be posted.")
         self._gauge("backup_age_seconds", "Age of the last backup. +Inf: there is none. NaN: none is expected.")
         self._gauge("backup_max_age_seconds", "Age from which on the last backup is overdue.")
+        self._gauge("limit_remaining_seconds", "Time until a limit is reached at the present rate, if it is.", "limit")
+        self._gauge("rule_remaining_seconds", "Time until a rule runs out, within a year.", "stack", "kind", "rule")
         self._counter("notifications_total", "Attempts to send a notification, by result.", "channel", "result")
         self._counter("news_dropped_total", "Events that could not be reported within a day.", "stack", "notifier")
         self._gauge(

@@ -125,6 +125,7 @@ def test_a_saved_key_is_used_and_kept() -> None:
     ("values", "says"),
     [
         ({}, "WARNING: nothing is backed up. "),
+        ({}, "ten weeks at five. Set an archive, retention.buildDays=14 and retention.releaseDays=90"),
         (VOLUME, "WARNING: nothing is backed up, because no key can be generated"),
         (VOLUME | {"secretsDigest": {"secretName": "ours"}}, "get secret ours -o go-template='{{.data.key | base64"),
     ],

@@ -84,13 +84,15 @@ def test_the_operator_may_do_exactly_this_everywhere() -> None:
     assert rights(find(objects, "ClusterRole", "lockflight-operator")) == expected
 
 
-def test_in_its_own_namespace_the_operator_keeps_its_lease_and_nothing_else() -> None:
+def test_in_its_own_namespace_the_operator_keeps_its_leases_and_nothing_else() -> None:
     role = find(template("lockflight"), "Role", "lockflight-leader", "lockflight-system")
     lease = ("coordination.k8s.io", "leases")
     assert rights(role) == {
         (*lease, "", "create"),
         (*lease, "lockflight", "get"),
         (*lease, "lockflight", "update"),
+        (*lease, "lockflight-limits", "get"),
+        (*lease, "lockflight-limits", "patch"),
     }
 
 

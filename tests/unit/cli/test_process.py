@@ -312,9 +312,8 @@ def written(folder: Path) -> Path:
 def test_a_weekly_window_in_the_freeze_is_only_a_note(written: Path) -> None:
     report = data(check("-o", "json"))
     assert report["conflicts"] == []
-    assert (
-        "change window tue-thu lies inside freeze lockflight-system/year-end on 4 of" in report["notes"][0]["message"]
-    )
+    notes = "\n".join(note["message"] for note in report["notes"])
+    assert "change window tue-thu lies inside freeze lockflight-system/year-end on 4 of" in notes
 
 
 def test_a_freeze_of_one_team_is_compared_with_the_shared_calendar(written: Path) -> None:

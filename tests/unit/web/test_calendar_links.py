@@ -79,6 +79,13 @@ async def test_a_calendar_program_reads_only_the_entries_that_its_owner_may_read
     assert "chg-1051" not in text, "this is in another stack"
 
 
+async def test_the_calendar_says_a_month_ahead_that_its_link_ends(pages: Pages) -> None:
+    _, text = await pages.read((await pages.subscribe())[0])
+    ends = NOW + timedelta(days=365)
+    reminder = f"DTSTART:{ends - timedelta(days=30):%Y%m%dT%H%M%SZ}\r\nSUMMARY:Your link to this calendar ends on "
+    assert f"{reminder}{ends:%Y-%m-%d}" in text
+
+
 async def test_without_a_valid_link_there_is_no_calendar(pages: Pages) -> None:
     address, _ = await pages.subscribe()
     changed = address[:-1] + ("A" if address[-1] != "A" else "B")

@@ -23,7 +23,9 @@ from lockflight.cli.objects import first_problem, list_all, missing_operator
 from lockflight.cli.releasespec import merged
 from lockflight.insight.doctor.pods import sample_pods
 from lockflight.insight.doctor.survey import ChartValues, DryRun, Survey, ToolTarget, installed_values
+from lockflight.operations.builds import list_present
 from lockflight.policy.backup.orders import BACKUP_ANSWER, parse_answer
+from lockflight.policy.limits.outlook import ANNOTATION, LEASE, parse_outlook
 from lockflight.policy.tools.application_sets import APPLICATION_SET, generating_set
 from lockflight.policy.tools.argocd import APPLICATION
 from lockflight.policy.tools.objects import Site
@@ -103,6 +105,7 @@ def take_survey(
     registries = [*registries, *(target.tool.repository for target in with_tools)]
     urls = registry_urls(registries, releases, chart.get("settings.plainHttpRegistries", ()))
     annotations = reader.one(f"/api/v1/{in_root}").get("metadata", {}).get("annotations") or {}
+    limits = reader.one(f"/apis/coordination.k8s.io/v1/{in_root}/leases/{LEASE}") if deployment else {}
     kinds = ("clusterroles", "clusterrolebindings", "roles", "rolebindings")
     return Survey(
         root=root,
@@ -137,6 +140,7 @@ def take_survey(
         bundle_problem=bundle_problem,
         unread=reader.unread,
         last_backup=parse_answer(annotations.get(BACKUP_ANSWER, "")),
+        outlook=parse_outlook(limits.get("metadata", {}).get("annotations", {}).get(ANNOTATION, "")),
     )
 
 
@@ -174,7 +178,7 @@ def _chart_values(
 
 def _own_objects(app: App, reader: _Reader) -> tuple[Sequence[Environment], Sequence[Release]]:
     try:
-        return list_all(app, Environment, None), list_all(app, Release, None)
+        return list_all(app, Environment, None), list_present(app, Release, None)
     except ForbiddenError:
         reader.unread += ("environments", "releases")
         return (), ()

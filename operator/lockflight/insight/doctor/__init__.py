@@ -4,7 +4,17 @@ from collections.abc import Iterable
 from functools import reduce
 from typing import Any
 
-from lockflight.insight.doctor import access, backups, connections, deployers, metrics, platform, pods, signatures
+from lockflight.insight.doctor import (
+    access,
+    backups,
+    connections,
+    deployers,
+    limits,
+    metrics,
+    platform,
+    pods,
+    signatures,
+)
 from lockflight.insight.doctor.survey import Finding, Level, Survey
 from lockflight.policy.plans.values_file import merge_values
 
@@ -23,6 +33,8 @@ _CHECKS = (
     metrics.servers,
     signatures.roots,
     backups.last_backup,
+    limits.next_limit,
+    limits.expiring_rules,
 )
 
 

@@ -11,7 +11,7 @@ from lockflight.policy.backup.schedule import Schedule, backup_age
 def last_backup(survey: Survey) -> Iterator[Finding]:
     """Whether there is an archive, a key, and a recent backup. Releases work without them, so these only warn."""
     chart, answer = survey.chart, survey.last_backup
-    how = "set archive.kind, and archive.directory.claimName or archive.s3 (docs/backup.md)"
+    how = "set archive.kind, and archive.directory.size or archive.s3 (docs/backup.md)"
     if chart.get("archive.kind", "None") == "None":
         if survey.is_installed:
             yield _warning("nothing is backed up: releases, approvals, and the audit trail end with this cluster", how)

@@ -15,6 +15,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.identities import Identities
 from lockflight.api.release import Release
 from lockflight.policy.backup.orders import Answer
+from lockflight.policy.limits.outlook import Outlook
 from lockflight.policy.plans.registries import RegistryIdentity
 from lockflight.policy.tools.objects import ToolKind
 from lockflight.policy.tools.settings.installation import ArgoSettings
@@ -188,6 +189,7 @@ class Survey:
     """Roles and bindings of the cluster and of all namespaces."""
     environments: Sequence[Environment] = ()
     releases: Sequence[Release] = ()
+    """Without past builds."""
     targets: Mapping[str, tuple[str, str]] = field(default_factory=dict)
     """Stack and environment of each target namespace."""
     pods: Sequence[DryRun] = ()
@@ -208,6 +210,7 @@ class Survey:
     """What became of the operator's last attempt."""
     application_sets: Sequence[Manifest] = ()
     """Those that generate Applications of ``tool_targets``."""
+    outlook: Outlook = field(default_factory=Outlook)
 
 
 def installed_values(deployment: Manifest, account: Manifest, network_policy: Manifest | None) -> dict[str, Any]:
@@ -230,6 +233,10 @@ def installed_values(deployment: Manifest, account: Manifest, network_policy: Ma
     return {
         "archive": {"kind": "S3" if archive.startswith("s3://") else "Directory" if archive else "None"},
         "backups": {"seconds": int(variables.get("LOCKFLIGHT_BACKUP_SECONDS") or 0)},
+        "retention": {
+            "buildDays": int(variables.get("LOCKFLIGHT_BUILD_DAYS") or 0),
+            "releaseDays": int(variables.get("LOCKFLIGHT_RELEASE_DAYS") or 0),
+        },
         "checkpoints": {"secretName": secrets.get("checkpoints")},
         # Not secretName, which is empty in the values if Helm has generated the Secret.
         "secretsDigest": {"mounted": secrets.get("secrets-digest")},

@@ -36,6 +36,7 @@ from lockflight.policy.calendar.windows import (
 )
 from lockflight.policy.changes.standard import valid_until
 from lockflight.policy.environments.effective import baseline_problems, normal_change_approvals
+from lockflight.policy.limits.expiry import rule_ends
 from lockflight.policy.terms.baselines import baseline_for_tier
 from lockflight.policy.terms.persons import persons_of
 
@@ -85,6 +86,8 @@ def _of_rule(process: Process, rule: Rule) -> Iterator[Finding]:
         yield Finding(name, "this version was rejected: edit it, and have it approved again")
     if isinstance(rule, StandardChange) and valid_until(rule) <= process.now:
         yield Finding(name, f"it expired after {rule.spec.valid_until}: extend spec.validUntil, or delete it")
+    for end in rule_ends(rule, process.now):
+        yield Finding(name, f"it {end.what}: {end.fix}", is_conflict=False)
     if isinstance(rule, FreezeWindow) and not is_lifted(rule):
         try:
             freeze_occurrences(rule)

@@ -29,6 +29,7 @@ class EntryKind(StrEnum):
     CRITICAL = "Critical date"
     WINDOW = "Change window"
     CHANGE = "Change"
+    LINK = "Calendar link"
 
 
 @dataclass(frozen=True, slots=True)

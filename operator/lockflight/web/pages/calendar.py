@@ -117,19 +117,34 @@ async def subscribed(request: web.Request, site: Site) -> web.Response:
     if not stacks:
         raise web.HTTPForbidden(text=f"{subscription.user} may not read the calendar anymore.")
     await site.objects.wait_until_complete(READING)
-    return feed(
-        await ReadableObjects.of(rights, site.objects, site.root, stacks), site.root, stacks, site.now(), site.zone
-    )
+    objects = await ReadableObjects.of(rights, site.objects, site.root, stacks)
+    return feed(objects, site.root, stacks, site.now(), site.zone, _end_of_link(subscription.until))
 
 
-def feed(objects: ReadableObjects, root: str, stacks: Sequence[str], now: datetime, zone: ZoneInfo) -> web.Response:
-    """The calendar of these stacks as an iCalendar file."""
+def _end_of_link(until: datetime) -> list[Entry]:
+    """A calendar program only stops updating when a link ends, so the calendar itself has to tell its reader."""
+    title, detail = f"Your link to this calendar ends on {until:%Y-%m-%d}", "Make a new one on the page Calendar."
+    return [
+        Entry(EntryKind.LINK, f"link-{until:%Y%m%d%H%M%S}-{days}", title, until - timedelta(days=days), detail=detail)
+        for days in (30, 0)
+    ]
+
+
+def feed(
+    objects: ReadableObjects,
+    root: str,
+    stacks: Sequence[str],
+    now: datetime,
+    zone: ZoneInfo,
+    more: Iterable[Entry] = (),
+) -> web.Response:
+    """The calendar of these stacks as an iCalendar file, with ``more`` entries."""
     calendars = followed_calendars(objects, root, stacks)
     feed_zone = next((calendar_zone for c in calendars if (calendar_zone := zone_of(c.spec.time_zone))), None) or zone
     first = view.month_after(now.astimezone(feed_zone).date().replace(day=1), -1)
     until = view.midnight(view.month_after(first, _FEED_MONTHS), feed_zone)
     schedule = _entries(objects, root, stacks, view.midnight(first, feed_zone), until, feed_zone)
-    text = icalendar(schedule.entries, f"Releases of {', '.join(stacks)}", now, until, feed_zone)
+    text = icalendar((*schedule.entries, *more), f"Releases of {', '.join(stacks)}", now, until, feed_zone)
     headers = {"Content-Disposition": 'attachment; filename="releases.ics"', "Cache-Control": "private, no-cache"}
     return web.Response(body=text.encode(), content_type="text/calendar", charset="utf-8", headers=headers)
 

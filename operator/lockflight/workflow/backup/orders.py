@@ -25,6 +25,7 @@ from lockflight.policy.backup.schedule import RETRY, SOON, Schedule, backup_age
 from lockflight.ports.backup import Manifests, SigningKey
 from lockflight.ports.errors import PortError
 from lockflight.workflow.audit.archive import Archiver
+from lockflight.workflow.backup.old_backups import OldBackups
 from lockflight.workflow.backup.restore import AlreadyRestoredError, Restore
 from lockflight.workflow.backup.store import BackupStore
 from lockflight.workflow.backup.survey import compare_restored
@@ -53,6 +54,9 @@ class BackupOrders:
     """The last backup of this hub; empty if it has none. None while that is not known, as on a standby."""
     _is_empty: bool = False
     """Whether there was nothing to back up at the last attempt."""
+    old_backups: OldBackups | None = None
+    last_bytes: int = 0
+    """The unpacked size of the last backup that this process has made."""
 
     def report(self) -> None:
         """Set the metrics. This waits for nothing, so the age also grows while the archive does not answer."""
@@ -134,7 +138,9 @@ class BackupOrders:
         backup = await store.collect(spans)
         await archiver.round()
         await store.check_archived(backup)
-        await store.save(backup)
+        self.last_bytes = await store.save(backup)
+        if self.old_backups is not None:
+            await self.old_backups.remove(archiver.archive, backup.at)
         self._last, self._is_empty = backup.name, False
         self.schedule.postpone(self.deps.clock.now())
         message = f"{len(backup.objects)} objects and the ends of {len(backup.chains)} audit chains"

@@ -33,6 +33,7 @@ from lockflight.policy.backup.format import (
     latest_backup,
     pack,
     unpack,
+    unpacked_size,
 )
 from lockflight.policy.backup.orders import LATEST
 from lockflight.policy.backup.serialized import Serialized
@@ -122,10 +123,11 @@ class BackupStore:
                 msg = f"the archive has another audit record {name} than this hub: see whether two hubs share it"
                 raise BackupError(msg)
 
-    async def save(self, backup: Backup) -> None:
-        """Sign the backup, and put it into the archive."""
+    async def save(self, backup: Backup) -> int:
+        """Sign the backup, and put it into the archive. Returns its unpacked size."""
         packed = await asyncio.to_thread(pack, backup, self.key.sign)
         await self.archive.put(backup_path(backup.name), packed, backup.at + _LOCKED_FOR)
+        return unpacked_size(packed)
 
     async def load(self, name: str) -> Backup:
         """The backup with this name, or the latest one, if the operator's key signed it."""

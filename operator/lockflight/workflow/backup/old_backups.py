@@ -1,0 +1,32 @@
+"""Deletes old backups from a volume, which has no lifecycle rules. See ADR 0344."""
+
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+import structlog
+
+from lockflight.policy.backup.format import FOLDER, SUFFIX
+from lockflight.policy.backup.schedule import backup_age
+from lockflight.ports.audit import Archive
+from lockflight.ports.errors import PortError
+
+log = structlog.get_logger()
+
+
+@dataclass(frozen=True, slots=True)
+class OldBackups:
+    """How long backups stay, and how a path in the archive is deleted."""
+
+    kept_for: timedelta
+    delete: Callable[[str], Awaitable[None]]
+
+    async def remove(self, archive: Archive, latest: datetime) -> None:
+        """Delete those that are that much older than the ``latest`` one. Files with other names stay."""
+        try:
+            for path in await archive.names(FOLDER):
+                age = backup_age(path.removeprefix(FOLDER).removesuffix(SUFFIX), latest)
+                if age is not None and age > self.kept_for:
+                    await self.delete(path)
+        except PortError as error:
+            log.warning("could not delete old backups; trying again after the next one", problem=str(error))

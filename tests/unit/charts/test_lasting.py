@@ -1,0 +1,60 @@
+"""The documented installation has an archive and retention, and the chart's defaults need and remove nothing."""
+
+import re
+from typing import Any
+
+import pytest
+import yaml
+
+from lockflight.policy.limits.outlook import WARNING_PERIOD
+from lockflight.settings import Settings
+
+from .helm import ROOT, ChartError, find, names, template
+from .test_monitoring import RULES
+from .test_operator_chart import environment
+
+
+def documented() -> dict[str, Any]:
+    block = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/install.md").read_text(), re.DOTALL)[0]
+    return {key: value for key, value in yaml.safe_load(block).items() if key != "image"}
+
+
+def test_the_documented_values_give_the_operator_a_claim_that_stays(monkeypatch: pytest.MonkeyPatch) -> None:
+    objects = template("lockflight", documented())
+    claim = find(objects, "PersistentVolumeClaim", "lockflight-archive")
+    assert claim["metadata"]["annotations"]["helm.sh/resource-policy"] == "keep"
+    assert claim["spec"] == {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "100Gi"}}}
+    pod = find(objects, "Deployment", "lockflight")["spec"]["template"]["spec"]
+    assert {"name": "archive", "persistentVolumeClaim": {"claimName": "lockflight-archive"}} in pod["volumes"]
+    assert pod["securityContext"]["fsGroupChangePolicy"] == "OnRootMismatch"
+
+    for name, value in environment(documented()).items():
+        if name.endswith(("_DAYS", "_LIMIT", "_BYTES")):
+            monkeypatch.setenv(name, value)
+    settings = Settings()
+    assert (settings.build_days, settings.release_days, settings.backup_days) == (14, 90, 35)
+    assert (settings.memory_limit, settings.web_memory_limit, settings.etcd_bytes) == (2**30, 0, 1536 * 2**20)
+
+
+@pytest.mark.parametrize("values", [{}, {"archive": {"kind": "Directory", "directory": {"claimName": "trail"}}}])
+def test_earlier_values_create_no_claim_and_delete_no_backup(values: dict[str, Any]) -> None:
+    assert not names(template("lockflight", values), "PersistentVolumeClaim")
+    assert environment(values).get("LOCKFLIGHT_BACKUP_DAYS", "0") == "0"
+
+
+def test_a_standby_needs_a_claim_that_two_nodes_can_mount() -> None:
+    values = documented() | {"replicas": 2}
+    with pytest.raises(ChartError, match="accessMode to ReadWriteMany"):
+        template("lockflight", values)
+    values["archive"]["directory"] |= {"accessMode": "ReadWriteMany", "storageClassName": "files"}
+    spec = find(template("lockflight", values), "PersistentVolumeClaim", "lockflight-archive")["spec"]
+    assert (spec["accessModes"], spec["storageClassName"]) == (["ReadWriteMany"], "files")
+
+
+def test_an_operator_without_a_memory_limit_has_none_to_reach() -> None:
+    assert environment({"resources": {"limits": None}})["LOCKFLIGHT_MEMORY_LIMIT"] == "0"
+
+
+def test_the_alerts_warn_as_early_as_doctor() -> None:
+    expressions = [rule["expr"] for rule in RULES if rule["alert"] in ("LockflightLimitAhead", "LockflightRuleExpires")]
+    assert [each.rpartition(" < ")[2] for each in expressions] == [f"{WARNING_PERIOD.days} * 86400"] * 2
