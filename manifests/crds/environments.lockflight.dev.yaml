@@ -3345,6 +3345,21 @@ spec:
                   type: object
                 maxItems: 64
                 type: array
+              pruned:
+                description: Present once a part of its history is only in the archive.
+                properties:
+                  changesUntil:
+                    description: When the last pruned change for it ended.
+                    format: date-time
+                    pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                    type: string
+                  promotionsUntil:
+                    description: When the last pruned promotion to it ended.
+                    format: date-time
+                    pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                    type: string
+                type: object
+                x-kubernetes-map-type: atomic
               removedApprovals:
                 description: Decisions on replaced versions that have left approvals to make room. The audit trail has
                   them.

@@ -108,7 +108,7 @@ class KubeApi:
         self._check_reader(request, kind, namespace)
         if request.query.get("watch"):
             return await self._watch(request, kind.name, namespace)
-        found = [o for (k, n, _), o in self.objects.items() if k == kind.name and namespace in (None, n)]
+        found = [o for (k, n, _), o in sorted(self.objects.items()) if k == kind.name and namespace in (None, n)]
         found = [each for each in found if is_selected(each, request.query.get("labelSelector"))]
         start, limit = int(request.query.get("continue", 0)), int(request.query.get("limit", 500))
         more = {"continue": str(start + limit)} if start + limit < len(found) else {}

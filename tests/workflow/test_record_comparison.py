@@ -237,7 +237,7 @@ async def test_the_advised_end_of_a_period_is_before_what_the_comparison_left_ou
     # As if the operator had compared now, up to the same record as before.
     sealed = replace(last_comparison(fake.records()), at=fake.clock.now())
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("lockflight.insight.views.audit.last_comparison", lambda _: sealed)
+        patch.setattr("lockflight.policy.record_comparison._sealed", lambda _: sealed)
         (finding,) = as_auditor(fake, TARGET).findings
         advised = datetime.fromisoformat(finding.message.rpartition("--to ")[2])
         assert as_auditor(fake, TARGET, ended=advised).findings == ()

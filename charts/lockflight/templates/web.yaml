@@ -118,11 +118,15 @@ spec:
         {{- end }}
         {{- if or $secrets (include "lockflight.network.mounts" $ | trim) }}
         volumeMounts:
+        - {name: tmp, mountPath: /tmp}
         {{- with include "lockflight.network.mounts" $ | trim }}{{ nindent 8 . }}{{ end }}
         {{- range $secrets }}
         - {name: {{ .name }}, mountPath: /etc/lockflight/{{ .name }}, readOnly: true}
         {{- end }}
       volumes:
+      # For the audit records and packs that do not fit into memory.
+      - name: tmp
+        emptyDir: {sizeLimit: 2Gi}
       {{- with include "lockflight.network.volumes" $ | trim }}{{ nindent 6 . }}{{ end }}
       {{- range $secrets }}
       - name: {{ .name }}

@@ -1,6 +1,7 @@
 """AuditRecord: one entry of the hash-chained audit trail, in the operator's namespace."""
 
-from datetime import UTC, datetime
+import re
+from datetime import datetime
 from enum import StrEnum
 from typing import Annotated, Any, Literal, Self
 
@@ -13,6 +14,9 @@ LAST_SEQUENCE = 9_999_999_999
 """The highest ten-digit sequence number."""
 
 ACTION_LABEL = "lockflight.dev/action"
+SUBJECT_LABEL = "lockflight.dev/subject"
+"""The UID of the release, promotion, or change that a record is about. Older records lack it."""
+LABELED_KINDS = ("Release", "Promotion", "ChangeRequest")
 
 _INSTANT = r"^2[0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$"
 
@@ -133,7 +137,7 @@ class AuditRecordSpec(Schema):
     @property
     def instant(self) -> datetime:
         """When it was recorded, timezone-aware."""
-        return datetime.strptime(self.at, "%Y-%m-%dT%H:%M:%SZ").replace(tzinfo=UTC)
+        return datetime.fromisoformat(self.at)
 
 
 class AuditRecord(Schema):
@@ -159,3 +163,9 @@ class AuditRecord(Schema):
 def record_name(stack: str, sequence: int) -> str:
     """The name of the record at that position in a stack's chain."""
     return f"{stack}-{sequence:010}"
+
+
+def subject_label(subject: AuditSubject) -> dict[str, str]:
+    """The label by which a report finds the records about an object; none for other subjects."""
+    is_valid = re.fullmatch(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?", subject.uid)
+    return {SUBJECT_LABEL: subject.uid} if is_valid and subject.kind in LABELED_KINDS else {}

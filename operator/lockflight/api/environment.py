@@ -655,6 +655,13 @@ class UnreachableCluster(Schema):
     reason: ObjectName = Field(description="Reason of its condition Ready, such as Unreachable.")
 
 
+class PrunedUntil(Schema):
+    """Reports about earlier times need the archive."""
+
+    promotions_until: Time | None = Field(None, description="When the last pruned promotion to it ended.")
+    changes_until: Time | None = Field(None, description="When the last pruned change for it ended.")
+
+
 class EnvironmentStatus(RuleStatus):
     """Current state, and the approvals of the environment's rules."""
 
@@ -694,6 +701,7 @@ class EnvironmentStatus(RuleStatus):
     fixes: Annotated[tuple[ApplicationFixes, ...], Field(max_length=512)] | None = Field(
         None, description="In tier Production: the fixes that each application has, which no release may undo unseen."
     )
+    pruned: PrunedUntil | None = Field(None, description="Present once a part of its history is only in the archive.")
     unreachable_clusters: Annotated[tuple[UnreachableCluster, ...], Field(max_length=64)] = Field(
         (), description="Its clusters that cannot be used now, for people who may not read the Cluster objects."
     )

@@ -2,7 +2,7 @@
 
 import shlex
 from collections.abc import Callable, Sequence
-from datetime import date, datetime
+from datetime import date, datetime, time, timedelta
 from typing import Any
 from zoneinfo import ZoneInfo
 
@@ -13,6 +13,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.kinds import BY_NAME
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
+from lockflight.cli.audit.records import archive_options
 from lockflight.cli.commands import CliError, ForbiddenError, Group
 from lockflight.cli.decide import DecisionOptions, condition_option, decide_on_changes, own_role_option
 from lockflight.cli.objects import list_all
@@ -26,12 +27,16 @@ from lockflight.cli.options import (
 )
 from lockflight.cli.stack_objects import calendars_of_stack, zone_of_calendars
 from lockflight.cli.writers.files import Delivery, deliver, document_options
+from lockflight.insight.pruned import overlaps, with_archived
 from lockflight.insight.views import agenda as view
 from lockflight.insight.views import minutes as minutes_view
 from lockflight.insight.views.agenda import agenda_document
 from lockflight.insight.views.brief import why_not_ready
 from lockflight.operations.agenda import ALL_NAMESPACES, ServerListing, read_agenda
+from lockflight.operations.pruned import pruned_files
+from lockflight.operations.trail import archived_stacks
 from lockflight.policy.changes.emergency import owes_ratification
+from lockflight.ports.audit import Archive
 
 
 @click.group(cls=Group)
@@ -234,6 +239,7 @@ def _check_other_stacks(app: App, items: view.Agenda, selector: str | None, role
 @click.option("--present", multiple=True, metavar="NAME", help="Who attended; repeat.")
 @click.option("--absent", multiple=True, metavar="NAME", help="Who was invited and did not attend; repeat.")
 @document_options
+@archive_options
 @root_option
 @command_options
 @pass_app
@@ -247,22 +253,44 @@ def minutes(
     absent: Sequence[str],
     delivery: Delivery,
     root: str,
+    archive: Archive | None = None,
 ) -> None:
     """Write the minutes of a day: who decided, decisions, conditions, and deferred items.
 
     Prints Markdown, or writes a document that can be signed: --file minutes.pdf. Attendance is listed only if you
-    give it.
+    give it. For a day whose changes have left the cluster, add --archive.
     """
+    if archive is not None and selector:
+        msg = "--selector cannot choose among archived changes: leave out --selector or --archive"
+        raise click.UsageError(msg)
     items = _agenda(app, meeting, selector, root, everywhere=all_namespaces)
+    if archive is not None:
+        items = _with_archived_changes(app, root, items, archive, everywhere=all_namespaces)
     if app.as_data and not (delivery.form or delivery.target):
         decisions = minutes_view.decisions(items)
         rows = [minutes_view.dump_decision(decision) for decision in decisions]
         deferred = [change.metadata.name for change in minutes_view.deferred(items, decisions)]
-        output.show_data(app, {"decisions": rows, "deferred": deferred})
+        gap = minutes_view.gap_of_minutes(items) if archive is None else ""
+        output.show_data(app, {"decisions": rows, "deferred": deferred, **({"notIncluded": gap} if gap else {})})
         return
     stacks = _stacks(app, everywhere=all_namespaces)
-    written = minutes_view.minutes_document(items, app.now(), stacks, present, absent)
+    written = minutes_view.minutes_document(items, app.now(), stacks, present, absent, has_archive=archive is not None)
     deliver(app, written, delivery, items.zone, period=f"{items.day:%Y-%m-%d}", signatures=("Chair", "Secretary"))
+
+
+def _with_archived_changes(
+    app: App, root: str, items: view.Agenda, archive: Archive, *, everywhere: bool
+) -> view.Agenda:
+    begin = datetime.combine(items.day, time(0), items.zone)
+    archived = [
+        each
+        for stack in (archived_stacks(archive) if everywhere else [app.namespace])
+        for each in pruned_files(app, root, stack, archive).objects(
+            lambda entry: bool(entry.changes) and overlaps(entry, begin, begin + timedelta(days=1))
+        )
+    ]
+    changes = with_archived(ChangeRequest, items.all_changes, archived)
+    return view.agenda(changes, items.all_rules, items.day, items.zone)
 
 
 def _change_names(changes: Sequence[ChangeRequest]) -> str:

@@ -16,7 +16,7 @@ from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.audit.records import archive_options
 from lockflight.cli.commands import CliError, Command, Group
-from lockflight.cli.objects import get, list_all
+from lockflight.cli.objects import list_all
 from lockflight.cli.options import ROOT, parse_time, root_option, unresolved_root_option
 from lockflight.cli.process_sources import (
     InvalidFileError,
@@ -43,12 +43,15 @@ from lockflight.insight.documents.model import Document
 from lockflight.insight.documents.release import release_note
 from lockflight.insight.maturity import Maturity, Thresholds, TrainMetrics, counted_since, maturity
 from lockflight.insight.process.rules import Process
+from lockflight.insight.pruned import with_archived
 from lockflight.insight.strategy.document import PERIOD, SIGNATURES, strategy_document
+from lockflight.operations.documents import Sources
+from lockflight.operations.pruned import pruned_files
 from lockflight.operations.reports import CHANGE_SIGNATURES, change_document
 from lockflight.operations.reports import material as material
 from lockflight.operations.strategy import process_document
 from lockflight.operations.trail import delivery_records
-from lockflight.policy.audit.deliveries import DeliveryRecords
+from lockflight.policy.audit.deliveries import DeliveryHistory, DeliveryRecords
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.trains import past_trains
 from lockflight.policy.delivery import RecentFigures, recent_figures
@@ -77,8 +80,7 @@ def change(app: App, change: str, *, delivery: Delivery, root: str, archive: Arc
 @pass_app
 def release(app: App, release: str, *, delivery: Delivery, root: str, archive: Archive | None) -> None:
     """Generate a release note: scope, evidence, approvals, verification, and deployments."""
-    release_object = get(app, Release, release)
-    records = material(app, root, archive)
+    release_object, records = Sources(app, root, archive).of_release(release)
     deliver(app, release_note(release_object, records), delivery, records.zone)
 
 
@@ -107,8 +109,7 @@ def environment(
     if begins is not None and begins >= ends:
         msg = f"--from {start} is not before --to {end or 'now'}"
         raise click.UsageError(msg)
-    environment_object = get(app, Environment, environment)
-    records = material(app, root, archive)
+    environment_object, records = Sources(app, root, archive).of_environment(environment, begins, ends)
     period = period_text(begins, ends, records.zone)
     deliver(app, environment_history(environment_object, records, begins, ends), delivery, records.zone, period=period)
 
@@ -229,9 +230,7 @@ def cadence(
         raise CliError(msg)
     recorded, names = delivery_records(app, root, archive), [e.metadata.name for e in environments]
     stack = app.namespace
-    history = (recorded or DeliveryRecords()).history(
-        list_all(app, Promotion, stack), list_all(app, Release, stack), list_all(app, ChangeRequest, stack)
-    )
+    history = _history(app, root, recorded or DeliveryRecords(), archive)
     recent = recent_figures(history.promotions, history.releases, history.changes, names, app.now())
     trains = _last(app, calendars[0], count) if calendars else ()
     since = counted_since(calendars[0], trains, app.now()) if calendars else None
@@ -256,6 +255,19 @@ def cadence(
     output.show_table(output.table(RECENT, recent_rows(recent)))
     click.echo()
     output.line(verdict(calendar, metrics))
+
+
+def _history(app: App, root: str, recorded: DeliveryRecords, archive: Archive | None) -> DeliveryHistory:
+    """The records tell nearly everything, but older ones not when a release was created."""
+    stack, archived = app.namespace, list[object]()
+    if archive is not None:
+        files = pruned_files(app, root, stack, archive)
+        archived += files.objects(lambda entry: entry.release is None or entry.release.tier is Tier.PRODUCTION)
+    return recorded.history(
+        with_archived(Promotion, list_all(app, Promotion, stack), archived),
+        with_archived(Release, list_all(app, Release, stack), archived),
+        with_archived(ChangeRequest, list_all(app, ChangeRequest, stack), archived),
+    )
 
 
 def _gap_data(gap: str) -> dict[str, object]:

@@ -2,7 +2,7 @@
 
 import hashlib
 import json
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -13,8 +13,8 @@ import rfc8785
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, record_name
 from lockflight.api.common import Meta
 from lockflight.api.freezewindow import FreezeWindow, FreezeWindowSpec
+from lockflight.insight.chain_survey import ChainSurvey
 from lockflight.insight.population import approvers, decider
-from lockflight.policy.audit.archive import start_of
 from lockflight.policy.audit.chain import (
     CHART_VALUES_KINDS,
     DELETED_RULE_KEY,
@@ -28,6 +28,7 @@ from lockflight.policy.audit.chain import (
 )
 from lockflight.policy.calendar.windows import freeze_occurrences
 from lockflight.policy.gates.rules import field_changes
+from lockflight.policy.terms.digests import canonical_json
 
 # Chains that are partly in the archive
 
@@ -38,21 +39,31 @@ def join_chains(
     """The complete chain from the archive (``archived_records``) and the cluster (``cluster_records``), and differences
     between both.
     """
-    by_sequence: Mapping[int, AuditRecord] = {record.spec.sequence: record for record in cluster_records}
-    other = [
-        r for r in archived_records if r.spec.sequence in by_sequence and r.spec != by_sequence[r.spec.sequence].spec
-    ]
-    findings = [
-        Finding(Flaw.EDITED, r.metadata.name, f"the record in the archive differs and has hash {r.spec.hash}")
-        for r in other
-    ]
-    last_sequence = max(by_sequence, default=0)
-    last_archived = max((r.spec.sequence for r in archived_records), default=0)
+    findings: list[Finding] = []
+    in_order = sorted(archived_records, key=lambda record: record.spec.sequence)
+    return tuple(joined_records(stack, in_order, cluster_records, findings)), tuple(findings)
+
+
+def joined_records(
+    stack: str, archived_records: Iterable[AuditRecord], cluster_records: Iterable[AuditRecord], findings: list[Finding]
+) -> Iterator[AuditRecord]:
+    """The same for archived records that are read meanwhile, in order. It adds the differences to ``findings``."""
+    by_sequence = {record.spec.sequence: record for record in cluster_records}
+    remaining, last_sequence, last_archived = deque(sorted(by_sequence)), max(by_sequence, default=0), 0
+    for record in archived_records:
+        sequence = record.spec.sequence
+        last_archived = max(last_archived, sequence)
+        while remaining and remaining[0] <= sequence:
+            yield by_sequence[remaining.popleft()]
+        if sequence not in by_sequence:
+            yield record
+        elif record.spec.dump() != by_sequence[sequence].spec.dump():
+            message = f"the record in the archive differs and has hash {record.spec.hash}"
+            findings.append(Finding(Flaw.EDITED, record.metadata.name, message))
+    yield from (by_sequence[sequence] for sequence in remaining)
     if last_archived > last_sequence:
         message = f"the archive has records up to number {last_archived}, the cluster only up to {last_sequence}"
         findings.append(Finding(Flaw.CUT_OFF, record_name(stack, last_archived), message))
-    joined = {record.spec.sequence: record for record in archived_records} | dict(by_sequence)
-    return tuple(record for _, record in sorted(joined.items())), tuple(findings)
 
 
 def verify_chain(
@@ -63,23 +74,7 @@ def verify_chain(
     ``holds`` are positions that the chain must contain, such as checkpoints. With ``complete``, the archive was also
     read, so all records must be present.
     """
-    if complete:
-        return verify_records(stack, records, holds=holds)
-    return tuple(_flaws(stack, records, holds))
-
-
-def _flaws(stack: str, records: Sequence[AuditRecord], holds: Sequence[Head]) -> Iterator[Finding]:
-    try:
-        start = start_of(stack, records)
-    except ValueError as problem:
-        yield Finding(Flaw.UNREADABLE, records[0].metadata.name, str(problem))
-        return
-    earlier = max((head.sequence for head in holds if head.sequence < start.sequence), default=0)
-    if earlier:
-        message = f"the checkpoint is at number {earlier}, which is only in the archive: give --archive"
-        yield Finding(Flaw.NOT_COMPARED, record_name(stack, earlier), message)
-    later_heads = [place for place in holds if place.sequence >= start.sequence]
-    yield from verify_records(stack, records, after=start, holds=later_heads, partial=True)
+    return ChainSurvey.of(stack, records, holds, complete=complete, compares=False).flaws()
 
 
 # Evidence packs, which can be verified without a cluster
@@ -142,19 +137,27 @@ def pack(  # noqa: PLR0913
     if changes is not None:
         files[CHANGES] = changes.encode("utf-8-sig")
     for stack, records in chains.items():
-        files[records_file(stack)] = _json_lines(record.dump() for record in records)
+        files[records_file(stack)] = b"".join(json_lines(record.dump() for record in records))
     for stack, objects_of_stack in objects.items():
-        files[objects_file(stack)] = _json_lines(objects_of_stack)
+        files[objects_file(stack)] = b"".join(json_lines(objects_of_stack))
+    sums = {name: (len(content), hashlib.sha256(content).hexdigest()) for name, content in files.items()}
+    return {MANIFEST: manifest_of(chains, sums, made_at, scope), **files}
+
+
+def manifest_of(
+    chains: Mapping[str, Sequence[AuditRecord]],
+    files: Mapping[str, tuple[int, str]],
+    made_at: datetime,
+    scope: Mapping[str, Any] | None,
+) -> bytes:
+    """The manifest of a pack whose ``files`` have these sizes and SHA-256."""
     manifest: dict[str, Any] = {
         "format": FORMAT,
         "madeAt": made_at.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
         "chains": [_place(stack, records) for stack, records in sorted(chains.items()) if records],
-        "files": [
-            {"name": name, "size": len(content), "sha256": hashlib.sha256(content).hexdigest()}
-            for name, content in sorted(files.items())
-        ],
+        "files": [{"name": name, "size": size, "sha256": digest} for name, (size, digest) in sorted(files.items())],
     }
-    return {MANIFEST: rfc8785.dumps(manifest | ({"scope": dict(scope)} if scope else {})), **files}
+    return rfc8785.dumps(manifest | ({"scope": dict(scope)} if scope else {}))
 
 
 def part_for_period(
@@ -273,8 +276,9 @@ def _place(stack: str, records: Sequence[AuditRecord]) -> dict[str, Any]:
     }
 
 
-def _json_lines(objects: Iterable[Mapping[str, Any]]) -> bytes:
-    return b"".join(rfc8785.dumps(dict(obj)) + b"\n" for obj in objects)
+def json_lines(objects: Iterable[Mapping[str, Any]]) -> Iterator[bytes]:
+    """The lines of a file with records or objects."""
+    return (canonical_json(dict(obj)) + b"\n" for obj in objects)
 
 
 # Queries for auditors, over the records of a cluster or an archive

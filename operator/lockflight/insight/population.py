@@ -339,6 +339,8 @@ def unused_tickets(
 ) -> tuple[tuple[AuditRecord, RecordedTicket], ...]:
     """The tickets that were approved in [start, end) and under which nothing was carried out, with that record."""
     ordered = sorted(records, key=lambda r: (_happened_at(r), r.spec.stack, r.spec.sequence))
+    if not any(map(_approves_ticket, ordered)):
+        return ()
     context, tickets = _Context(ordered), _Tickets(ordered)
     used = {ticket.key for record in ordered if (ticket := tickets.of(record)) is not None}
     # The deployments of a bulk change are in other chains, which may not have been read.

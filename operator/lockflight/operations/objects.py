@@ -1,6 +1,6 @@
 """Reads, writes, and waits for Lockflight objects."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from datetime import datetime, timedelta
@@ -175,9 +175,28 @@ def _read_list(
     app: Session, model: type[T], namespace: str | None, selector: str | None
 ) -> tuple[Sequence[T], Mapping[str, Sequence[str]]]:
     """The valid objects, and the paths of their unknown fields by name."""
-    objects: list[T] = []
     unknown: dict[str, Sequence[str]] = {}
-    for item in app.api.list(kind_of(model), namespace, selector):
+    return list(_valid(app, model, app.api.list(kind_of(model), namespace, selector), unknown)), unknown
+
+
+def stream_all(
+    app: Session, model: type[T], namespace: str, is_needed: Callable[[Manifest], bool] = bool
+) -> Iterator[T]:
+    """The needed objects of a namespace, with only one page in memory at a time. Skips invalid ones with a warning."""
+    unknown: dict[str, Sequence[str]] = {}
+    yield from _valid(app, model, filter(is_needed, stream_manifests(app, kind_of(model), namespace)), unknown)
+    _note_unknown_fields(app, model, unknown)
+
+
+def stream_manifests(app: Session, kind: Kind, namespace: str, selector: str | None = None) -> Iterable[Manifest]:
+    """The objects of a namespace in the order of their names, page by page if the API can do that."""
+    if isinstance(app.api, StreamingApi):
+        return app.api.stream(kind, namespace, selector)
+    return sorted(app.api.list(kind, namespace, selector), key=lambda item: item["metadata"]["name"])
+
+
+def _valid(app: Session, model: type[T], items: Iterable[Manifest], unknown: dict[str, Sequence[str]]) -> Iterator[T]:
+    for item in items:
         meta = item["metadata"]
         try:
             obj, fields = _parse(model, item)
@@ -187,9 +206,8 @@ def _read_list(
                 app.note(f"skipped: {error}")
             app.unreadable[key] = str(error)
             continue
-        objects.append(obj)
         unknown |= {meta["name"]: fields} if fields else {}
-    return objects, unknown
+        yield obj
 
 
 def first_problem(problem: Any) -> str:

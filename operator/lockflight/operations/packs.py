@@ -6,31 +6,40 @@ their hashes alone would not show that nothing in production is missing.
 
 import asyncio
 import gzip
+import hashlib
 import io
 import re
 import tarfile
 from collections import Counter
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime
-from typing import Any
+from typing import IO, Any, Final
 from zoneinfo import ZoneInfo
 
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.kinds import CHANGE_REQUEST, ENVIRONMENT, PROMOTION, RELEASE
 from lockflight.insight import audit
 from lockflight.insight.custody.report import WHOLE_TRAIL, Custody
+from lockflight.insight.documents.gaps import WITH_ARCHIVE
 from lockflight.insight.documents.model import Table, clean
-from lockflight.insight.documents.overview import shared_records
 from lockflight.insight.documents.rules import changed_rules
 from lockflight.insight.population import recorded_changes
+from lockflight.insight.pruned import Named, names_in, subjects_of
+from lockflight.insight.record_choice import about_tier, chosen, everything
 from lockflight.insight.views.audit import Scope, left
+from lockflight.memory.spool import Spool
 from lockflight.operations.errors import (
     CliError,
 )
-from lockflight.operations.reports import AuditReport, check_period, read_custody
+from lockflight.operations.objects import stream_manifests
+from lockflight.operations.pruned import PrunedFiles
+from lockflight.operations.reports import AuditReport, check_trail, read_custody, survey_trail
 from lockflight.operations.session import Session
+from lockflight.operations.shelf import using_temporary_files, whole
 from lockflight.operations.signed_documents import OpenRegistries, collect_documents
-from lockflight.operations.trail import chosen_stacks, records, stacks
+from lockflight.operations.trail import Trail, chosen_stacks, read_trail, stacks
+from lockflight.policy.retention.archived import PrunedEntry
 from lockflight.ports.audit import Archive
 from lockflight.ports.errors import PortError
 from lockflight.writers import markdown
@@ -46,6 +55,61 @@ _MARKS = re.compile(r"([\\`*|<\[\]])")
 _OBJECTS = (ENVIRONMENT, RELEASE, CHANGE_REQUEST, PROMOTION)
 
 
+_PIECE_BYTES: Final = 256 * 1024
+_COMPRESSION: Final = 6
+
+
+class Pack:
+    """The files of a pack, without a signature. They can be far larger than the memory."""
+
+    def __init__(self, chains: Mapping[str, Sequence[AuditRecord]]) -> None:
+        self.chains = chains
+        self.sums: dict[str, tuple[int, str]] = {}
+        """Size and SHA-256 of each file."""
+        self._spool = Spool()
+        self._places: dict[str, list[int]] = {}
+
+    def add(self, name: str, parts: Iterable[bytes]) -> None:
+        """Add a file. Raises CliError."""
+        digest, size, places = hashlib.sha256(), 0, []
+        for piece in _in_pieces(parts):
+            digest.update(piece)
+            size += len(piece)
+            with using_temporary_files():
+                places.append(self._spool.put(piece))
+        self.sums[name], self._places[name] = (size, digest.hexdigest()), places
+
+    def pieces(self, name: str) -> Iterator[bytes]:
+        """The content of a file."""
+        return map(self._spool.get, self._places[name])
+
+    def read(self, name: str) -> bytes:
+        """The same at once."""
+        return b"".join(self.pieces(name))
+
+    def write_tar(self, target: IO[bytes]) -> None:
+        """Write a reproducible tar archive, without times and owners."""
+        with gzip.GzipFile("", "wb", _COMPRESSION, target, mtime=0) as zipped:
+            for name, (size, _) in sorted(self.sums.items()):
+                entry = tarfile.TarInfo(name)
+                entry.size, entry.mode = size, 0o644
+                zipped.write(entry.tobuf())
+                zipped.writelines(self.pieces(name))
+                zipped.write(bytes(-size % tarfile.BLOCKSIZE))
+            end = 2 * tarfile.BLOCKSIZE
+            zipped.write(bytes(end + -(zipped.tell() + end) % tarfile.RECORDSIZE))
+
+
+def _in_pieces(parts: Iterable[bytes]) -> Iterator[bytes]:
+    piece = bytearray()
+    for part in parts:
+        piece += part
+        if len(piece) >= _PIECE_BYTES:
+            yield bytes(piece)
+            piece.clear()
+    yield bytes(piece)
+
+
 def evidence_pack(
     app: Session,
     root: str,
@@ -59,13 +123,7 @@ def evidence_pack(
 
     Signed documents come from the archive, or else from the ``registries``. Raises CliError.
     """
-    chains = _readable_chains(app, root, archive, only or chosen_stacks(app))
-    selected = _with_records(chains, (*(only or stacks(app, chains)), root))
-    objects = {stack: _objects(app, stack) for stack in selected if stack != root}
-    custody = read_custody(WHOLE_TRAIL, [r for stack in objects for r in selected[stack]], selected.get(root, ()))
-    documents, about_documents = _signed_documents(custody, archive, registries)
-    text = "\n".join([_report(selected, app.now(), is_signed=is_signed), *about_documents])
-    return audit.pack(selected, objects, text, app.now(), other_files=documents), selected
+    return _in_memory(pack_whole_chains(app, root, archive, only, is_signed=is_signed, registries=registries))
 
 
 def pack_of_period(  # noqa: PLR0913
@@ -79,25 +137,83 @@ def pack_of_period(  # noqa: PLR0913
     registries: OpenRegistries | None = None,
 ) -> tuple[dict[str, bytes], Mapping[str, Sequence[AuditRecord]]]:
     """The same for the changes in a scope, with what ``audit_report`` says about them. Raises CliError."""
-    chains = _readable_chains(app, root, archive, scope.stacks or chosen_stacks(app, also))
-    names = sorted(set(scope.stacks or (*stacks(app, chains), *also)) - {root})
-    period = check_period(app, chains, names, scope.begin, scope.end, archive=archive)
-    report = AuditReport.of(scope, period, shared_records(chains, root, scope.begin, complete=archive is not None))
+    return _in_memory(pack_period(app, root, scope, archive, also, is_signed=is_signed, registries=registries))
+
+
+def _in_memory(pack: Pack) -> tuple[dict[str, bytes], Mapping[str, Sequence[AuditRecord]]]:
+    chains = {stack: list(map(whole, chain)) for stack, chain in pack.chains.items()}
+    return {name: pack.read(name) for name in pack.sums}, chains
+
+
+def pack_whole_chains(
+    app: Session,
+    root: str,
+    archive: Archive | None = None,
+    only: Sequence[str] = (),
+    *,
+    is_signed: bool = False,
+    registries: OpenRegistries | None = None,
+) -> Pack:
+    """Like ``evidence_pack``, in little memory."""
+    chains = _readable(read_trail(app, root, archive, only or chosen_stacks(app), everything)).chains
+    pack = Pack(_with_records(chains, (*(only or stacks(app, chains)), root)))
+    names, choice = [stack for stack in pack.chains if stack != root], about_tier(WHOLE_TRAIL.tier)
+    gaps: list[str] = []
+    for stack in names:
+        objects = _objects(app, PrunedFiles(stack, chains[stack], archive), None, gaps)
+        pack.add(audit.objects_file(stack), audit.json_lines(objects))
+    of_stacks = [record for stack in names for record in chosen(chains[stack], choice)]
+    custody = read_custody(WHOLE_TRAIL, of_stacks, pack.chains.get(root, ()))
+    documents, about_documents = _signed_documents(custody, archive, registries)
+    text = "\n".join([_report(pack.chains, app.now(), is_signed=is_signed), *gaps, *about_documents])
+    return _completed(pack, {**documents, audit.REPORT: text.encode()}, app.now())
+
+
+def pack_period(  # noqa: PLR0913
+    app: Session,
+    root: str,
+    scope: Scope,
+    archive: Archive | None = None,
+    also: Sequence[str] = (),
+    *,
+    is_signed: bool = False,
+    registries: OpenRegistries | None = None,
+) -> Pack:
+    """Like ``pack_of_period``, in little memory."""
+    trail = _readable(survey_trail(app, root, archive, scope.stacks or chosen_stacks(app, also), everything))
+    choice = about_tier(scope.tier)
+    needed_records = replace(trail, chains={stack: chosen(chain, choice) for stack, chain in trail.chains.items()})
+    report = AuditReport.of(scope, *check_trail(app, root, needed_records, scope, archive, also))
     subjects = {uid for change in report.changes for uid in (change.record.spec.subject.uid, change.change_uid) if uid}
     custody = report.custody()
-    other_files, about_documents = _signed_documents(custody, archive, registries)
+    files, about_documents = _signed_documents(custody, archive, registries)
     needed = subjects | (custody.subjects() if custody.is_relevant else set())
     if custody.is_relevant:
-        other_files[audit.CUSTODY] = report.custody_csv(custody).encode("utf-8-sig")
-    parts = {
-        stack: audit.part_for_period(chain, scope.begin, scope.end, needed)
-        for stack, chain in _with_records(chains, (*names, root)).items()
-    }
-    objects = {stack: _objects_of_changes(app, stack, report, subjects) for stack in parts if stack != root}
-    contents = [f"- {stack}: {_extent(part)}" for stack, part in sorted(parts.items())]
-    lines = [*_beginning(is_signed=is_signed), _ABOUT_A_PERIOD, "", *contents, "", *about_documents]
-    text = "\n".join([*lines, markdown.write(report.overview(ZoneInfo("UTC")))])
-    return audit.pack(parts, objects, text, app.now(), scope.data(), report.csv(), other_files), parts
+        files[audit.CUSTODY] = report.custody_csv(custody).encode("utf-8-sig")
+    del custody
+    chains = _with_records(trail.chains, (*(each.stack for each in report.period.checked), root))
+    pack = Pack(
+        {stack: audit.part_for_period(chain, scope.begin, scope.end, needed) for stack, chain in chains.items()}
+    )
+    gaps: list[str] = []
+    for stack in (each for each in chains if each != root):
+        objects = _objects_of_changes(app, PrunedFiles(stack, chains[stack], archive), report, subjects, gaps)
+        pack.add(audit.objects_file(stack), audit.json_lines(objects))
+    contents = [f"- {stack}: {_extent(part)}" for stack, part in sorted(pack.chains.items())]
+    lines = [*_beginning(is_signed=is_signed), _ABOUT_A_PERIOD, "", *contents, "", *gaps, *about_documents]
+    files[audit.REPORT] = "\n".join([*lines, markdown.write(report.overview(ZoneInfo("UTC")))]).encode()
+    files[audit.CHANGES] = report.csv().encode("utf-8-sig")
+    return _completed(pack, files, app.now(), scope)
+
+
+def _completed(pack: Pack, files: Mapping[str, bytes], now: datetime, scope: Scope | None = None) -> Pack:
+    """The pack with these files, its records, and its manifest."""
+    for name, content in files.items():
+        pack.add(name, [content])
+    for stack, chain in pack.chains.items():
+        pack.add(audit.records_file(stack), audit.json_lines(record.dump() for record in chain))
+    pack.add(audit.MANIFEST, [audit.manifest_of(pack.chains, pack.sums, now, scope.data() if scope else None)])
+    return pack
 
 
 def _signed_documents(
@@ -117,6 +233,8 @@ def _signed_documents(
 
 MISSING_DOCUMENTS = "Signed documents are missing"
 """Begins the lines of a report that say why."""
+MISSING_OBJECTS = "Objects are missing"
+"""The same for releases, promotions, and changes."""
 
 _ABOUT_CUSTODY = """\
 To check commits and signatures again, run `lockflight audit verify-pack PACK --git CLONE --trust KEY`.
@@ -137,14 +255,11 @@ with Helm's storage, can rest on records outside that part. So can the rules tha
 export."""
 
 
-def _readable_chains(
-    app: Session, root: str, archive: Archive | None, only: Sequence[str]
-) -> dict[str, list[AuditRecord]]:
-    chains, unreadable = records(app, root, archive, only)
-    if unreadable:
-        msg = f"record {unreadable[0].record} {unreadable[0].message}: nothing was exported"
+def _readable(trail: Trail) -> Trail:
+    if trail.unreadable:
+        msg = f"record {trail.unreadable[0].record} {trail.unreadable[0].message}: nothing was exported"
         raise CliError(msg)
-    return chains
+    return trail
 
 
 def _with_records(
@@ -159,31 +274,57 @@ def _with_records(
 
 def tar_archive(files: Mapping[str, bytes]) -> bytes:
     """A reproducible tar archive, without times and owners."""
-    packed = io.BytesIO()
-    with gzip.GzipFile(fileobj=packed, mode="wb", mtime=0) as zipped, tarfile.open(fileobj=zipped, mode="w") as tar:
-        for name, content in sorted(files.items()):
-            entry = tarfile.TarInfo(name)
-            entry.size, entry.mode = len(content), 0o644
-            tar.addfile(entry, io.BytesIO(content))
+    pack, packed = Pack({}), io.BytesIO()
+    for name, content in files.items():
+        pack.add(name, [content])
+    pack.write_tar(packed)
     return packed.getvalue()
 
 
-def _objects(app: Session, stack: str) -> list[Mapping[str, Any]]:
-    return [{"kind": kind.name, **item} for kind in _OBJECTS for item in app.api.list(kind, stack)]
+def _objects(
+    app: Session, files: PrunedFiles, needed: set[Named] | None, gaps: list[str]
+) -> Iterator[Mapping[str, Any]]:
+    """Those in the cluster, and the needed ones that have left it, each once. It adds lines to ``gaps``."""
+    uids, names = set[str](), set[Named]()
+    for kind in _OBJECTS:
+        for item in stream_manifests(app, kind, files.stack):
+            uids.add(_uid(item))
+            names.add((kind.name, item["metadata"]["name"]))
+            yield {"kind": kind.name, **item}
+
+    def needed_in(entry: PrunedEntry) -> set[Named]:
+        return names_in(entry) if needed is None else names_in(entry) & needed
+
+    if files.archive is None and (count := len({name for e in files.entries() for name in needed_in(e)} - names)):
+        problem = f"{count} of {files.stack} have moved to the archive"
+        gaps += [f"{MISSING_OBJECTS}: {problem}. To include them, run lockflight audit export with {WITH_ARCHIVE}", ""]
+    # Of an object that was archived twice, the later copy counts.
+    for each in replace(files, records=files.records[::-1]).objects(lambda entry: bool(needed_in(entry))):
+        key = each.kind, each.metadata.name
+        if each.metadata.uid not in uids and not (each.kind == RELEASE.name and key in names):
+            uids.add(each.metadata.uid)
+            names.add(key)
+            yield each.dump()
+
+
+def _uid(item: Mapping[str, Any]) -> str:
+    """After a restore, the one that the records name."""
+    return str((item.get("restored") or item["metadata"]).get("uid"))
 
 
 def _objects_of_changes(
-    app: Session, stack: str, report: AuditReport, subjects: Container[str]
-) -> list[Mapping[str, Any]]:
+    app: Session, files: PrunedFiles, report: AuditReport, subjects: Container[str], gaps: list[str]
+) -> Iterator[Mapping[str, Any]]:
     """The promotions and change requests of the listed changes, with their environments and releases."""
-    changes = [change for change in report.changes if change.record.spec.stack == stack]
-    named: set[tuple[str, object]] = {(ENVIRONMENT.name, change.environment) for change in changes}
-    named |= {(RELEASE.name, change.record.spec.facts.get("release")) for change in changes}
-    return [
+    changes = [change for change in report.changes if change.record.spec.stack == files.stack]
+    named: set[Named] = {(ENVIRONMENT.name, change.environment) for change in changes}
+    named |= {(RELEASE.name, str(change.record.spec.facts.get("release"))) for change in changes}
+    needed = named | subjects_of(each for each in files.records if each.spec.subject.uid in subjects)
+    return (
         each
-        for each in _objects(app, stack)
-        if each["metadata"].get("uid") in subjects or (each["kind"], each["metadata"]["name"]) in named
-    ]
+        for each in _objects(app, files, needed, gaps)
+        if _uid(each) in subjects or (each["kind"], each["metadata"]["name"]) in named
+    )
 
 
 def _beginning(*, is_signed: bool) -> list[str]:
@@ -207,8 +348,9 @@ def _report(chains: Mapping[str, Sequence[AuditRecord]], now: datetime, *, is_si
     lines = _beginning(is_signed=is_signed)
     for stack, chain in sorted(chains.items()):
         lines += [f"## {stack}", "", _extent(chain), ""]
-        rows = [change_row.row() for change_row in recorded_changes(chain, chain[0].spec.instant, now)]
-        if rows:
+        changes = recorded_changes(chain, chain[0].spec.instant, now)
+        rows = (each.row() for each in changes)
+        if changes:
             lines += _table(_COLUMNS, ([row[name] for name in _COLUMNS] for row in rows))
         rules = changed_rules(chain, chain)
         if isinstance(rules, Table):

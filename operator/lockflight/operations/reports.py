@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from pathlib import PurePosixPath
+from functools import partial
 from typing import Self
 from zoneinfo import ZoneInfo
 
@@ -12,29 +12,35 @@ from pydantic import ValidationError
 
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.promotion import Promotion
 from lockflight.api.standardchange import StandardChange
-from lockflight.api.unreadable import stack_of_record
+from lockflight.insight.chain_survey import ChainSurvey
 from lockflight.insight.custody.report import Custody, custody_of
 from lockflight.insight.documents.change import change_record
 from lockflight.insight.documents.model import Document, Material
 from lockflight.insight.documents.overview import Completeness, SharedRecords, audit_overview, shared_records
-from lockflight.insight.documents.sources import T, read_material
 from lockflight.insight.population import RecordedChange, recorded_changes
+from lockflight.insight.pruned import overlaps
 from lockflight.insight.ratifications import Ratifications
+from lockflight.insight.record_choice import Choice, about_tier, everything
 from lockflight.insight.views import audit as view
 from lockflight.insight.views import custody as custody_view
 from lockflight.insight.views.exceptions import ExceptionList, find_exceptions
+from lockflight.operations.documents import Sources
 from lockflight.operations.errors import (
     CliError,
-    ForbiddenError,
     InputError,
-    UnreachableError,
 )
-from lockflight.operations.objects import first_problem, get, list_all
+from lockflight.operations.objects import first_problem, list_all
+from lockflight.operations.pruned import PrunedFiles, observe_with_archive
 from lockflight.operations.session import Session
-from lockflight.operations.stacks import calendars_of_stack, objects_in_root, zone_of_calendars
-from lockflight.operations.trail import chosen_stacks, observe, records, stacks
+from lockflight.operations.shelf import whole
+from lockflight.operations.stacks import objects_in_root
+from lockflight.operations.trail import (
+    Trail,
+    chosen_stacks,
+    read_trail,
+    stacks,
+)
 from lockflight.policy.audit.chain import Finding, Flaw
 from lockflight.ports.audit import Archive
 from lockflight.writers.csv import write_table
@@ -93,7 +99,22 @@ def audit_report(
     app: Session, root: str, scope: view.Scope, archive: Archive | None = None, also: Sequence[str] = ()
 ) -> AuditReport:
     """Read and check the records. Without stacks in the scope: those of the session, and ``also``. Raises CliError."""
-    return AuditReport.of(scope, *read_period(app, root, archive, scope.begin, scope.end, only=scope.stacks, also=also))
+    trail = survey_trail(app, root, archive, scope.stacks or chosen_stacks(app, also), about_tier(scope.tier))
+    return AuditReport.of(scope, *check_trail(app, root, trail, scope, archive, also))
+
+
+def survey_trail(app: Session, root: str, archive: Archive | None, only: Sequence[str], choice: Choice) -> Trail:
+    """Verify the chains of these stacks, or of all, and keep the needed records. Raises CliError."""
+    return read_trail(app, root, archive, only, choice, survey=partial(ChainSurvey, complete=archive is not None))
+
+
+def check_trail(
+    app: Session, root: str, trail: Trail, scope: view.Scope, archive: Archive | None, also: Sequence[str] = ()
+) -> tuple[view.Period, SharedRecords]:
+    """From ``survey_trail``: the stacks of the scope, else of the session and ``also``; and the operator's chain."""
+    names = sorted(set(scope.stacks or (*stacks(app, trail.chains), *also)) - {root})
+    shared = shared_records(trail.chains, root, scope.begin, survey=trail.surveys.get(root))
+    return _checked_period(app, trail, names, scope.begin, scope.end, archive), shared
 
 
 def read_custody(scope: view.Scope, of_stacks: Sequence[AuditRecord], shared: Sequence[AuditRecord]) -> Custody:
@@ -107,19 +128,7 @@ def read_custody(scope: view.Scope, of_stacks: Sequence[AuditRecord], shared: Se
 
 def material(app: Session, root: str, archive: Archive | None = None) -> Material:
     """Read all objects that the documents need, with the permissions of the user."""
-    stack = app.namespace
-
-    def listed(model: type[T], namespace: str) -> Sequence[T] | None:
-        try:
-            return list_all(app, model, namespace)
-        except ForbiddenError:
-            if namespace == stack:
-                raise
-            return None
-
-    objects = read_material(listed, stack, root, app.now(), ZoneInfo("UTC"))
-    zone = zone_of_calendars(calendars_of_stack(app, None, root, objects.environments))
-    return replace(objects, zone=zone, records=_records(app, stack, root, archive))
+    return Sources(app, root, archive).everything()
 
 
 def _pattern(app: Session, change: ChangeRequest, root: str) -> StandardChange | None:
@@ -131,33 +140,10 @@ def _pattern(app: Session, change: ChangeRequest, root: str) -> StandardChange |
     return next((pattern for pattern in candidates if pattern.metadata.name == ref.name), None)
 
 
-def _records(app: Session, stack: str, root: str, archive: Archive | None) -> Sequence[AuditRecord] | None:
-    """The audit records of the stack and of the operator; None if any cannot be read."""
-    try:
-        chains, unreadable = records(app, root, archive, (stack,))
-    except UnreachableError:
-        raise
-    except CliError:
-        return None
-    # Names in the archive are paths.
-    own = [f for f in unreadable if stack == root or stack_of_record(PurePosixPath(f.record).name) in (stack, root)]
-    if own:
-        msg = f"record {own[0].record} {own[0].message}: see lockflight -n {stack} audit verify"
-        raise CliError(msg)
-    namespaces = chains if stack == root else dict.fromkeys((stack, root))
-    return [record for namespace in namespaces for record in chains.get(namespace, [])]
-
-
 def change_document(app: Session, change: str, root: str, archive: Archive | None = None) -> tuple[Document, ZoneInfo]:
     """The record of a change, and the time zone of its times."""
-    change_request = get(app, ChangeRequest, change)
-    objects = material(app, root, archive)
-    other_stacks = [row.stack for row in change_request.spec.releases or () if row.stack != app.namespace]
-    promotions = [*objects.promotions, *(p for stack in other_stacks for p in list_all(app, Promotion, stack))]
-    document = change_record(
-        change_request, replace(objects, promotions=promotions), _pattern(app, change_request, root)
-    )
-    return document, objects.zone
+    change_request, objects = Sources(app, root, archive).of_change(change)
+    return change_record(change_request, objects, _pattern(app, change_request, root)), objects.zone
 
 
 def read_period(  # noqa: PLR0913
@@ -171,10 +157,9 @@ def read_period(  # noqa: PLR0913
     also: Sequence[str] = (),
 ) -> tuple[view.Period, SharedRecords]:
     """The checked records of the stacks in ``only``, else of the session's and ``also``; and those of the operator."""
-    chains, unreadable = records(app, root, archive, only or chosen_stacks(app, also))
-    names = sorted(set(only or (*stacks(app, chains), *also)) - {root})
-    recorded = check_period(app, chains, names, begin, finish, unreadable, archive)
-    return recorded, shared_records(chains, root, begin, complete=archive is not None)
+    trail = survey_trail(app, root, archive, only or chosen_stacks(app, also), everything)
+    trail = replace(trail, chains={stack: list(map(whole, chain)) for stack, chain in trail.chains.items()})
+    return check_trail(app, root, trail, view.Scope(begin, finish, stacks=tuple(only)), archive, also)
 
 
 def check_period(  # noqa: PLR0913
@@ -191,22 +176,35 @@ def check_period(  # noqa: PLR0913
     What is newer than the operator's last comparison is not verified, and no fault either. The shorter period then has
     to pass the whole check by itself.
     """
-    selected, now = {stack: chains.get(stack, []) for stack in names}, app.now()
-    observed = {stack: observe(app, stack) for stack in selected}
+    surveys = {stack: ChainSurvey.of(stack, chains.get(stack, ()), complete=archive is not None) for stack in names}
+    trail = Trail({stack: list(chain) for stack, chain in chains.items()}, list(unreadable), surveys)
+    return _checked_period(app, trail, names, begin, finish, archive)
+
+
+def _checked_period(
+    app: Session, trail: Trail, names: Sequence[str], begin: datetime, finish: datetime, archive: Archive | None
+) -> view.Period:
+    selected, now = {stack: trail.chains.get(stack, []) for stack in names}, app.now()
+    surveys = {stack: trail.surveys.get(stack) or ChainSurvey(stack) for stack in selected}
+    observed = {
+        stack: observe_with_archive(
+            app, PrunedFiles(stack, chain, archive), lambda entry: overlaps(entry, begin, finish)
+        )
+        for stack, chain in selected.items()
+    }
 
     def checked_until(end: datetime) -> view.Period:
         ended = end if end <= now else None
         checked = [
-            view.check_chain(stack, chain, observed[stack], complete=archive is not None, ended=ended)
-            for stack, chain in selected.items()
+            view.check_survey(surveys[stack], chain, observed[stack], ended=ended) for stack, chain in selected.items()
         ]
-        return view.period(selected, checked, begin, end, unreadable)
+        return view.period(selected, checked, begin, end, trail.unreadable)
 
-    whole = checked_until(finish)
-    limit = min(finish, now, *view.compared_up_to(whole))
-    has_faults = any(finding.flaw is not Flaw.NOT_COMPARED for finding in whole.findings)
-    is_verified = begin < limit and not has_faults and not (whole.findings and checked_until(limit).findings)
-    return replace(whole, verified_up_to=limit if is_verified else None)
+    entire = checked_until(finish)
+    limit = min(finish, now, *view.compared_up_to(entire))
+    has_faults = any(finding.flaw is not Flaw.NOT_COMPARED for finding in entire.findings)
+    is_verified = begin < limit and not has_faults and not (entire.findings and checked_until(limit).findings)
+    return replace(entire, verified_up_to=limit if is_verified else None)
 
 
 def population_csv(

@@ -1,24 +1,29 @@
 """Reads audit records, the archive, Helm's storage, and the objects to compare them with."""
 
 import asyncio
+import heapq
 import re
 from collections import defaultdict
-from collections.abc import Collection, Coroutine, Iterator, Sequence
+from collections.abc import Callable, Collection, Coroutine, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import dataclass, field, replace
 from datetime import datetime
-from typing import Any, TypeVar
+from itertools import groupby
+from typing import Any, Final, Generic, TypeVar
 
 from pydantic import ValidationError
 
 from lockflight.adapters.helm_storage import stored
-from lockflight.api.auditrecord import AuditRecord
+from lockflight.api.auditrecord import LABELED_KINDS, SUBJECT_LABEL, AuditRecord
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import STACK_LABEL
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import AUDIT_RECORD
 from lockflight.api.promotion import Promotion
 from lockflight.api.unreadable import advice, stack_of_record
-from lockflight.insight.audit import join_chains
+from lockflight.insight.audit import joined_records
+from lockflight.insight.chain_survey import ChainSurvey
+from lockflight.insight.record_choice import Choice, ChosenRecords, everything
 from lockflight.insight.views.audit import Checked, Observed, check_chain
 from lockflight.operations.errors import (
     CliError,
@@ -26,46 +31,100 @@ from lockflight.operations.errors import (
     UnreachableError,
 )
 from lockflight.operations.manifests import Manifest
-from lockflight.operations.objects import first_problem, list_all
+from lockflight.operations.objects import first_problem, list_all, stream_all, stream_manifests
 from lockflight.operations.session import Session, StreamingApi
-from lockflight.policy.audit.archive import read_record
+from lockflight.operations.shelf import Shelf, whole
+from lockflight.policy.audit.archive import read_record, stack_folder
 from lockflight.policy.audit.chain import Finding, Flaw, Head
 from lockflight.policy.audit.deliveries import DeliveryRecords
 from lockflight.policy.record_comparison import ALL, ActualState, Deployed
-from lockflight.ports.audit import Archive, read_archive, stacks_in_archive
+from lockflight.ports.audit import Archive, read_files, stacks_in_archive
 from lockflight.ports.errors import PortError
 
 T = TypeVar("T")
+_O = TypeVar("_O", Promotion, ChangeRequest)
 
 _LABEL_VALUE = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 """Any other name is not that of a stack, and would make a selector invalid."""
 
 
+_FILES_AT_ONCE: Final = 128
+_MAX_SUBJECTS: Final = 100
+"""More would make the address of a request too long."""
+
+
 def archived(archive: Archive, stack: str) -> tuple[list[AuditRecord], list[Finding]]:
     """The archived records of a stack in order, and unreadable ones. Raises CliError."""
-    return _run(_archived(archive, stack))
+    unreadable: list[Finding] = []
+    return sorted(archived_records(archive, stack, unreadable), key=lambda each: each.spec.sequence), unreadable
+
+
+def archived_records(archive: Archive, stack: str, unreadable: list[Finding]) -> Iterator[AuditRecord]:
+    """The same with only a few in memory at a time. It adds to ``unreadable``. Raises CliError."""
+    paths = [path for path in from_archive(archive.names(stack_folder(stack))) if not path.endswith("/")]
+    for first in range(0, len(paths), _FILES_AT_ONCE):
+        for path, content in from_archive(_files(archive, paths[first : first + _FILES_AT_ONCE])):
+            try:
+                yield read_record(path, content)
+            except ValueError as error:
+                unreadable.append(Finding(Flaw.UNREADABLE, path, str(error)))
 
 
 def archived_stacks(archive: Archive) -> Sequence[str]:
     """The stacks with records in the archive. Raises CliError."""
-    return _run(stacks_in_archive(archive))
+    return from_archive(stacks_in_archive(archive))
 
 
-async def _archived(archive: Archive, stack: str) -> tuple[list[AuditRecord], list[Finding]]:
-    records, unreadable = [], []
-    async for name, content in read_archive(archive, stack):
-        try:
-            records.append(read_record(name, content))
-        except ValueError as error:
-            unreadable.append(Finding(Flaw.UNREADABLE, name, str(error)))
-    return sorted(records, key=lambda record: record.spec.sequence), unreadable
+async def _files(archive: Archive, paths: Sequence[str]) -> list[tuple[str, bytes]]:
+    return [each async for each in read_files(archive, paths)]
 
 
-def _run(coroutine: Coroutine[Any, Any, T]) -> T:
+def from_archive(coroutine: Coroutine[Any, Any, T]) -> T:
+    """The result of a request to an archive. Raises CliError."""
     try:
         return asyncio.run(coroutine)
     except PortError as error:
         raise CliError(str(error)) from error
+
+
+@dataclass(frozen=True, slots=True)
+class Trail:
+    """What was read of the audit trail."""
+
+    chains: dict[str, list[AuditRecord]]
+    """By stack, in order: the first record, and those that were needed. Many are on a ``Shelf``."""
+    unreadable: list[Finding]
+    """With an archive, also its differences from the cluster."""
+    surveys: Mapping[str, ChainSurvey] = field(default_factory=dict)
+    """By stack, if they were asked for."""
+
+
+def read_trail(  # noqa: PLR0913
+    app: Session,
+    root: str,
+    archive: Archive | None,
+    only: Collection[str],
+    choice: Choice,
+    *,
+    survey: Callable[[str], ChainSurvey] | None = None,
+    subjects: Collection[str] | None = None,
+    trusts_labels: bool = True,
+) -> Trail:
+    """Read the same as ``records``, page by page, and keep what is needed. Raises CliError.
+
+    ``survey`` makes one for a stack, which gets all its records. Without it, ``subjects`` can name the UIDs of the only
+    releases, promotions, and changes whose records have to be read.
+    """
+    shelf, unreadable = Shelf(), list[Finding]()
+    kept = defaultdict[str, ChosenRecords](lambda: ChosenRecords(choice, shelf.put))
+    surveys: dict[str, ChainSurvey] = {}
+    for record in _stream(app, root, archive, only, unreadable, subjects, trusts_labels=trusts_labels):
+        stack = record.spec.stack
+        if survey is not None:
+            surveys[stack] = surveys.get(stack) or survey(stack)
+            surveys[stack].add(record)
+        kept[stack].add(record)
+    return Trail({stack: each.records for stack, each in kept.items()}, unreadable, surveys)
 
 
 def records(
@@ -79,22 +138,64 @@ def records(
     With ``-n``, unreadable records are those of that stack and of the operator. With an ``archive``, also returns
     records that are only there, and differences from the cluster.
     """
+    trail = read_trail(app, root, archive, only, everything, trusts_labels=trusts_labels)
+    return {stack: list(map(whole, chain)) for stack, chain in trail.chains.items()}, trail.unreadable
+
+
+def _stream(  # noqa: PLR0913
+    app: Session,
+    root: str,
+    archive: Archive | None,
+    only: Collection[str],
+    unreadable: list[Finding],
+    subjects: Collection[str] | None = None,
+    *,
+    trusts_labels: bool = True,
+) -> Iterator[AuditRecord]:
+    """The records of each stack in order. Those of another stack can come in between."""
     # The operator's chain has the rules of every stack.
     wanted = {*only, root} if only and root not in only else set()
-    selectors: Sequence[str | None] = (None,)
-    if wanted and trusts_labels and isinstance(app.api, StreamingApi):
-        names = ",".join(sorted(filter(_LABEL_VALUE.fullmatch, wanted)))
-        selectors = (f"{STACK_LABEL} in ({names})", f"!{STACK_LABEL}")
-    chains, findings = _in_cluster(app, root, selectors, wanted)
+    # Only whole chains can be compared with the archive.
+    subjects = None if archive is not None else subjects
+    selectors = _selectors(wanted, subjects) if trusts_labels and isinstance(app.api, StreamingApi) else (None,)
+    in_cluster = _in_cluster(app, root, selectors, wanted, unreadable, subjects)
     if archive is None:
-        return chains, findings
+        yield from in_cluster
+        return
+    # A list of the API server expires after minutes, so it cannot wait for the archive.
+    shelf, chains = Shelf(), defaultdict[str, list[AuditRecord]](list)
+    for record in in_cluster:
+        chains[record.spec.stack].append(shelf.put(record))
     chosen = app.chosen_namespace
     for stack in sorted(wanted or ({chosen, root} if chosen else {*chains, *archived_stacks(archive)})):
-        archived_records, unreadable = archived(archive, stack)
-        joined, differing = join_chains(stack, archived_records, chains.get(stack, []))
-        chains[stack] = list(joined)
-        findings += [*unreadable, *differing]
-    return {stack: chain for stack, chain in chains.items() if chain}, findings
+        own = _of_stack(stack, archived_records(archive, stack, unreadable), unreadable)
+        yield from map(whole, joined_records(stack, own, chains.pop(stack, ()), unreadable))
+    yield from (whole(record) for chain in chains.values() for record in chain)
+
+
+def _of_stack(stack: str, archived: Iterable[AuditRecord], findings: list[Finding]) -> Iterator[AuditRecord]:
+    """Without the records of other stacks in its folder."""
+    for record in archived:
+        spec = record.spec
+        if spec.stack == stack:
+            yield record
+        else:
+            message = f"is in the archive of {stack}, but is record number {spec.sequence} of {spec.stack}"
+            findings.append(Finding(Flaw.MISNAMED, record.metadata.name, message))
+
+
+def _selectors(stacks: Collection[str], subjects: Collection[str] | None) -> Sequence[str | None]:
+    if not stacks:
+        return (None,)
+    of_stacks, unlabeled = _among(STACK_LABEL, stacks), f"!{STACK_LABEL}"
+    if subjects is None or len(subjects) > _MAX_SUBJECTS:
+        return unlabeled, of_stacks
+    named = [_among(SUBJECT_LABEL, subjects)] if any(map(_LABEL_VALUE.fullmatch, subjects)) else []
+    return unlabeled, *named, f"{of_stacks},!{SUBJECT_LABEL}"
+
+
+def _among(label: str, values: Iterable[str]) -> str:
+    return f"{label} in ({','.join(sorted(filter(_LABEL_VALUE.fullmatch, values)))})"
 
 
 def delivery_records(app: Session, root: str, archive: Archive | None = None) -> DeliveryRecords | None:
@@ -102,45 +203,53 @@ def delivery_records(app: Session, root: str, archive: Archive | None = None) ->
 
     Raises CliError.
     """
-    stack = app.namespace
+    recorded, unreadable = DeliveryRecords(), list[Finding]()
     try:
-        chains, unreadable = _in_cluster(app, root, (f"{STACK_LABEL}={stack}",))
+        for record in _stream(app, root, archive, (app.namespace,), unreadable):
+            if record.spec.stack == app.namespace:
+                recorded.add(record.spec)
     except ForbiddenError:
         if archive is None:
             return None
         # Without the latest records, the end of a deployment or its rollback could be missing.
         raise
-    chain: Sequence[AuditRecord] = chains.get(stack, [])
-    if archive is not None:
-        archived_records, unreadable_there = archived(archive, stack)
-        chain, _ = join_chains(stack, archived_records, chain)
-        unreadable += unreadable_there
-    recorded = DeliveryRecords(record.spec for record in chain)
-    recorded.has_unreadable |= bool(unreadable)
+    recorded.has_unreadable |= any(each.flaw is Flaw.UNREADABLE for each in findings_about(app.namespace, unreadable))
     return recorded
 
 
+def findings_about(stack: str, findings: Iterable[Finding]) -> list[Finding]:
+    """Those that name a record of this stack, in the cluster or by its path in the archive."""
+    return [each for each in findings if stack_of_record(each.record.rpartition("/")[2]) == stack]
+
+
 def _listed(app: Session, root: str, selectors: Sequence[str | None]) -> Iterator[Manifest]:
-    """The records that any of the selectors selects, each once."""
-    read, seen = app.api.stream if isinstance(app.api, StreamingApi) else app.api.list, set[str]()
+    """The records that any of the selectors selects, each once, in the order of their names."""
     try:
-        for item in (item for selector in selectors for item in read(AUDIT_RECORD, root, selector)):
-            if item["metadata"]["name"] not in seen:
-                seen.add(item["metadata"]["name"])
-                yield item
+        lists = [stream_manifests(app, AUDIT_RECORD, root, selector) for selector in selectors]
+        yield from (next(same) for _, same in groupby(heapq.merge(*lists, key=_name), key=_name))
     except ForbiddenError as error:
         raise ForbiddenError(error.problem, advice="auditors get it with the ClusterRole lockflight-auditor") from error
 
 
+def _name(item: Manifest) -> str:
+    return str(item["metadata"]["name"])
+
+
 def _in_cluster(
-    app: Session, root: str, selectors: Sequence[str | None], wanted: Collection[str] = ()
-) -> tuple[dict[str, list[AuditRecord]], list[Finding]]:
-    chains: dict[str, list[AuditRecord]] = defaultdict(list)
-    unreadable: list[Finding] = []
-    chosen = app.chosen_namespace
+    app: Session,
+    root: str,
+    selectors: Sequence[str | None],
+    wanted: Collection[str],
+    unreadable: list[Finding],
+    subjects: Collection[str] | None,
+) -> Iterator[AuditRecord]:
+    chosen, begun = app.chosen_namespace, set[str]()
     concerned = wanted or (() if chosen in (None, root) else (chosen, root))
     for item in _listed(app, root, selectors):
-        name = str(item["metadata"]["name"])
+        name = _name(item)
+        if subjects is not None and stack_of_record(name) in begun and _is_about_other(item, subjects):
+            continue
+        begun.add(stack_of_record(name))
         try:
             record = AuditRecord.model_validate(item)
         except ValidationError as error:
@@ -150,10 +259,15 @@ def _in_cluster(
                 unreadable.append(Finding(Flaw.UNREADABLE, name, message))
             continue
         if not wanted or record.spec.stack in wanted:
-            chains[record.spec.stack].append(record)
-    for chain in chains.values():
-        chain.sort(key=lambda record: record.metadata.name)
-    return dict(chains), unreadable
+            yield record
+
+
+def _is_about_other(item: Manifest, subjects: Collection[str]) -> bool:
+    """Whether its label would have excluded it, if it had one."""
+    match item:
+        case {"spec": {"subject": {"kind": str(kind), "uid": str(uid)}}}:
+            return kind in LABELED_KINDS and uid not in subjects
+    return False
 
 
 def chosen_stacks(app: Session, also: Sequence[str] = ()) -> Sequence[str]:
@@ -181,14 +295,42 @@ def check(  # noqa: PLR0913
 
     ``holds`` and everything after it is as for ``check_chain``.
     """
-    observed = None if alone else observe(app, stack)
+    observed = None if alone else observe_lazily(app, stack, [])
     return check_chain(stack, chain, observed, holds=holds, complete=complete, ended=ended, due=due)
 
 
 def observe(app: Session, stack: str) -> Observed:
     """Helm's storage and the objects of a stack, as far as the user may read them. Raises UnreachableError."""
+    observed = observe_lazily(app, stack, [])
+    state = replace(observed.state, promotions=list(observed.state.promotions), changes=list(observed.state.changes))
+    return Observed(state, observed.problems)
+
+
+@dataclass(frozen=True)
+class _Objects(Generic[_O]):
+    """Reads them page by page whenever it is iterated, and adds to ``problems`` if that fails."""
+
+    app: Session
+    model: type[_O]
+    stack: str
+    problems: list[Finding]
+
+    def __iter__(self) -> Iterator[_O]:
+        try:
+            yield from stream_all(self.app, self.model, self.stack) if not self._has_failed() else ()
+        except UnreachableError:
+            raise
+        except CliError as error:
+            text = f"the objects of {self.stack} could not be read: {error.format_message()}"
+            self.problems.append(Finding(Flaw.NOT_COMPARED, "", text))
+
+    def _has_failed(self) -> bool:
+        return any(each.flaw is Flaw.NOT_COMPARED for each in self.problems)
+
+
+def observe_lazily(app: Session, stack: str, problems: list[Finding]) -> Observed:
+    """The same, but the promotions and changes are only read while they are compared. That adds to ``problems``."""
     deployed: list[Deployed] = []
-    problems: list[Finding] = []
     unread: dict[str, str] = {}
     read: set[str] = set()
     try:
@@ -205,15 +347,7 @@ def observe(app: Session, stack: str) -> Observed:
             raise
         except CliError as error:
             unread[namespace] = error.format_message()
-    promotions: Sequence[Promotion] = ()
-    changes: Sequence[ChangeRequest] = ()
-    try:
-        promotions, changes = list_all(app, Promotion, stack), list_all(app, ChangeRequest, stack)
-    except UnreachableError:
-        raise
-    except CliError as error:
-        text = f"the objects of {stack} could not be read: {error.format_message()}"
-        problems.append(Finding(Flaw.NOT_COMPARED, "", text))
+    promotions, changes = _Objects(app, Promotion, stack, problems), _Objects(app, ChangeRequest, stack, problems)
     environments: Sequence[Environment] = ()
     with suppress(ForbiddenError):
         environments = list_all(app, Environment, stack)

@@ -1,10 +1,12 @@
 """Compares the audit trail with what Helm deployed and with the objects. The operator seals the result regularly."""
 
+import json
+import sys
 from collections import Counter
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from lockflight.api.address import cluster_of
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, AuditSubject
@@ -36,6 +38,18 @@ _PLACE: Final = {"list", "index", "environment", "application"}
 """Facts of people's entries and findings that only repeat the record's key, or what never changes."""
 
 _ENDED: Final = (AuditAction.VERIFIED, AuditAction.FINISHED)
+_NOT_IN_OBJECTS: Final = frozenset(
+    {
+        AuditAction.APPLIED,
+        AuditAction.ARCHIVED,
+        AuditAction.COMPARED,
+        AuditAction.PRUNED,
+        AuditAction.RULES_CHANGED,
+        AuditAction.SCANNED,
+        AuditAction.SOURCE_READ,
+    }
+)
+"""Large or frequent records that no entry of a promotion or a change is compared with."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,31 +77,40 @@ class ActualState:
     deployed: Sequence[Deployed] = ()
     namespaces: frozenset[str] = frozenset()
     """The namespaces whose Helm storage was read."""
-    promotions: Sequence[Promotion] = ()
-    changes: Sequence[ChangeRequest] = ()
+    promotions: Iterable[Promotion] = ()
+    changes: Iterable[ChangeRequest] = ()
     unread: Mapping[str, str] = field(default_factory=dict)
     """The other namespaces, with the reason why their Helm storage could not be read. ``ALL`` stands for all."""
     environments: Sequence[Environment] = ()
     """They remember the handovers whose records are only in the archive."""
 
 
+class _Start(NamedTuple):
+    """What is compared of a record Applied."""
+
+    record: str
+    plan: str
+
+
 @dataclass(slots=True)
 class _RecordedState:
     """What the records say about Helm releases and objects."""
 
-    applied: dict[str, AuditRecord] = field(default_factory=dict)
+    applied: dict[str, _Start] = field(default_factory=dict)
     """By UID of the promotion."""
     started_at: dict[str, datetime] = field(default_factory=dict)
-    ended: set[str] = field(default_factory=set)
+    under_way: dict[str, list[_HelmReleaseKey]] = field(default_factory=dict)
+    """By UID of the promotions that have not ended."""
     accounted: dict[_HelmReleaseKey, int] = field(default_factory=dict)
     """The highest recorded revision of each Helm release."""
     corrections: Counter[_HelmReleaseKey] = field(default_factory=Counter)
     """Corrections of drift since then whose records name no revisions, as in format 1. Each can have added one."""
-    last: dict[_HelmReleaseKey, tuple[AuditRecord, Mapping[str, Any]]] = field(default_factory=dict)
-    """The record of the last finished promotion of each Helm release, with its component."""
+    last: dict[_HelmReleaseKey, tuple[str, object, Mapping[str, Any]]] = field(default_factory=dict)
+    """Record and phase of the last finished promotion of each Helm release, with its component."""
     adopted: dict[_HelmReleaseKey, datetime] = field(default_factory=dict)
     """When each adopted Helm release became a starting point. Until then, it was up to its old deployer."""
-    sealed: dict[bytes, AuditRecord] = field(default_factory=dict)
+    sealed: dict[bytes, tuple[str, str]] = field(default_factory=dict)
+    """By identity: the name of the record, and its ``_lasting_part``."""
     kept: frozenset[bytes] = frozenset()
     """Identities of records that are only in the archive, so that their content cannot be compared."""
 
@@ -121,16 +144,16 @@ def compare(records: Sequence[AuditRecord], observed: ActualState) -> tuple[Find
     comparison = ChainComparison(observed)
     for record in records:
         comparison.add(record)
-    return comparison.findings()
+    return comparison.findings(observed)
 
 
 class ChainComparison:
-    """The same as ``compare``, one record at a time. It keeps only the records that a finding can name."""
+    """The same as ``compare``, one record at a time. It keeps only what is compared."""
 
-    def __init__(self, observed: ActualState) -> None:
-        self._observed = observed
-        self._has_objects = bool(observed.promotions or observed.changes)
-        self._in_helm = {each.revision.promotion_uid for each in observed.deployed}
+    def __init__(self, observed: ActualState | None = None) -> None:
+        """If what is ``observed`` is known in advance, and has no objects, it keeps even less."""
+        self._has_objects = observed is None or bool(observed.promotions or observed.changes)
+        self._in_helm = {each.revision.promotion_uid for each in observed.deployed} if observed else set()
         self._recorded = _RecordedState()
         self._first_sequence = 0
         self._first_record_at: datetime | None = None
@@ -141,6 +164,11 @@ class ChainComparison:
         """Whether any record was added."""
         return self._first_record_at is not None
 
+    @property
+    def namespaces_in_use(self) -> frozenset[str]:
+        """The namespaces in which something runs, according to the records."""
+        return frozenset(namespace for namespace, _ in self._recorded.last)
+
     def add(self, record: AuditRecord) -> None:
         """Take in the next record of the chain."""
         spec = record.spec
@@ -149,14 +177,15 @@ class ChainComparison:
         if spec.action in (AuditAction.ARCHIVED, AuditAction.IMPORTED):
             self._link = spec
         _note_record(self._recorded, record)
-        if self._has_objects:
-            self._recorded.sealed[identity(spec.subject.uid, spec.action, spec.key)] = record
-        elif spec.action is AuditAction.FINISHED and spec.subject.uid not in self._in_helm:
+        if self._has_objects and spec.action not in _NOT_IN_OBJECTS:
+            entry = identity(spec.subject.uid, spec.action, spec.key)
+            self._recorded.sealed[entry] = record.metadata.name, _lasting_part(spec)
+        if not self._has_objects and spec.action is AuditAction.FINISHED and spec.subject.uid not in self._in_helm:
             self._recorded.applied.pop(spec.subject.uid, None)
 
-    def findings(self) -> tuple[Finding, ...]:
+    def findings(self, observed: ActualState) -> tuple[Finding, ...]:
         """The differences, after the last record was added. Raises ValueError like ``compare``."""
-        recorded, observed, first_record_at = self._recorded, self._observed, self._first_record_at
+        recorded, first_record_at = self._recorded, self._first_record_at
         if first_record_at is None:
             return tuple(_unrecorded(recorded, observed, None))
         first, link = first_record_at, link_of(self._link) if self._link and self._first_sequence > 1 else None
@@ -172,6 +201,12 @@ class ChainComparison:
             *_missing(recorded, observed),
             *_objects(recorded, observed, first_record_at, first),
         )
+
+
+def _lasting_part(spec: AuditRecordSpec) -> str:
+    """What an object is compared with, as JSON. It is the same in most records of a build."""
+    facts = {name: spec.facts.get(name) for name in _LASTING.get(spec.action) or spec.facts}
+    return sys.intern(json.dumps([spec.by, spec.groups, facts]))
 
 
 def _note_record(recorded: _RecordedState, record: AuditRecord) -> None:
@@ -199,23 +234,24 @@ def _note_correction(recorded: _RecordedState, spec: AuditRecordSpec) -> None:
 def _note_promotion(recorded: _RecordedState, record: AuditRecord) -> None:
     spec = record.spec
     if spec.action is AuditAction.APPLIED:
-        recorded.applied[spec.subject.uid] = record
+        recorded.applied[spec.subject.uid] = _Start(record.metadata.name, _plan(record))
         recorded.started_at[spec.subject.uid] = spec.instant
         # In an environment with several clusters, it can go on after it was verified in one of them.
-        recorded.ended.discard(spec.subject.uid)
+        components = spec.facts.get("components") or ()
+        recorded.under_way[spec.subject.uid] = [(_namespace(spec), str(row.get("helmRelease"))) for row in components]
         for name in spec.facts.get("removes") or ():
             recorded.last.pop((_namespace(spec), name), None)
         for name, since in (spec.facts.get("handedOverAt") or {}).items():
             recorded.away.setdefault((_namespace(spec), name), [(datetime.fromisoformat(since), None)])
     if spec.action in _ENDED:
-        recorded.ended.add(spec.subject.uid)
+        recorded.under_way.pop(spec.subject.uid, None)
         for component in spec.facts.get("components") or ():
             helm_release = (_namespace(spec), str(component.get("helmRelease")))
             if spec.facts.get("adoption") and component.get("state") == "Deployed":
                 recorded.adopted[helm_release] = spec.instant
             recorded.account(helm_release, component)
             if spec.action is AuditAction.FINISHED:
-                recorded.last[helm_release] = (record, component)
+                recorded.last[helm_release] = (record.metadata.name, spec.facts.get("phase"), component)
             _note_handover(recorded, spec, helm_release)
 
 
@@ -237,12 +273,7 @@ def _namespace(spec: AuditRecordSpec) -> str:
 
 def _unrecorded(recorded: _RecordedState, observed: ActualState, first_record_at: datetime | None) -> Iterator[Finding]:
     """Deployments without a record."""
-    under_way = {
-        (_namespace(record.spec), str(row.get("helmRelease")))
-        for uid, record in recorded.applied.items()
-        if uid not in recorded.ended
-        for row in record.spec.facts.get("components") or ()
-    }
+    under_way = {helm_release for of_promotion in recorded.under_way.values() for helm_release in of_promotion}
     for deployment in observed.deployed:
         if (first_record_at is not None and deployment.created < first_record_at) or recorded.was_away(deployment):
             continue
@@ -250,17 +281,17 @@ def _unrecorded(recorded: _RecordedState, observed: ActualState, first_record_at
             deployment.revision,
             f"{deployment.namespace}/{deployment.revision.helm_release} revision {deployment.revision.revision}",
         )
-        record = recorded.applied.get(revision.promotion_uid)
+        start = recorded.applied.get(revision.promotion_uid)
         if not revision.promotion_uid:
             if (adopted_at := recorded.adopted.get(deployment.helm_release_key)) and deployment.created <= adopted_at:
                 continue
             problem = "was not made by Lockflight"
-        elif record is None and recorded.has_start(revision.promotion_uid, [cluster_of(deployment.namespace)]):
+        elif start is None and recorded.has_start(revision.promotion_uid, [cluster_of(deployment.namespace)]):
             continue
-        elif record is None:
+        elif start is None:
             problem = f"names promotion {revision.promotion_uid}, which has no audit record"
-        elif _plan(record) != revision.plan:
-            problem = f"has plan {revision.plan}, but {record.metadata.name} recorded plan {_plan(record)}"
+        elif start.plan != revision.plan:
+            problem = f"has plan {revision.plan}, but {start.record} recorded plan {start.plan}"
         elif (
             revision.revision - recorded.corrections[deployment.helm_release_key]
             > recorded.accounted.get(deployment.helm_release_key, 0)
@@ -271,7 +302,7 @@ def _unrecorded(recorded: _RecordedState, observed: ActualState, first_record_at
             )
         else:
             continue
-        yield Finding(Flaw.DEPLOYMENT_WITHOUT_RECORD, record.metadata.name if record else "", f"{location} {problem}")
+        yield Finding(Flaw.DEPLOYMENT_WITHOUT_RECORD, start.record if start else "", f"{location} {problem}")
 
 
 def _plan(record: AuditRecord) -> str:
@@ -284,8 +315,8 @@ def _missing(recorded: _RecordedState, observed: ActualState) -> Iterator[Findin
         (deployment.helm_release_key, deployment.revision.revision): deployment.revision.status
         for deployment in observed.deployed
     }
-    for helm_release, (record, row) in recorded.last.items():
-        if helm_release[0] not in observed.namespaces or record.spec.facts.get("phase") != Phase.SUCCEEDED.value:
+    for helm_release, (record, phase, row) in recorded.last.items():
+        if helm_release[0] not in observed.namespaces or phase != Phase.SUCCEEDED.value:
             continue
         if recorded.accounted.get(helm_release, 0) > int(row.get("revision") or 0):
             continue
@@ -300,7 +331,7 @@ def _missing(recorded: _RecordedState, observed: ActualState) -> Iterator[Findin
         message = (
             f"{helm_release[0]}/{helm_release[1]} revision {row.get('revision')} {problem}, but is recorded as deployed"
         )
-        yield Finding(Flaw.RECORD_WITHOUT_DEPLOYMENT, record.metadata.name, message)
+        yield Finding(Flaw.RECORD_WITHOUT_DEPLOYMENT, record, message)
 
 
 def _objects(
@@ -328,13 +359,13 @@ def _entries(recorded: _RecordedState, obj: Promotion | ChangeRequest, due: Iter
         if record is None:
             yield _without(obj, entry.action, entry.key)
             continue
-        sealed = record.spec
-        differing = [name for name in ("by", "groups") if getattr(sealed, name) != getattr(entry, name)]
-        names = _LASTING.get(entry.action) or sorted((sealed.facts.keys() | entry.facts.keys()) - _PLACE - _ATTRIBUTION)
-        differing += [name for name in names if not _is_same(name, sealed.facts.get(name), entry.facts.get(name))]
+        record_name, (by, groups, facts) = record[0], json.loads(record[1])
+        differing = [*(["by"] if by != entry.by else []), *(["groups"] if tuple(groups) != entry.groups else [])]
+        names = _LASTING.get(entry.action) or sorted((facts.keys() | entry.facts.keys()) - _PLACE - _ATTRIBUTION)
+        differing += [name for name in names if not _is_same(name, facts.get(name), entry.facts.get(name))]
         if differing:
             message = f"{obj.kind} {obj.metadata.name} differs from its record in {', '.join(differing)}"
-            yield Finding(Flaw.OBJECT_DIFFERS, record.metadata.name, message)
+            yield Finding(Flaw.OBJECT_DIFFERS, record_name, message)
 
 
 def _is_same(name: str, recorded: Any, actual: Any) -> bool:
@@ -471,7 +502,7 @@ class FirstDeployments:
 
 def namespaces_in_use(records: Iterable[AuditRecord]) -> frozenset[str]:
     """The namespaces in which something runs, according to the records."""
-    recorded = _RecordedState()
+    comparison = ChainComparison(ActualState())
     for record in records:
-        _note_record(recorded, record)
-    return frozenset(namespace for namespace, _ in recorded.last)
+        comparison.add(record)
+    return comparison.namespaces_in_use

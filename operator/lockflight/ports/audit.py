@@ -48,6 +48,12 @@ async def stacks_in_archive(archive: Archive) -> list[str]:
 async def read_archive(archive: Archive, stack: str) -> AsyncIterator[tuple[str, bytes]]:
     """Path and content of each record of a stack, in order. Holds only a few at a time. Raises PortError."""
     paths = [path for path in await archive.names(stack_folder(stack)) if not path.endswith("/")]
+    async for each in read_files(archive, paths):
+        yield each
+
+
+async def read_files(archive: Archive, paths: Sequence[str]) -> AsyncIterator[tuple[str, bytes]]:
+    """Each path with its content, which is empty if it is missing. Raises PortError."""
     for first in range(0, len(paths), _PARALLEL_READS):
         some = paths[first : first + _PARALLEL_READS]
         for path, content in zip(some, await asyncio.gather(*map(archive.get, some)), strict=True):

@@ -1,9 +1,9 @@
 """The audit trail for the pages: what an address asks for, read and checked as the command line does it."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta
-from typing import Final
+from typing import Final, TypeVar
 from zoneinfo import ZoneInfo
 
 from aiohttp import web
@@ -22,6 +22,7 @@ from lockflight.web.visit import Visit
 
 Chains = dict[str, list[AuditRecord]]
 ALL_TIERS: Final = "all"
+_R = TypeVar("_R")
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,14 +110,16 @@ async def chains(visit: Visit, only: Sequence[str] = ()) -> Chains:
 
     Raises PortError, also if the person may not read them.
     """
+    return _ReadChains(*await as_auditor(visit, lambda app: records(app, app.root, only=only)))
+
+
+async def as_auditor(visit: Visit, work: Callable[[PageSession], _R]) -> _R:
+    """Run what reads the audit trail in a thread. Raises PortError, also if the person may not read it."""
     try:
-        read = await PageSession(visit, None).run(
-            lambda app: records(app, app.root, only=only), visit.site.workers.trail
-        )
+        return await PageSession(visit, None).run(work, visit.site.workers.trail)
     except RefusedError as problem:
         msg = f"{problem}. Auditors may: to become one, ask the platform team for the ClusterRole lockflight-auditor."
         raise RefusedError(msg) from problem
-    return _ReadChains(*read)
 
 
 async def read_period(

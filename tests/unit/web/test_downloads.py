@@ -99,7 +99,7 @@ async def test_what_cannot_be_downloaded_says_why(opened: Open, monkeypatch, who
 
 async def test_pages_and_forms_answer_while_a_file_is_made(opened: Open, monkeypatch) -> None:
     began, may_end = threading.Event(), threading.Event()
-    monkeypatch.setattr(downloads, "tar_archive", lambda _: began.set() or (may_end.wait(60) and b"pack"))
+    monkeypatch.setattr(downloads, "_tar_file", lambda _: began.set() or (may_end.wait(60) and b"pack"))
     browser = await opened("vera")
     download = asyncio.ensure_future(browser.get(f"{BASE}/audit/pack.tar.gz"))
     assert await asyncio.to_thread(began.wait, 60)

@@ -50,8 +50,7 @@ async def text(browser: Browser, path: str) -> str:
 
 
 def read_everything(monkeypatch: pytest.MonkeyPatch) -> None:
-    in_cluster = trail._in_cluster
-    monkeypatch.setattr(trail, "_in_cluster", lambda app, root, *_: in_cluster(app, root, (None,)))
+    monkeypatch.setattr(trail, "_selectors", lambda *_: (None,))
 
 
 class Counting(FakeApi):
@@ -62,7 +61,7 @@ class Counting(FakeApi):
     def stream(self, kind, namespace, selector=None):
         items = [each for each in self.list(kind, namespace) if is_selected(each, selector)]
         self.stacks_read.update(each["spec"]["stack"] for each in items if each["kind"] == "AuditRecord")
-        return iter(items)
+        return iter(sorted(items, key=lambda each: each["metadata"]["name"]))
 
 
 @pytest.mark.parametrize(

@@ -23,7 +23,7 @@ from lockflight.insight.audit import MANIFEST, SIGNATURE, Chain, InvalidPack
 from lockflight.insight.views.audit import Scope, left
 from lockflight.memory import MIB
 from lockflight.memory import files as bounded
-from lockflight.operations.packs import MISSING_DOCUMENTS, evidence_pack, pack_of_period, tar_archive
+from lockflight.operations.packs import MISSING_DOCUMENTS, MISSING_OBJECTS, Pack, pack_period, pack_whole_chains
 from lockflight.operations.reports import quarter_period
 from lockflight.policy.audit.chain import Head, InvalidCheckpoint, parse_checkpoint
 from lockflight.ports.audit import Archive
@@ -65,16 +65,25 @@ def heads_of(files: Iterable[Path], key: Path | None) -> dict[str, tuple[Head, .
 
 def write(target: Path, files: Mapping[str, bytes]) -> None:
     """Write a pack as a tar archive (.tar.gz or .tgz) or as a new folder. Raises CliError."""
+    pack = Pack({})
+    for name, content in files.items():
+        pack.add(name, [content])
+    _write(target, pack)
+
+
+def _write(target: Path, pack: Pack) -> None:
     if target.exists():
         msg = f"{target} already exists: choose another name"
         raise CliError(msg)
     if target.name.endswith((".tar.gz", ".tgz")):
-        target.write_bytes(tar_archive(files))
+        with target.open("wb") as file:
+            pack.write_tar(file)
         return
-    for name, content in files.items():
+    for name in pack.sums:
         path = target / name
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(content)
+        with path.open("wb") as file:
+            file.writelines(pack.pieces(name))
 
 
 def read(source: Path) -> dict[str, bytes]:
@@ -215,21 +224,21 @@ def export(
     """
     scope, registries = _scope(app, quarter, start, end, tier), partial(_registries, plain_http=plain_http)
     if scope is None:
-        files, selected = evidence_pack(app, root, archive, is_signed=key is not None, registries=registries)
+        pack = pack_whole_chains(app, root, archive, is_signed=key is not None, registries=registries)
     else:
-        files, selected = pack_of_period(app, root, scope, archive, is_signed=key is not None, registries=registries)
+        pack = pack_period(app, root, scope, archive, is_signed=key is not None, registries=registries)
     if key is not None:
-        files[SIGNATURE] = sign(files, key)
-    write(target, files)
-    for line in files[audit.REPORT].decode().splitlines():
-        if line.startswith(MISSING_DOCUMENTS):
+        pack.add(SIGNATURE, [sign({MANIFEST: pack.read(MANIFEST)}, key)])
+    _write(target, pack)
+    for line in pack.read(audit.REPORT).decode().splitlines():
+        if line.startswith((MISSING_DOCUMENTS, MISSING_OBJECTS)):
             output.note(line)
     if app.as_data:
-        output.show_data(app, {"pack": str(target), "files": sorted(files), "signed": key is not None})
+        output.show_data(app, {"pack": str(target), "files": sorted(pack.sums), "signed": key is not None})
     else:
-        count = sum(len(chain) for chain in selected.values())
-        output.line(f"{target}: {count} records of {', '.join(selected)}{', signed' if key else ''}")
-        for finding in left(selected, scope.begin if scope else None):
+        count = sum(len(chain) for chain in pack.chains.values())
+        output.line(f"{target}: {count} records of {', '.join(pack.chains)}{', signed' if key else ''}")
+        for finding in left(pack.chains, scope.begin if scope else None):
             output.note(f"{finding.record}: {finding.message}")
 
 

@@ -1,6 +1,8 @@
 """``audit``: queries for auditors, legal holds, and restoring the trail from its archive."""
 
+from collections import deque
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
 from typing import Final
@@ -17,27 +19,27 @@ from lockflight.cli.audit.pack import export, heads_of, key_option, verify_pack
 from lockflight.cli.audit.records import (
     TIERS,
     archive_options,
-    archived,
-    check,
     chosen_tier,
     parse_period,
     quarter_or_days,
-    records,
 )
 from lockflight.cli.commands import CliError, Group, NotFoundError
 from lockflight.cli.options import environment_option, parse_time, root_option
 from lockflight.cli.writers.files import Delivery, deliver, document_options
 from lockflight.insight.audit import records_of_change, rule_version, rules_on
+from lockflight.insight.chain_survey import ChainSurvey
 from lockflight.insight.documents.environment import period_text
 from lockflight.insight.population import HEADERS, people_in, unused_tickets, without_ticket
 from lockflight.insight.ratifications import Ratifications
+from lockflight.insight.record_choice import about_change, about_rules
 from lockflight.insight.views import audit as view
 from lockflight.insight.views.audit import left
+from lockflight.operations.pruned import PrunedFiles, is_pruned, observe_with_archive
 from lockflight.operations.reading import zone_of_stack
 from lockflight.operations.reports import OVERVIEW_SIGNATURES, audit_report
-from lockflight.operations.trail import chosen_stacks
+from lockflight.operations.trail import Trail, archived_records, chosen_stacks, read_trail
 from lockflight.policy.audit.archive import HOLD_ALL, LEGAL_HOLD_PREFIX, RESTORE_PREFIX, restore_order
-from lockflight.policy.audit.chain import Finding, head_of, verify_records
+from lockflight.policy.audit.chain import Finding, head_of
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone
 from lockflight.ports.audit import Archive
 
@@ -80,22 +82,24 @@ def verify(
 
     Reports gaps, edited records, deployments without a record, records without a deployment, and objects that
     contradict a record. The exit code is 1 if there is a problem, or if something could not be compared. With
-    --archive, chains are verified from their first record on. With --checkpoint, truncated and rewritten chains are
-    detected.
+    --archive, chains are verified from their first record on, and so are the objects that have moved to the archive.
+    With --checkpoint, truncated and rewritten chains are detected.
     """
     heads = heads_of(checkpoints, key)
+
+    def survey(stack: str) -> ChainSurvey:
+        return ChainSurvey(stack, heads.get(stack, ()), complete=archive is not None, compares=not chain_only)
+
     # No hash covers the labels, so they must not hide a record from this check.
-    chains, unreadable = records(app, root, archive, chosen_stacks(app), trusts_labels=False)
+    trail = read_trail(app, root, archive, chosen_stacks(app), is_pruned, survey=survey, trusts_labels=False)
+    chains, unreadable = trail.chains, trail.unreadable
     selected = [app.chosen_namespace] if app.chosen_namespace else sorted({*chains, *heads})
     checked = [
-        check(
+        _verified(
             app,
-            stack,
-            chains.get(stack, []),
-            alone=chain_only,
-            holds=heads.get(stack, ()),
-            complete=archive is not None,
-            due=app.now() - _COMPARED_WITHIN,
+            trail.surveys.get(stack) or survey(stack),
+            PrunedFiles(stack, chains.get(stack, []), archive),
+            chain_only=chain_only,
         )
         for stack in selected
     ]
@@ -125,9 +129,22 @@ def verify(
                 at = f"{result.sealed.at:%Y-%m-%d %H:%M} UTC"
                 output.note(f"{result.stack}: the operator last compared the records with Helm's storage on {at}")
         _noted(chains)
+        for stack in selected if archive is None else ():
+            if any(is_pruned(record.spec) for record in chains.get(stack, ())):
+                output.note(f"{stack}: objects that have moved to the archive were not checked: give it, --archive")
     if findings:
         msg = f"the audit trail has {len(findings)} problem(s)"
         raise CliError(msg)
+
+
+def _verified(app: App, survey: ChainSurvey, files: PrunedFiles, *, chain_only: bool) -> view.Checked:
+    if not chain_only:
+        observed = observe_with_archive(app, files, lambda _: True)
+        return view.check_survey(survey, files.records, observed, due=app.now() - _COMPARED_WITHIN)
+    checked = view.check_survey(survey, files.records, None)
+    findings = list(checked.findings)
+    deque(files.checked_objects(lambda _: True, findings), maxlen=0)
+    return replace(checked, findings=tuple(dict.fromkeys(findings)))
 
 
 @audit.command()
@@ -249,9 +266,10 @@ def _note_current_quarter(app: App, tier: str, zone: ZoneInfo) -> None:
     output.note(f"no changes were found in the last complete quarter; for the current one, run {command}")
 
 
-def _note_left_out(unreadable: Sequence[Finding]) -> None:
-    for finding in unreadable:
+def _noting_left_out(trail: Trail) -> Mapping[str, Sequence[AuditRecord]]:
+    for finding in trail.unreadable:
         output.note(f"skipped: {finding.record}: {finding.message}")
+    return trail.chains
 
 
 @audit.command()
@@ -262,8 +280,7 @@ def _note_left_out(unreadable: Sequence[Finding]) -> None:
 @pass_app
 def show(app: App, change: str, root: str, archive: Archive | None) -> None:
     """Show who approved a change, on which evidence, and its result."""
-    chains, unreadable = records(app, root, archive, (app.namespace,))
-    _note_left_out(unreadable)
+    chains = _noting_left_out(read_trail(app, root, archive, (app.namespace,), about_change(app.namespace, change)))
     # A bulk change is in the operator's namespace, but its promotions are in the stacks.
     selected = chains if app.namespace == root else {app.namespace: chains.get(app.namespace, [])}
     matching = records_of_change((r for chain in selected.values() for r in chain), app.namespace, change)
@@ -308,8 +325,7 @@ def show(app: App, change: str, root: str, archive: Archive | None) -> None:
 def rules(app: App, environment: str, day: str, root: str, archive: Archive | None) -> None:
     """Show which version of each rule applied to an environment at a given time, and who approved it."""
     instant = parse_time(day, last=True)
-    chains, unreadable = records(app, root, archive, (app.namespace,))
-    _note_left_out(unreadable)
+    chains = _noting_left_out(read_trail(app, root, archive, (app.namespace,), about_rules))
     # The last record of a rule may only be in the archive.
     missing_records = left({stack: chains.get(stack, []) for stack in dict.fromkeys((app.namespace, root))})
     if missing_records:
@@ -428,21 +444,23 @@ def restore(
         msg = "--archive is required: name the folder or bucket that contains the archived records"
         raise click.UsageError(msg)
     heads = heads_of(checkpoints, key)
-    records, unreadable = archived(archive, stack)
-    findings = [*unreadable, *verify_records(stack, records, holds=heads.get(stack, ()))]
+    unreadable: list[Finding] = []
+    records = archived_records(archive, stack, unreadable)
+    survey = ChainSurvey.of(stack, records, heads.get(stack, ()), complete=True, compares=False)
+    findings = [*unreadable, *survey.flaws()]
     for finding in findings:
         output.line(": ".join(filter(None, (finding.flaw.value, finding.record, finding.message))))
-    if findings or not records:
+    if findings or survey.last is None:
         msg = f"the archive does not contain a complete chain of {stack}, so the trail cannot be continued from it"
         raise CliError(msg)
-    head = head_of(records[-1].spec)
+    head = head_of(survey.last.spec)
     if not dry_run:
         app.api.annotate_namespace(root, {RESTORE_PREFIX + stack: restore_order(app.api.whoami().user, head)})
     if app.as_data:
-        summary = {"stack": stack, "records": len(records), "sequence": head.sequence, "hash": head.hash}
+        summary = {"stack": stack, "records": survey.count, "sequence": head.sequence, "hash": head.hash}
         output.show_data(app, {**summary, "ordered": not dry_run})
         return
-    click.echo(f"{stack}: {len(records)} archived records, complete up to number {head.sequence} with hash {head.hash}")
+    click.echo(f"{stack}: {survey.count} archived records, complete up to number {head.sequence} with hash {head.hash}")
     if stack not in heads:
         output.note(
             "the end of the archive may be missing: to rule this out, give a checkpoint that was stored elsewhere with "

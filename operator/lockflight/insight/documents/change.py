@@ -4,6 +4,7 @@ from lockflight.api.changerequest import ChangeRequest, Impact
 from lockflight.api.environment_rules import TemporaryAccess
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.audit import records_of_change
+from lockflight.insight.documents.gaps import gaps_of_change
 from lockflight.insight.documents.measurements import measurements
 from lockflight.insight.documents.model import (
     MEANING,
@@ -54,7 +55,7 @@ def change_record(change: ChangeRequest, m: Material, pattern: StandardChange | 
     return document(
         f"Change {name}: {change.spec.title}",
         m.subtitle,
-        not_included(m),
+        not_included(m, gaps_of_change(m, change, records or ())),
         section("Summary", _summary(change, m), involved(m, [change])),
         section("Request", _request_facts(change, m)),
         section("Impact and risk", _impact(change, pattern), _risk(change), _conflicts(change), _freezes(change)),

@@ -13,6 +13,7 @@ from lockflight.api.environment import ChangeControl, Environment, Item, TargetS
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Action, Promotion
 from lockflight.insight.documents.coverage import covered_table
+from lockflight.insight.documents.gaps import gaps_of_environment
 from lockflight.insight.documents.model import (
     MEANING,
     Block,
@@ -70,10 +71,12 @@ def environment_history(environment: Environment, m: Material, start: datetime |
     in_period = [r for r in m.records or () if inside(r.spec.instant)]
     records = None if m.records is None else [r for r in in_period if _record_is_of(r, name, promotions)]
     rule_records = [r for r in in_period if r.spec.subject.uid in rules]
+    of_changes = (r for r in in_period if name in (r.spec.facts.get("environments") or ()))
+    gaps = gaps_of_environment(m, environment, (start, end), promotions, [*(records or ()), *of_changes])
     return document(
         f"Environment {name}",
         f"{m.subtitle}; {period_text(start, end, m.zone)}",
-        not_included(m),
+        not_included(m, gaps),
         section("Changed by hand", *_drift(environment)),
         section("Requirements", _summary(environment, m), *_items(environment)),
         section("Who has access", _access(environment)),

@@ -303,6 +303,8 @@ class Material:
     others: Sequence[Release | Promotion | ChangeRequest] = ()
     """Objects that the document is not about. They tell what became of its releases."""
     fates: Fates = field(init=False, compare=False, repr=False)
+    has_archive: bool = False
+    """Whether what has moved to the archive is among the objects and records."""
 
     def __post_init__(self) -> None:
         """Build the lookup tables."""
@@ -462,10 +464,10 @@ def _current(change: ChangeRequest, entry: Approval) -> bool:
     return entry.generation == change.metadata.generation and entry.plan_digest == change.status.plan_digest
 
 
-def not_included(m: Material) -> Section | None:
-    """What may be missing in a document, because its reader may not read it."""
+def not_included(m: Material, gaps: Iterable[str] = ()) -> Section | None:
+    """What may be missing in a document, because its reader may not read it; and the ``gaps`` without the archive."""
     note = f"This document may be incomplete, because you may not read {', '.join(m.unread)}."
-    return section("Not included", text(note)) if m.unread else None
+    return section("Not included", text(note) if m.unread else None, *map(text, gaps))
 
 
 def trail(records: Sequence[AuditRecord] | None, among: Sequence[AuditRecord] | None = None) -> Section | None:

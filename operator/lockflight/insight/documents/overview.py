@@ -8,6 +8,7 @@ from zoneinfo import ZoneInfo
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.common import ChangeType
 from lockflight.insight.audit import verify_chain
+from lockflight.insight.chain_survey import ChainSurvey
 from lockflight.insight.documents.environment import period_text
 from lockflight.insight.documents.model import Block, Document, Section, document, facts, section, table, text
 from lockflight.insight.documents.rules import changed_rules
@@ -51,14 +52,23 @@ class SharedRecords:
 
 
 def shared_records(
-    chains: Mapping[str, Sequence[AuditRecord]], root: str, start: datetime, *, complete: bool = False
+    chains: Mapping[str, Sequence[AuditRecord]],
+    root: str,
+    start: datetime,
+    *,
+    complete: bool = False,
+    survey: ChainSurvey | None = None,
 ) -> SharedRecords:
-    """The operator's own chain, verified for a period from ``start``. With ``complete``, the archive was also read."""
+    """The operator's own chain, verified for a period from ``start``. With ``complete``, the archive was also read.
+
+    With a ``survey`` of it, ``chains`` need not have all its records.
+    """
     chain = chains.get(root, ())
     if not chain:
         message = f"no audit record of {root} could be read, so it is unknown whether rules there were changed"
         return SharedRecords(root, (), (Finding(Flaw.NOT_COMPARED, "", message),))
-    return SharedRecords(root, chain, (*verify_chain(root, chain, (), complete=complete), *left({root: chain}, start)))
+    flaws = survey.flaws() if survey else verify_chain(root, chain, (), complete=complete)
+    return SharedRecords(root, chain, (*flaws, *left({root: chain}, start)))
 
 
 def audit_overview(  # noqa: PLR0913

@@ -7,6 +7,7 @@ from lockflight.api.evidence import EvidenceWord
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.insight.documents.coverage import covered_table
+from lockflight.insight.documents.gaps import gaps_of_release
 from lockflight.insight.documents.measurements import measurements
 from lockflight.insight.documents.model import (
     MEANING,
@@ -46,11 +47,12 @@ def release_note(release: Release, m: Material) -> Document:
     own = about_release(m, release.metadata.name)
     promotions, changes = own.promotions, own.changes
     subjects = {p.metadata.uid for p in promotions} | {c.metadata.uid for c in changes} | {release.metadata.uid}
+    subjects |= {r.metadata.uid for r in m.others if (r.kind, r.metadata.name) == (release.kind, release.metadata.name)}
     records = None if m.records is None else [r for r in m.records if r.spec.subject.uid in subjects]
     return document(
         f"Release {release.spec.application} {release.spec.version}",
         m.subtitle,
-        not_included(m),
+        not_included(m, gaps_of_release(m, release)),
         section("Summary", _summary(release, m)),
         section("Scope", _scope(release)),
         section("Content", _source(release), _components(release), _needs(release), _data(release)),

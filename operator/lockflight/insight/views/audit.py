@@ -1,7 +1,7 @@
 """Queries of the audit trail: deployments in a period, their approvers, and the rules in force."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any, Final
 
@@ -9,7 +9,8 @@ from lockflight.api.address import cluster_of
 from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.failures import ReplacedFailure
 from lockflight.api.scans import ScanReliance
-from lockflight.insight.audit import RuleVersion, verify_chain
+from lockflight.insight.audit import RuleVersion
+from lockflight.insight.chain_survey import ChainSurvey
 from lockflight.insight.documents.environment import period_text
 from lockflight.insight.population import (
     RecordedChange,
@@ -27,10 +28,6 @@ from lockflight.policy.record_comparison import (
     ALL,
     ActualState,
     SealedComparison,
-    compare,
-    helm_actions_after,
-    last_comparison,
-    namespaces_in_use,
     unrecorded_deployments,
 )
 from lockflight.policy.scans.summary import describe_record, describe_reliance
@@ -78,6 +75,7 @@ class Checked:
 
     stack: str
     records: tuple[AuditRecord, ...]
+    """With a ``survey``, only those that were needed."""
     findings: tuple[Finding, ...]
     sealed: SealedComparison | None = None
     """The operator's own comparison with Helm's storage, if the user could not read all of that."""
@@ -85,6 +83,12 @@ class Checked:
     """The namespaces whose Helm storage was compared with the chain, by the user or by the operator."""
     pending: tuple[str, ...] = ()
     """In a new stack: the namespaces that nobody has compared, because the operator has not had the time."""
+    survey: ChainSurvey | None = field(default=None, compare=False, repr=False)
+
+    @property
+    def whole(self) -> ChainSurvey:
+        """What all records of the chain say."""
+        return self.survey or ChainSurvey.of(self.stack, self.records)
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,37 +128,46 @@ def check_chain(  # noqa: PLR0913
     is over: later deployments do not matter. Nor do those after ``due``, which the operator compares soon. If the
     whole stack began after ``due``, what awaits its first comparison is ``pending`` instead of a finding.
     """
-    findings = list(verify_chain(stack, chain, holds, complete=complete))
+    survey = ChainSurvey.of(stack, chain, holds, complete=complete, compares=observed is not None)
+    return check_survey(survey, chain, observed, ended=ended, due=due)
+
+
+def check_survey(
+    survey: ChainSurvey,
+    records: Sequence[AuditRecord],
+    observed: Observed | None,
+    *,
+    ended: datetime | None = None,
+    due: datetime | None = None,
+) -> Checked:
+    """The same for a chain of which only these ``records`` were kept."""
+    stack, findings = survey.stack, list(survey.flaws())
     if observed is None:
-        return Checked(stack, tuple(chain), tuple(findings))
-    state, sealed = observed.state, last_comparison(chain)
+        return Checked(stack, tuple(records), tuple(findings), survey=survey)
+    state, sealed = observed.state, survey.sealed
+    # This reads the objects, so their problems are known afterwards.
+    differences = survey.differences(state)
     findings += observed.problems
-    unread = _unread(chain, state, sealed)
-    pending = _never_compared(unread, sealed) if due is not None and _began_after(chain, state, due) else ()
+    unread = _unread(survey, state)
+    pending = _never_compared(unread, sealed) if due is not None and _began_after(survey, state, due) else ()
     if unread:
         expected = [name for name in unread if name not in pending]
-        findings += _sealed_findings(chain, state, sealed, expected, ended, due)
-    try:
-        findings += compare(chain, state)
-    except ValueError as problem:
-        findings.append(Finding(Flaw.UNREADABLE, chain[0].metadata.name, str(problem)))
+        findings += _sealed_findings(survey, state, expected, ended, due)
+    findings += differences
     compared = state.namespaces | set(sealed.namespaces if sealed and unread else ())
-    if not compared and not unread and namespaces_in_use(chain):
+    if not compared and not unread and survey.namespaces_in_use:
         text = f"no namespace belongs to {stack}, so nothing was compared with Helm's storage"
         findings.append(Finding(Flaw.NOT_COMPARED, "", text))
     # The user can find the same as the operator.
-    return Checked(stack, tuple(chain), tuple(dict.fromkeys(findings)), sealed if unread else None, compared, pending)
+    distinct = tuple(dict.fromkeys(findings))
+    return Checked(stack, tuple(records), distinct, sealed if unread else None, compared, pending, survey)
 
 
-def _began_after(chain: Sequence[AuditRecord], state: ActualState, instant: datetime) -> bool:
+def _began_after(survey: ChainSurvey, state: ActualState, instant: datetime) -> bool:
     """Whether a stack is that new. An old one whose records were deleted has a new chain, too, but older objects."""
-    if not chain or chain[0].spec.sequence != 1:
+    if survey.first is None or survey.first.spec.sequence != 1 or (survey.earliest or instant) < instant:
         return False
-    times = (
-        *(record.spec.instant for record in chain),
-        *(each.metadata.creation_timestamp for each in state.promotions),
-        *(each.metadata.creation_timestamp for each in state.changes),
-    )
+    times = (each.metadata.creation_timestamp for objects in (state.promotions, state.changes) for each in objects)
     return all(time is not None and time >= instant for time in times)
 
 
@@ -172,16 +185,16 @@ def describe_not_compared(namespaces: Sequence[str]) -> str:
     )
 
 
-def _unread(chain: Sequence[AuditRecord], state: ActualState, sealed: SealedComparison | None) -> Sequence[str]:
+def _unread(survey: ChainSurvey, state: ActualState) -> Sequence[str]:
     """The namespaces whose Helm storage the user could not read. Those of other clusters never can be."""
-    known = (*sealed.namespaces, *sealed.unread) if sealed else namespaces_in_use(chain)
+    sealed = survey.sealed
+    known = (*sealed.namespaces, *sealed.unread) if sealed else survey.namespaces_in_use
     return sorted({*state.unread, *(name for name in known if cluster_of(name))})
 
 
 def _sealed_findings(
-    chain: Sequence[AuditRecord],
+    survey: ChainSurvey,
     state: ActualState,
-    sealed: SealedComparison | None,
     unread: Sequence[str],
     ended: datetime | None,
     due: datetime | None,
@@ -191,6 +204,7 @@ def _sealed_findings(
     def missing(problem: str, record: str = "") -> Finding:
         return Finding(Flaw.NOT_COMPARED, record, problem)
 
+    sealed = survey.sealed
     if sealed is None:
         if unread:
             yield missing(describe_not_compared(unread))
@@ -203,20 +217,17 @@ def _sealed_findings(
             yield missing(f"{name} was not in the stack yet when the operator last compared ({compared_at}): {_LATER}")
     yield from sealed.findings
     limit = min(filter(None, (ended, due)), default=None)
-    later_actions = [
-        r
-        for r in helm_actions_after(chain, sealed.up_to, except_in=state.namespaces)
-        if limit is None or r.spec.instant < limit
-    ]
+    not_compared = (each for each in survey.helm_actions if each.namespace not in state.namespaces)
+    later_actions = [each for each in not_compared if limit is None or each.at < limit]
     if later_actions:
         # A comparison leaves out the newest actions, so these may be older than it.
-        end = min(sealed.at, *(record.spec.instant for record in later_actions))
+        end = min(sealed.at, *(each.at for each in later_actions))
         # Only commands without a period give ``due``.
         shorter = f", or end the period before it, with --to {end:%Y-%m-%dT%H:%M:%SZ}" if due is None else ""
         yield missing(
             f"is newer than the operator's last comparison with Helm's storage ({compared_at}): try again in an hour"
             f"{shorter}",
-            later_actions[0].metadata.name,
+            later_actions[0].record,
         )
     elif ended is not None and sealed.at < ended:
         yield missing(
@@ -252,8 +263,7 @@ def compared_up_to(checked_period: Period) -> Iterator[datetime]:
     for checked in checked_period.checked:
         if checked.sealed is not None:
             yield checked.sealed.at
-            later = helm_actions_after(checked.records, checked.sealed.up_to, except_in=frozenset())
-            yield from (record.spec.instant for record in later)
+            yield from (each.at for each in checked.whole.helm_actions)
 
 
 def left(chains: Mapping[str, Sequence[AuditRecord]], since: datetime | None = None) -> list[Finding]:
@@ -376,10 +386,11 @@ def statement(
 ) -> str:
     """For a terminal: the ``assurance``, with everything that was compared."""
     subject = f"{count_by_kind(rows)} {period_text(begin, end, zone)}" + (f" in tier {tier}" if tier else "")
+    surveys = (each.whole for each in checked_period.checked)
     chains = "; ".join(
-        f"{c.stack}: {len(c.records)} records up to {c.records[-1].metadata.name} with hash {c.records[-1].spec.hash}"
-        for c in checked_period.checked
-        if c.records
+        f"{each.stack}: {each.count} records up to {each.last.metadata.name} with hash {each.last.spec.hash}"
+        for each in surveys
+        if each.last
     )
     compared = "; ".join(_compared(c) for c in checked_period.checked if c.records)
     said = assurance(checked_period, begin, end, zone)
@@ -391,11 +402,11 @@ def statement(
 def comparison_rows(checked_period: Period) -> Iterator[tuple[str, ...]]:
     """What was compared in each stack, as rows below ``COMPARISON_HEADERS``."""
     for checked in checked_period.checked:
-        count, last = len(checked.namespaces), checked.records[-1] if checked.records else None
+        count, last = len(checked.namespaces), checked.whole.last
         by = f", by Lockflight on {checked.sealed.at:%Y-%m-%d %H:%M} UTC" if checked.sealed else ""
         yield (
             checked.stack,
-            str(len(checked.records)),
+            str(checked.whole.count),
             last.metadata.name if last else "-",
             last.spec.hash if last else "-",
             f"{count} namespace{'' if count == 1 else 's'}{by}",
@@ -411,7 +422,7 @@ def _compared(checked: Checked) -> str:
 
 
 def _left_out(checked: Checked) -> str:
-    gone = sorted(namespaces_in_use(checked.records) - checked.namespaces)
+    gone = sorted(checked.whole.namespaces_in_use - checked.namespaces)
     is_pending = any(finding.flaw is Flaw.NOT_COMPARED for finding in checked.findings)
     why = "was not compared" if is_pending else "no longer belongs to the stack"
     return f"{', '.join(gone)}, which {why}" if gone else ""
@@ -419,10 +430,11 @@ def _left_out(checked: Checked) -> str:
 
 def chain(checked: Checked) -> dict[str, Any]:
     """A chain in figures."""
-    first, last_spec = (checked.records[0].spec, checked.records[-1].spec) if checked.records else (None, None)
+    survey = checked.whole
+    first, last_spec = (survey.first.spec, survey.last.spec) if survey.first and survey.last else (None, None)
     return {
         "stack": checked.stack,
-        "records": len(checked.records),
+        "records": survey.count,
         "from": first.sequence if first else 0,
         "to": last_spec.sequence if last_spec else 0,
         "head": last_spec.hash if last_spec else "",

@@ -3,15 +3,17 @@
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from datetime import date, datetime
+from datetime import date, datetime, time
 from typing import Final
 from zoneinfo import ZoneInfo
 
 from lockflight.api.change_records import Review
 from lockflight.api.changerequest import Approval, ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType, find
+from lockflight.api.environment import Environment
 from lockflight.api.reasons import STALLED
 from lockflight.insight.documents.coverage import covered_table
+from lockflight.insight.documents.gaps import describe_gap, with_pruned_changes
 from lockflight.insight.documents.model import Document, Paragraph, Section, document, section, table, text
 from lockflight.insight.population import decider
 from lockflight.insight.ratifications import decision_words
@@ -137,8 +139,24 @@ def dump_decision(decision: Decision) -> dict[str, object]:
     return {"namespace": meta.namespace, **subject, "at": f"{decision.at:%Y-%m-%dT%H:%M:%SZ}", **entry.dump(), **known}
 
 
+def gap_of_minutes(items: Agenda) -> str:
+    """What the minutes lack without the archive; empty if nothing."""
+    environments = (each for each in items.all_rules if isinstance(each, Environment))
+    stacks = with_pruned_changes(environments, datetime.combine(items.day, time(0), items.zone))
+    if not stacks:
+        return ""
+    command = "lockflight cab minutes -A" if stacks[1:] else f"lockflight -n {stacks[0]} cab minutes"
+    return describe_gap("changes of that time have moved to the archive", f"{command} --meeting {items.day}")
+
+
 def minutes_document(
-    items: Agenda, now: datetime, stacks: str, present: Sequence[str] = (), absent: Sequence[str] = ()
+    items: Agenda,
+    now: datetime,
+    stacks: str,
+    present: Sequence[str] = (),
+    absent: Sequence[str] = (),
+    *,
+    has_archive: bool = False,
 ) -> Document:
     """The minutes: who decided, decisions, conditions, and deferred items. Attendance is only what is given."""
     zone, recorded = items.zone, decisions(items)
@@ -164,6 +182,7 @@ def minutes_document(
     return document(
         f"Change advisory board: minutes of {items.day:%Y-%m-%d}",
         f"{stacks}, as of {now.astimezone(zone):%Y-%m-%d %H:%M %Z}",
+        section("Not included", text(gap)) if not has_archive and (gap := gap_of_minutes(items)) else None,
         *([section("Attendance", table(("Name", "Present"), attendance, ""))] if attendance else []),
         _deciders(recorded, reviewed),
         section(

@@ -20,7 +20,7 @@ def canonical_digest(value: Any, *, strict: bool = False) -> str:
     ``strict``: large integers are invalid, too, so that any implementation of RFC 8785 can check the digest.
     """
     try:
-        return "sha256:" + hashlib.sha256(_canonical_json(value)).hexdigest()
+        return "sha256:" + hashlib.sha256(canonical_json(value)).hexdigest()
     except ValueError as problem:
         if isinstance(problem, rfc8785.IntegerDomainError) and not strict:
             # RFC 8785 has no integers beyond 2^53, but CRDs do: maximum: 9223372036854775807. No JSON begins like this.
@@ -31,7 +31,8 @@ def canonical_digest(value: Any, *, strict: bool = False) -> str:
         raise ValueError(msg) from problem
 
 
-def _canonical_json(value: Any) -> bytes:
+def canonical_json(value: Any) -> bytes:
+    """The value as RFC 8785 writes it. Raises ValueError."""
     return _PLAIN_JSON.encode(value).encode() if _is_plain(value) else rfc8785.dumps(value)
 
 

@@ -14,17 +14,21 @@ from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.common import Tier
 from lockflight.api.kinds import AUDIT_RECORD
 from lockflight.insight.audit import records_of_change, rule_version, rules_on
+from lockflight.insight.documents.gaps import WITH_ARCHIVE
 from lockflight.insight.documents.model import Table
-from lockflight.insight.documents.overview import shared_records
 from lockflight.insight.documents.rules import changed_rules
 from lockflight.insight.population import HEADERS, count_by_kind, describe_approval, people_in, recorded_changes
+from lockflight.insight.pruned import archived_before
 from lockflight.insight.ratifications import REFUSED, Ratifications
+from lockflight.insight.record_choice import Choice, about_change, about_rules
 from lockflight.insight.recorded_fates import name_in
 from lockflight.insight.views import audit as view
 from lockflight.insight.views.audit_events import event, grounds
 from lockflight.insight.views.exceptions import figures
-from lockflight.operations.reports import AuditReport, quarter_period
+from lockflight.operations.reports import AuditReport, audit_report, quarter_period
+from lockflight.operations.trail import read_trail
 from lockflight.web import trail
+from lockflight.web.session import PageSession
 from lockflight.web.visit import Visit
 
 PAGE_SIZE: Final = 20
@@ -75,14 +79,13 @@ async def show(visit: Visit) -> web.Response:
     if query.scope.stacks:
         known |= await visit.person.recorded_stacks(root, besides=known) - {root}
     scope = replace(query.scope, stacks=tuple(sorted(known.intersection(query.scope.stacks))))
-    all_chains = await trail.chains(visit, scope.stacks)
-    stacks = sorted({*all_chains, *known} - {root})
     query = replace(query, scope=scope)
-    period = await trail.read_period(visit, all_chains, scope.stacks or stacks, scope.begin, scope.end)
 
-    def evaluate() -> dict[str, Any]:
-        return _contents(visit, AuditReport.of(scope, period, shared_records(all_chains, root, scope.begin)))
+    def evaluate(app: PageSession) -> dict[str, Any]:
+        return _contents(visit, audit_report(app, root, scope, also=sorted(known)))
 
+    contents = await trail.as_auditor(visit, evaluate)
+    stacks = sorted({*(each.stack for each in contents["report"].period.checked), *known} - {root})
     return visit.page(
         "audit.html",
         title="Audit",
@@ -92,7 +95,7 @@ async def show(visit: Visit) -> web.Response:
         stacks=stacks,
         same=partial(_link, visit, query),
         command=_command(query),
-        **await visit.site.workers.trail(evaluate),
+        **contents,
     )
 
 
@@ -154,7 +157,7 @@ async def change(visit: Visit) -> web.Response:
     """``/audit/changes/{stack}/{name}``: who approved a change, on which evidence, and how it ended."""
     await _enter(visit)
     stack, name, root = visit.request.match_info["stack"], visit.request.match_info["name"], visit.site.root
-    all_chains = await trail.chains(visit, (stack,))
+    all_chains = await _chains(visit, stack, about_change(stack, name, with_fates=True))
     # A bulk change is in the operator's namespace, but its promotions are in the stacks.
     related = [r for each in (all_chains if stack == root else (stack, root)) for r in all_chains.get(each, [])]
 
@@ -169,11 +172,17 @@ async def change(visit: Visit) -> web.Response:
     )
 
 
+async def _chains(visit: Visit, stack: str, choice: Choice) -> trail.Chains:
+    return await trail.as_auditor(visit, lambda app: read_trail(app, app.root, None, (stack,), choice).chains)
+
+
 def _story(visit: Visit, related: Sequence[AuditRecord], stack: str, name: str) -> dict[str, Any]:
     """What the page shows of one change. Raises HTTPNotFound."""
     records, ratifications = records_of_change(related, stack, name), Ratifications(related)
     if not records:
-        raise web.HTTPNotFound(text=f"The audit trail in the cluster says nothing about change {name} in {stack}.")
+        advice = f" For earlier records, run: lockflight -n {stack} audit show {name} {WITH_ARCHIVE}"
+        problem = f"The audit trail in the cluster says nothing about change {name} in {stack}."
+        raise web.HTTPNotFound(text=problem + (advice if archived_before(related, stack) else ""))
     done = [each for each in recorded_changes(related, *_ALWAYS) if each.change_key == (stack, name)]
     own = [r.spec for r in records if r.spec.subject.kind == "ChangeRequest"]
     uids = dict.fromkeys(spec.subject.uid for spec in own)
@@ -203,7 +212,7 @@ async def rules(visit: Visit) -> web.Response:
     await _enter(visit)
     stack, name = visit.request.match_info["stack"], visit.request.match_info["name"]
     day = trail.read_date(visit.request.query.get("on") or str(visit.now.astimezone(UTC).date()))
-    all_chains = await trail.chains(visit, (stack,))
+    all_chains = await _chains(visit, stack, about_rules)
     chains = {namespace: all_chains.get(namespace, []) for namespace in (stack, visit.site.root)}
     records, end = [r for chain in chains.values() for r in chain], trail.midnight(day + timedelta(days=1))
     rule_records = view.rules_for(rules_on(records, end), visit.site.root, stack, name)

@@ -32,6 +32,7 @@ from lockflight.policy.changes.review import owes_security_impact, review_comman
 from lockflight.policy.terms.debts import open_debts
 from lockflight.policy.terms.undone_text import awaiting_acceptance
 from lockflight.web import decisions, offers
+from lockflight.web.absence import not_in_cluster
 from lockflight.web.decisions import Unsent
 from lockflight.web.person import Right
 from lockflight.web.readable import ReadableObjects
@@ -128,7 +129,7 @@ async def find_change(visit: Visit) -> ChangeRequest:
     stack, name = visit.request.match_info["stack"], visit.request.match_info["name"]
     change = await visit.person.get(ChangeRequest, stack, name)
     if change is None:
-        raise web.HTTPNotFound(text=f"There is no change {name} in {stack}.")
+        raise await not_in_cluster(visit, "change", stack, name)
     return change
 
 

@@ -1,8 +1,9 @@
 """Files for auditors and the CAB: the same as the commands write. They are made one at a time, in a thread."""
 
 import re
+import tempfile
 from collections.abc import Callable, Sequence
-from typing import Final
+from typing import IO, Final
 from zoneinfo import ZoneInfo
 
 from aiohttp import web
@@ -12,8 +13,10 @@ from lockflight.insight.documents.cover import with_cover
 from lockflight.insight.documents.environment import period_text
 from lockflight.insight.documents.model import Document, Table
 from lockflight.insight.strategy.document import PERIOD, SIGNATURES
+from lockflight.memory import MIB
 from lockflight.operations import reports
-from lockflight.operations.packs import evidence_pack, pack_of_period, tar_archive
+from lockflight.operations.packs import Pack, pack_period, pack_whole_chains
+from lockflight.operations.shelf import using_temporary_files
 from lockflight.operations.strategy import process_document
 from lockflight.web.pages.cab import minutes_of
 from lockflight.web.session import PageSession
@@ -79,14 +82,23 @@ async def pack(visit: Visit) -> web.Response:
     has_period = any(visit.request.query.get(name) for name in ("quarter", "from", "to"))
     query, visible = read_query(visit, _PRODUCTION) if has_period else None, await visit.stacks()
 
-    def make(app: PageSession) -> tuple[str, bytes]:
+    def make(app: PageSession) -> tuple[str, IO[bytes]]:
         if query is None:
-            files, _ = evidence_pack(app, app.root, only=named_stacks(visit))
-            return f"evidence-{app.now():%Y-%m-%d}.tar.gz", tar_archive(files)
-        files, _ = pack_of_period(app, app.root, query.scope, also=visible)
-        return f"evidence-{_name(query)}.tar.gz", tar_archive(files)
+            name, made = f"{app.now():%Y-%m-%d}", pack_whole_chains(app, app.root, only=named_stacks(visit))
+        else:
+            name, made = _name(query), pack_period(app, app.root, query.scope, also=visible)
+        return f"evidence-{name}.tar.gz", _tar_file(made)
 
     return await _file(visit, None, "application/gzip", make)
+
+
+def _tar_file(made: Pack) -> IO[bytes]:
+    """The response closes it."""
+    file = tempfile.SpooledTemporaryFile(MIB)  # noqa: SIM115
+    with using_temporary_files():
+        made.write_tar(file)
+    file.seek(0)
+    return file
 
 
 def _name(query: Query) -> str:
@@ -153,7 +165,7 @@ def _pdf(
 
 
 async def _file(
-    visit: Visit, stack: str | None, content_type: str, make: Callable[[PageSession], tuple[str, bytes]]
+    visit: Visit, stack: str | None, content_type: str, make: Callable[[PageSession], tuple[str, bytes | IO[bytes]]]
 ) -> web.Response:
     name, content = await PageSession(visit, stack).run(make, visit.site.workers.download)
     disposition = 'attachment; filename="' + re.sub(r"[^A-Za-z0-9._-]", "-", name) + '"'

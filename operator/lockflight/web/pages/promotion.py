@@ -33,6 +33,7 @@ from lockflight.policy.environments.fates import Fate
 from lockflight.policy.environments.health_text import health_of_promotion
 from lockflight.policy.terms.status_text import describe_canary, describe_versions
 from lockflight.web import offers
+from lockflight.web.absence import not_in_cluster
 from lockflight.web.offers import Offer
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
@@ -59,7 +60,7 @@ async def show(visit: Visit) -> web.Response:
     stack, name = visit.request.match_info["stack"], visit.request.match_info["name"]
     promotion = await visit.person.get(Promotion, stack, name)
     if promotion is None:
-        raise web.HTTPNotFound(text=f"There is no promotion {name} in {stack}.")
+        raise await not_in_cluster(visit, "promotion", stack, name)
     release = await visit.person.get(Release, stack, promotion.spec.release_ref.name)
     objects = await visit.objects((stack,))
     change = change_waited_for(promotion, objects.all(ChangeRequest, (stack, visit.site.root)))

@@ -19,6 +19,7 @@ from lockflight.insight.documents.release import release_note
 from lockflight.insight.documents.sources import T, about_environment, about_release, read_material
 from lockflight.insight.views.standing import Step
 from lockflight.insight.views.timeline import progress
+from lockflight.web.absence import not_in_cluster
 from lockflight.web.pages.delivery import show as show_delivery
 from lockflight.web.pipelines import pipeline_of
 from lockflight.web.readable import ReadableObjects
@@ -37,7 +38,7 @@ async def release(visit: Visit) -> web.Response:
     stack, name = visit.request.match_info["stack"], visit.request.match_info["name"]
     release_object = await visit.person.get(Release, stack, name)
     if release_object is None:
-        raise web.HTTPNotFound(text=f"There is no release {name} in {stack}.")
+        raise await not_in_cluster(visit, "release", stack, name)
     material = await _with_details(visit, about_release(await _overview(visit, stack), name))
     material, application = replace(material, releases=[release_object]), release_object.spec.application
     return visit.page(

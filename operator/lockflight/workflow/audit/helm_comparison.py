@@ -115,7 +115,7 @@ class RecordComparer:
         comparison = ChainComparison(observed)
         async for record in stream_records(self.deps.hub, self.deps.options.root_namespace, f"{STACK_LABEL}={stack}"):
             comparison.add(record)
-        return comparison.findings(), observed, comparison.has_records
+        return comparison.findings(observed), observed, comparison.has_records
 
     async def _observed(self, stack: str) -> ActualState:
         """What is in Helm's storage. A namespace that cannot be read does not affect the others."""

@@ -16,7 +16,14 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Final
 
-from lockflight.api.auditrecord import ACTION_LABEL, AuditAction, AuditRecord, AuditRecordSpec, record_name
+from lockflight.api.auditrecord import (
+    ACTION_LABEL,
+    AuditAction,
+    AuditRecord,
+    AuditRecordSpec,
+    record_name,
+    subject_label,
+)
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import API_VERSION, STACK_LABEL
 from lockflight.api.kinds import AnyObject, Living
@@ -403,7 +410,7 @@ def record_manifest(spec: AuditRecordSpec, root: str) -> dict[str, Any]:
         "metadata": {
             "name": record_name(spec.stack, spec.sequence),
             "namespace": root,
-            "labels": {STACK_LABEL: spec.stack, ACTION_LABEL: spec.action.value},
+            "labels": {STACK_LABEL: spec.stack, ACTION_LABEL: spec.action.value, **subject_label(spec.subject)},
         },
         "spec": spec.dump(),
     }

@@ -1,0 +1,138 @@
+"""What a document lacks if it was made without the archive.
+
+Auditors can tell that from the records. Everybody else has ``status.pruned`` of the environments.
+"""
+
+import shlex
+from collections.abc import Collection, Iterable, Iterator
+from datetime import datetime
+from typing import Final
+
+from lockflight.api.auditrecord import AuditRecord
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.environment import Environment
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Passage, Release
+from lockflight.insight.documents.model import Material
+from lockflight.insight.pruned import archived_before, entries_in, is_of_release, names_in, names_of, subjects_of
+
+WITH_ARCHIVE: Final = "--archive FOLDER"
+_OBJECTS: Final = "releases, promotions, or changes that belong in it have moved to the archive"
+
+
+def gaps_of_release(m: Material, release: Release) -> list[str]:
+    """For a release note."""
+    name = release.metadata.name
+    own = (names_in(entry) for entry in entries_in(m.records or (), m.stack) if is_of_release(entry, release))
+    lacks_objects = (
+        bool(set().union(*own) - names_of(_objects(m)))
+        or _lacks_deployments(m, [release])
+        or any(_was_pruned(m, each.name, each.deployed_at) for each in release.status.earlier_passages or ())
+    )
+    return _gaps(m, f"report release {name}", release.metadata.creation_timestamp, lacks_objects=lacks_objects)
+
+
+def gaps_of_change(m: Material, change: ChangeRequest, own_records: Iterable[AuditRecord]) -> list[str]:
+    """For a change record."""
+    known = {each.metadata.uid for each in _objects(m)}
+    uses = (use for use in change.status.used_by if use.promotion_uid not in known)
+    releases = (each for each in m.releases if each.metadata.name == change.spec.release and change.status.used_by)
+    lacks_objects = (
+        _lacks_subjects(m, own_records)
+        or any(_was_pruned(m, use.environment, use.at) for use in uses)
+        or _lacks_deployments(m, releases, change.spec.environments)
+    )
+    command = f"report change {change.metadata.name}"
+    return _gaps(m, command, change.metadata.creation_timestamp, lacks_objects=lacks_objects)
+
+
+def gaps_of_environment(
+    m: Material,
+    environment: Environment,
+    period: tuple[datetime | None, datetime],
+    promotions: Iterable[Promotion],
+    own_records: Iterable[AuditRecord],
+) -> list[str]:
+    """For the history of an environment, which has these promotions and records."""
+    (start, end), name, pruned = period, environment.metadata.name, environment.status.pruned
+    if m.records is None:
+        times = filter(None, (pruned.promotions_until, pruned.changes_until) if pruned else ())
+        lacks_objects = any(start is None or start <= until for until in times)
+    else:
+        deployed = {each.spec.release_ref.name for each in promotions}
+        releases = (each for each in m.releases if each.metadata.name in deployed)
+        lacks_objects = _lacks_subjects(m, own_records) or _lacks_deployments(m, releases, [name])
+    options = [*([f"--from {_time(start)}"] if start else []), *([f"--to {_time(end)}"] if end <= m.now else [])]
+    return _gaps(m, " ".join(["report environment", name, *options]), start, lacks_objects=lacks_objects)
+
+
+def with_pruned_changes(environments: Iterable[Environment], since: datetime) -> list[str]:
+    """The stacks from which changes have moved to the archive that were open after ``since``."""
+    pruned = ((each.metadata.namespace, each.status.pruned) for each in environments)
+    return sorted({stack for stack, row in pruned if row and row.changes_until and since <= row.changes_until})
+
+
+def describe_absence(word: str, stack: str, name: str) -> str:
+    """For a "release", "promotion", or "change" that does not exist, in a stack from which some were pruned."""
+    subject = "release RELEASE" if word == "promotion" else f"{word} {shlex.quote(name)}"
+    command = f"lockflight -n {stack} report {subject} {WITH_ARCHIVE}"
+    return f"The {word} {name} is not in the cluster. If it has moved to the archive, run: {command}"
+
+
+def describe_gap(problem: str, command: str) -> str:
+    """The sentence for the section "Not included"."""
+    return f"This document is incomplete, because {problem}. For all of it, run: {command} {WITH_ARCHIVE}"
+
+
+def _gaps(m: Material, command: str, since: datetime | None, *, lacks_objects: bool) -> list[str]:
+    problems = [_OBJECTS] if lacks_objects else []
+    begin = archived_before(m.records or (), m.stack)
+    if begin is not None and (since is None or since < begin):
+        problems.append(f"the audit records before {begin:%Y-%m-%d} are only in the archive")
+    if m.has_archive or not problems:
+        return []
+    return [describe_gap(", and ".join(problems), f"lockflight -n {m.stack} {command}")]
+
+
+def _objects(m: Material) -> Iterator[Release | Promotion | ChangeRequest]:
+    yield from (*m.others, *m.releases, *m.promotions, *m.changes)
+
+
+def _lacks_subjects(m: Material, records: Iterable[AuditRecord]) -> bool:
+    missing = subjects_of(records) - names_of(_objects(m))
+    return any(missing & names_in(entry) for entry in entries_in(m.records or (), m.stack))
+
+
+def _lacks_deployments(m: Material, releases: Iterable[Release], environments: Collection[str] | None = None) -> bool:
+    """Whether a promotion was pruned that has deployed one of the releases there, or has replaced it."""
+    promotions = [each for each in _objects(m) if isinstance(each, Promotion)]
+    known = {each.metadata.uid for each in promotions}
+    for release in releases:
+        for passage in release.status.environments:
+            if environments is not None and passage.name not in environments:
+                continue
+            if passage.promotion_uid not in known and _was_pruned(m, passage.name, passage.deployed_at):
+                return True
+            if _was_pruned(m, passage.name, passage.replaced_at) and not _has_successor(release, passage, promotions):
+                return True
+    return False
+
+
+def _has_successor(release: Release, passage: Passage, promotions: Iterable[Promotion]) -> bool:
+    at, target = passage.replaced_at, (passage.name, release.spec.application)
+    return at is None or any(
+        each.status.execution.started_at <= at <= (each.status.finished_at or at)
+        for each in promotions
+        if each.status.execution and each.metadata.uid != passage.promotion_uid
+        if (each.spec.environment_ref.name, each.status.application or release.spec.application) == target
+    )
+
+
+def _was_pruned(m: Material, environment: str, at: datetime | None) -> bool:
+    """Whether a promotion that ran there at this time can be among those that have left."""
+    pruned = next((each.status.pruned for each in m.environments if each.metadata.name == environment), None)
+    return bool(at and pruned and pruned.promotions_until and at <= pruned.promotions_until)
+
+
+def _time(instant: datetime) -> str:
+    return instant.isoformat(timespec="seconds").replace("+00:00", "Z")

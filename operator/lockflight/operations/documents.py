@@ -1,0 +1,298 @@
+"""Reads what a release note, a change record, or the history of an environment is made from, and nothing else."""
+
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import replace
+from datetime import datetime
+from typing import Any, Final
+from zoneinfo import ZoneInfo
+
+from lockflight.api.auditrecord import AuditAction, AuditRecord
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.environment import Environment
+from lockflight.api.kinds import BY_NAME
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Release
+from lockflight.insight import record_choice
+from lockflight.insight.audit import records_of_change
+from lockflight.insight.documents.gaps import WITH_ARCHIVE, describe_absence
+from lockflight.insight.documents.model import Material
+from lockflight.insight.documents.sources import T, about_release, read_material
+from lockflight.insight.pruned import (
+    Named,
+    archived_before,
+    is_of_release,
+    names_in,
+    overlaps,
+    subjects_of,
+    with_archived,
+)
+from lockflight.operations.builds import list_for_application
+from lockflight.operations.errors import CliError, ForbiddenError, NotFoundError, UnreachableError
+from lockflight.operations.manifests import Manifest
+from lockflight.operations.objects import get, list_all, parse, stream_all
+from lockflight.operations.pruned import Pruned, PrunedFiles, pruned_files
+from lockflight.operations.session import Session
+from lockflight.operations.stacks import calendars_of_stack, zone_of_calendars
+from lockflight.operations.trail import findings_about, read_trail
+from lockflight.policy.retention.archived import PrunedEntry
+from lockflight.ports.audit import Archive
+
+_NEIGHBORS: Final = 20
+"""How many deployments of an application before and after a period can tell what became of those in it."""
+
+
+class Sources:
+    """The cluster and the archive, as one stack's reports read them. Every method raises CliError."""
+
+    def __init__(self, app: Session, root: str, archive: Archive | None) -> None:
+        self._app, self._root, self._archive, self._stack = app, root, archive, app.namespace
+
+    def everything(self) -> Material:
+        """All objects and records of the stack."""
+        records = self._records(record_choice.everything)
+        return self._completed(self._in_cluster({}), records, list(self._files(records).objects(lambda _: True)))
+
+    def of_release(self, name: str) -> tuple[Release, Material]:
+        """A release, with the other releases of its application, which tell what became of it."""
+        in_cluster = self._find(Release, name)
+        m = self._of_application(in_cluster.spec.application) if in_cluster else None
+        subjects = _subjects(about_release(m, name), in_cluster) if m and in_cluster else ()
+        records = self._records(record_choice.about_release(name), subjects)
+        files = self._files(records)
+        release = in_cluster or next(iter(with_archived(Release, [], _named(files, name))), None)
+        if release is None:
+            raise self._not_in_cluster(Release, name, files, records)
+        m = m or self._of_application(release.spec.application)
+        m = self._completed(m, records, self._around(files, m, name))
+        return next((each for each in m.releases if each.metadata.name == name), release), m
+
+    def of_change(self, name: str) -> tuple[ChangeRequest, Material]:
+        """A change, with what else was deployed to its environments."""
+        change = self._find(ChangeRequest, name)
+        records = self._records(record_choice.about_change(self._stack, name))
+        files = self._files(records)
+        if change is None:
+            own = with_archived(ChangeRequest, [], list(files.objects(lambda entry: name in entry.changes)))
+            change = next((each for each in own if each.metadata.name == name), None)
+        if change is None:
+            raise self._not_in_cluster(ChangeRequest, name, files, records)
+        m = self._of_environments(change.spec.environments, change.spec.release)
+        subjects = subjects_of(records_of_change(records or (), self._stack, name)) | {(change.kind, name)}
+        archived = [*_holding(files, subjects), *self._around(files, m, change.spec.release)]
+        m = self._completed(m, records, archived)
+        for stack in sorted({row.stack for row in change.spec.releases or ()} - {self._stack}):
+            m = replace(m, promotions=[*m.promotions, *self._promotions_in(stack, change, records)])
+        return change, m
+
+    def of_environment(self, name: str, start: datetime | None, end: datetime) -> tuple[Environment, Material]:
+        """An environment, with what was deployed to it."""
+        environment, records = get(self._app, Environment, name), self._records(record_choice.about_environment(name))
+        files = self._files(records)
+        if records is None:
+            archived = list(files.objects(lambda entry: start is None or start <= entry.until))
+        else:
+            archived = _holding(files, _in_environment(records, name, start, end))
+        return environment, self._completed(self._of_environments([name]), records, archived)
+
+    def _find(self, model: type[T], name: str) -> T | None:
+        try:
+            return parse(self._app, model, self._app.api.get(BY_NAME[model.__name__], self._stack, name))
+        except NotFoundError:
+            return None
+
+    def _not_in_cluster(
+        self, model: type[T], name: str, files: PrunedFiles, records: Sequence[AuditRecord] | None
+    ) -> CliError:
+        """Why there is no report about an object. It is only "not found" if the archive cannot have it."""
+        word = "release" if model is Release else "change"
+        advice = f"run {self._app.command(f'report {word} {name} {WITH_ARCHIVE}')}"
+        if any((model.__name__, name) in names_in(entry) for entry in files.entries()):
+            return CliError(f"{word} {name} has moved to the archive: {advice}")
+        has_all_records = records is not None and archived_before(records, self._stack) is None
+        is_doubtful = self._archive is None and not has_all_records
+        if is_doubtful and any(each.status.pruned for each in list_all(self._app, Environment, self._stack)):
+            return NotFoundError(describe_absence(word, self._stack, name))
+        # This names the similar ones.
+        get(self._app, model, name)
+        return CliError(f"{word} {name} has just been created: try again")
+
+    def _of_application(self, application: str) -> Material:
+        releases = list_for_application(self._app, Release, application)
+        promotions = list_for_application(self._app, Promotion, application)
+        names = {None, *(each.metadata.name for each in releases)}
+        names |= {each.spec.release_ref.name for each in promotions}
+        changes = self._list(ChangeRequest, lambda item: _release_of(item) in names)
+        return self._in_cluster({Release: releases, Promotion: promotions, ChangeRequest: changes})
+
+    def _of_environments(self, environments: Collection[str], release: str | None = None) -> Material:
+        """With all promotions of ``release``, and all under a change."""
+
+        def is_needed(item: Manifest) -> bool:
+            is_there = _field(item, "spec", "environmentRef", "name") in environments
+            return is_there or _release_of(item) == release or bool(_field(item, "status", "change"))
+
+        promotions = self._list(Promotion, is_needed)
+        names = {release, *(each.spec.release_ref.name for each in promotions)}
+
+        def was_there(item: Manifest) -> bool:
+            passages = _field(item, "status", "environments") or ()
+            return item["metadata"]["name"] in names or any(_field(each, "name") in environments for each in passages)
+
+        return self._in_cluster({Release: self._list(Release, was_there), Promotion: promotions})
+
+    def _list(self, model: type[T], is_needed: Callable[[Manifest], bool]) -> list[T]:
+        return list(stream_all(self._app, model, self._stack, is_needed))
+
+    def _in_cluster(self, narrowed: dict[type, Sequence[Any]]) -> Material:
+        """The objects, with the permissions of the user. Of the ``narrowed`` kinds, only these."""
+        app = self._app
+
+        def listed(model: type[T], namespace: str) -> Sequence[T] | None:
+            if namespace == self._stack and model in narrowed:
+                return narrowed[model]
+            try:
+                return list_all(app, model, namespace)
+            except ForbiddenError:
+                if namespace == self._stack:
+                    raise
+                return None
+
+        m = read_material(listed, self._stack, self._root, app.now(), ZoneInfo("UTC"))
+        return replace(m, zone=zone_of_calendars(calendars_of_stack(app, None, self._root, m.environments)))
+
+    def _records(
+        self, choice: record_choice.Choice, subjects: Collection[str] | None = None
+    ) -> Sequence[AuditRecord] | None:
+        """The needed records of the stack and of the operator; None if the user may not read them."""
+        stack, root = self._stack, self._root
+        try:
+            trail = read_trail(self._app, root, self._archive, (stack,), choice, subjects=subjects)
+        except UnreachableError:
+            raise
+        except CliError as error:
+            # A document must not look complete if the archive that was named cannot be read.
+            if self._archive is not None and not isinstance(error, ForbiddenError):
+                raise
+            return None
+        namespaces = trail.chains if stack == root else dict.fromkeys((stack, root))
+        own = [*findings_about(stack, trail.unreadable), *findings_about(root, trail.unreadable)]
+        for finding in trail.unreadable if stack == root else own:
+            msg = f"record {finding.record} {finding.message}: see lockflight -n {stack} audit verify"
+            raise CliError(msg)
+        return [record for namespace in namespaces for record in trail.chains.get(namespace, [])]
+
+    def _files(self, records: Sequence[AuditRecord] | None, stack: str | None = None) -> PrunedFiles:
+        if records is None and self._archive is not None:
+            return pruned_files(self._app, self._root, stack or self._stack, self._archive)
+        files = PrunedFiles(stack or self._stack, records or (), self._archive)
+        # The documents read the entries, too, and could not say what is wrong with them.
+        sum(1 for _ in files.entries())
+        return files
+
+    def _around(self, files: PrunedFiles, m: Material, name: str | None) -> list[Pruned]:
+        """The archived objects of a release, and of those of its application that were active while it was."""
+        own = _named(files, name) if name else []
+        release = next((each for each in with_archived(Release, m.releases, own) if each.metadata.name == name), None)
+        if release is None:
+            return own
+        own = list(files.objects(lambda entry: is_of_release(entry, release)))
+        application = release.spec.application
+        names = {each.metadata.name for each in m.releases if each.spec.application == application}
+        names |= {each.name for each in files.entries() if each.release and each.release.application == application}
+        promotions = (p for p in with_archived(Promotion, m.promotions, own) if p.spec.release_ref.name == name)
+        begin = min(each.metadata.creation_timestamp or m.now for each in (release, *own))
+        end = _last_replaced(release, promotions) or m.now
+        active = {each.name for each in files.entries() if each.name in names and overlaps(each, begin, end)}
+        return [*own, *files.objects(lambda entry: entry.name in active and entry.name != name)]
+
+    def _promotions_in(
+        self, stack: str, change: ChangeRequest, records: Sequence[AuditRecord] | None
+    ) -> list[Promotion]:
+        """Those in another stack that can concern a bulk change."""
+
+        def is_needed(item: Manifest) -> bool:
+            return _field(item, "spec", "environmentRef", "name") in change.spec.environments
+
+        def was_active(entry: PrunedEntry) -> bool:
+            return bool(names_in(entry) & under_changes) or entry.name in brought
+
+        brought = {row.name for row in change.spec.releases or () if row.stack == stack}
+        starts = (r for r in records or () if r.spec.stack == stack and r.spec.action is AuditAction.APPLIED)
+        under_changes, files = subjects_of(starts), self._files(records, stack)
+        in_cluster = list(stream_all(self._app, Promotion, stack, is_needed))
+        return with_archived(Promotion, in_cluster, list(files.objects(was_active)))
+
+    def _completed(self, m: Material, records: Sequence[AuditRecord] | None, archived: Sequence[Pruned]) -> Material:
+        own_changes = [each for each in m.changes if each.metadata.namespace == self._stack]
+        return replace(
+            m,
+            releases=with_archived(Release, m.releases, archived),
+            promotions=with_archived(Promotion, m.promotions, archived),
+            changes=[*with_archived(ChangeRequest, own_changes, archived), *m.changes[len(own_changes) :]],
+            # The records of a release that was brought back are about its earlier UID, too.
+            others=[each for each in archived if isinstance(each, Release)],
+            records=records,
+            has_archive=self._archive is not None,
+        )
+
+
+def _named(files: PrunedFiles, release: str) -> list[Pruned]:
+    return list(files.objects(lambda entry: entry.name == release))
+
+
+def _holding(files: PrunedFiles, objects: set[Named]) -> list[Pruned]:
+    """All archived objects of the releases to which these objects belong."""
+    entries = [entry for entry in files.entries() if names_in(entry) & objects]
+    releases, digests = {entry.name for entry in entries} - {""}, {entry.file for entry in entries}
+    return list(files.objects(lambda entry: entry.name in releases or entry.file in digests))
+
+
+def _in_environment(records: Iterable[AuditRecord], name: str, start: datetime | None, end: datetime) -> set[Named]:
+    """The changes of an environment, its promotions in a period, and the deployments around these."""
+    needed: list[AuditRecord] = []
+    before, after = defaultdict[object, list[AuditRecord]](list), defaultdict[object, list[AuditRecord]](list)
+    for record in records:
+        spec = record.spec
+        is_earlier = start is not None and spec.instant < start
+        if spec.subject.kind == "ChangeRequest":
+            needed += [record] if not is_earlier and name in (spec.facts.get("environments") or ()) else []
+        elif spec.subject.kind != "Promotion" or spec.facts.get("environment") != name:
+            continue
+        elif not is_earlier and spec.instant < end:
+            needed.append(record)
+        elif spec.action is AuditAction.APPLIED:
+            (before if is_earlier else after)[spec.facts.get("application")].append(record)
+    needed += (record for starts in before.values() for record in starts[-_NEIGHBORS:])
+    needed += (record for starts in after.values() for record in starts[:_NEIGHBORS])
+    return subjects_of(needed)
+
+
+def _last_replaced(release: Release, promotions: Iterable[Promotion]) -> datetime | None:
+    """When it had left all environments; None if that is not known."""
+    replaced = {each.name: each.replaced_at for each in release.status.environments}
+    started = (each.spec.environment_ref.name for each in promotions if each.status.execution is not None)
+    times = [replaced.get(name) for name in (*replaced, *started)]
+    return max(filter(None, times), default=release.metadata.creation_timestamp) if all(times) else None
+
+
+def _subjects(own: Material, release: Release) -> set[str]:
+    """The UIDs of the objects whose records a release note needs."""
+    used = (use.promotion_uid for change in own.changes for use in change.status.used_by)
+    return {
+        release.metadata.uid,
+        *used,
+        *(p.metadata.uid for p in own.promotions),
+        *(c.metadata.uid for c in own.changes),
+    }
+
+
+def _release_of(item: Manifest) -> Any:
+    return _field(item, "spec", "releaseRef", "name")
+
+
+def _field(item: object, *path: str) -> Any:
+    """None if it is missing. The object may be invalid in any way."""
+    for name in path:
+        item = item.get(name) if isinstance(item, dict) else None
+    return item

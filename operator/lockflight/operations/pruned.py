@@ -1,0 +1,147 @@
+"""Reads the releases, promotions, and changes that have moved to the archive. All reports use this one reader."""
+
+import asyncio
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from itertools import chain, islice
+from typing import Final, Generic, TypeVar
+
+from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Release
+from lockflight.insight.pruned import entries_in
+from lockflight.insight.views.audit import Observed
+from lockflight.operations.errors import CliError, ForbiddenError
+from lockflight.operations.session import Session
+from lockflight.operations.trail import archived_records, findings_about, from_archive, observe_lazily, read_trail
+from lockflight.policy.audit.chain import Finding, Flaw, hash_of
+from lockflight.policy.audit.facts import UnreadableRecordError
+from lockflight.policy.retention.archived import ArchivedObjects, PrunedEntry, archived_path
+from lockflight.ports.audit import Archive, read_pruned
+from lockflight.ports.errors import TamperedError
+
+Pruned = Release | Promotion | ChangeRequest
+_T = TypeVar("_T")
+_AT_ONCE: Final = 16
+
+
+def is_pruned(spec: AuditRecordSpec) -> bool:
+    """The choice of the records that name files in the archive."""
+    return spec.action is AuditAction.PRUNED
+
+
+@dataclass(frozen=True, slots=True)
+class PrunedFiles:
+    """The files that the ``records`` of a stack name. Without an archive, none can be read."""
+
+    stack: str
+    records: Sequence[AuditRecord]
+    archive: Archive | None
+
+    def entries(self) -> Iterator[PrunedEntry]:
+        """What is in each file, oldest first. Raises CliError."""
+        try:
+            yield from entries_in(self.records, self.stack)
+        except UnreadableRecordError as error:
+            msg = f"{error}: use a newer version of lockflight"
+            raise CliError(msg) from error
+
+    def objects(self, is_needed: Callable[[PrunedEntry], bool]) -> Iterator[Pruned]:
+        """The objects in the needed files. Raises CliError, also if one is not as it was recorded."""
+        findings: list[Finding] = []
+        yield from self.checked_objects(is_needed, findings)
+        _refuse(self.stack, findings)
+
+    def checked_objects(self, is_needed: Callable[[PrunedEntry], bool], findings: list[Finding]) -> Iterator[Pruned]:
+        """The same, a few files at a time. It adds to ``findings`` instead. Raises CliError for the archive itself."""
+        if self.archive is None:
+            return
+        remaining = self._needed(is_needed, findings)
+        while some := list(islice(remaining, _AT_ONCE)):
+            for read in from_archive(self._read_all(self.archive, some)):
+                if isinstance(read, Finding):
+                    findings.append(read)
+                else:
+                    yield from read.objects
+
+    def _needed(
+        self, is_needed: Callable[[PrunedEntry], bool], findings: list[Finding]
+    ) -> Iterator[tuple[str, PrunedEntry]]:
+        """With the name of their record."""
+        for record in (each for each in self.records if each.spec.stack == self.stack and is_pruned(each.spec)):
+            name, actual = record.metadata.name, hash_of(record.spec)
+            # Most reports verify no chain, and the digest of a file is only as good as its record.
+            if actual != record.spec.hash:
+                message = f"was modified: its content has the hash {actual}, recorded is {record.spec.hash}"
+                findings.append(Finding(Flaw.EDITED, name, message))
+                continue
+            try:
+                yield from ((name, entry) for entry in entries_in([record], self.stack) if is_needed(entry))
+            except UnreadableRecordError as error:
+                findings.append(Finding(Flaw.UNREADABLE, name, str(error)))
+
+    async def _read_all(
+        self, archive: Archive, entries: Iterable[tuple[str, PrunedEntry]]
+    ) -> list[ArchivedObjects | Finding]:
+        return await asyncio.gather(*(self._read(archive, record, entry) for record, entry in entries))
+
+    async def _read(self, archive: Archive, record: str, entry: PrunedEntry) -> ArchivedObjects | Finding:
+        try:
+            objects = await read_pruned(archive, self.stack, entry.name, entry.file)
+        except TamperedError as error:
+            return Finding(Flaw.EDITED, record, str(error))
+        except ValueError as error:
+            return Finding(Flaw.UNREADABLE, record, str(error))
+        path = archived_path(self.stack, entry.name, entry.file)
+        return objects or Finding(Flaw.GAP, record, f"{path} is missing in the archive")
+
+
+def pruned_files(app: Session, root: str, stack: str, archive: Archive) -> PrunedFiles:
+    """For a report that needs no other records. Whoever may not read those in the cluster gets the archived ones.
+
+    Raises CliError.
+    """
+    try:
+        trail = read_trail(app, root, archive, (stack,), is_pruned)
+        records, unreadable = trail.chains.get(stack, []), findings_about(stack, trail.unreadable)
+    except ForbiddenError:
+        unreadable = []
+        records = [each for each in archived_records(archive, stack, unreadable) if is_pruned(each.spec)]
+    _refuse(stack, unreadable)
+    return PrunedFiles(stack, records, archive)
+
+
+def observe_with_archive(app: Session, files: PrunedFiles, is_needed: Callable[[PrunedEntry], bool]) -> Observed:
+    """What the records of a stack are compared with, including the objects in the needed files. Raises CliError."""
+    problems: list[Finding] = []
+    observed = observe_lazily(app, files.stack, problems)
+    changes: list[ChangeRequest] = []
+
+    def archived_promotions() -> Iterator[Promotion]:
+        """Changes are few, and are compared afterwards, so each file is read once."""
+        for each in files.checked_objects(is_needed, problems):
+            if isinstance(each, Promotion):
+                yield each
+            elif isinstance(each, ChangeRequest):
+                changes.append(each)
+
+    state = observed.state
+    promotions, all_changes = _Joined(state.promotions, archived_promotions()), _Joined(state.changes, changes)
+    return Observed(replace(state, promotions=promotions, changes=all_changes), problems)
+
+
+@dataclass(frozen=True)
+class _Joined(Generic[_T]):
+    in_cluster: Iterable[_T]
+    archived: Iterable[_T]
+
+    def __iter__(self) -> Iterator[_T]:
+        return chain(self.in_cluster, self.archived)
+
+
+def _refuse(stack: str, findings: Sequence[Finding]) -> None:
+    if findings:
+        advice = f"see lockflight -n {stack} audit verify --archive FOLDER"
+        msg = f"record {findings[0].record}: {findings[0].message}: {advice}"
+        raise CliError(msg)

@@ -1,0 +1,15 @@
+"""The answer for an object that is not in the cluster. The pages have no archive, so they name the command."""
+
+from aiohttp import web
+
+from lockflight.api.environment import Environment
+from lockflight.insight.documents.gaps import describe_absence
+from lockflight.web.visit import Visit
+
+
+async def not_in_cluster(visit: Visit, word: str, stack: str, name: str) -> web.HTTPNotFound:
+    """For a "release", "promotion", or "change". Raises PortError."""
+    objects = await visit.objects((stack,))
+    if any(each.status.pruned for each in objects.all(Environment, (stack,))):
+        return web.HTTPNotFound(text=describe_absence(word, stack, name))
+    return web.HTTPNotFound(text=f"There is no {word} {name} in {stack}.")
