@@ -33,6 +33,7 @@ SLOW = (
     "tests/unit/web/test_audit.py",
     "tests/unit/web/test_browser*.py",
     "tests/unit/web/test_downloads.py",
+    "tests/workflow/histories/test_pruned_reports.py",
     "tests/unit/web/test_forms.py",
     "tests/unit/web/test_old_builds.py",
     "tests/unit/web/test_pipelines_in_browser.py",

@@ -17,7 +17,7 @@ from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.identities import Identities
 from lockflight.api.in_force import as_approved, as_written, has_edit
 from lockflight.api.kinds import Living
-from lockflight.policy.terms.digests import canonical_digest
+from lockflight.policy.terms.digests import canonical_digest, canonical_json
 from lockflight.policy.terms.persons import Persons
 
 PERSON: Final = "person"
@@ -136,7 +136,7 @@ def is_among(uid: str, action: AuditAction, key: str, identities: Container[byte
 
 
 def _identity(uid: str, action: str, key: str) -> bytes:
-    return hashlib.sha256(rfc8785.dumps([uid, action, key])).digest()[:16]
+    return hashlib.sha256(canonical_json([uid, action, key])).digest()[:16]
 
 
 def genesis(stack: str) -> Head:

@@ -21,6 +21,7 @@ from lockflight.api.restored import server_uid
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.changes.rest import is_moving
 from lockflight.policy.retention.archived import ArchivedObjects, archived_file, pruned_record
+from lockflight.policy.retention.marks import pruned_until
 from lockflight.policy.retention.needs import built_on
 from lockflight.policy.retention.plan import Leaving, Periods, plan_retention
 from lockflight.policy.retention.reasons import Stack
@@ -34,6 +35,7 @@ from lockflight.workflow.release import seal_release
 from lockflight.workflow.retention.protection import needs_of
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, key_of
+from lockflight.workflow.runtime.status import write_status
 
 log = structlog.get_logger()
 
@@ -87,6 +89,7 @@ class ReleasePruner:
             if not archived:
                 continue
             await self.deps.audit.seal(stack, pruned_record(stack, [entry for _, entry in archived]))
+            await self._mark_environments(stack, [leaving.objects for leaving, _ in archived])
             # The archive may have been slow.
             if await self._is_held(stack):
                 break
@@ -96,6 +99,11 @@ class ReleasePruner:
         if count:
             log.info("old objects were moved to the archive", stack=stack, releases=count)
         return count
+
+    async def _mark_environments(self, stack: str, leaving: Sequence[ArchivedObjects]) -> None:
+        for environment in tuple(self.deps.store.list(Environment, stack)):
+            status = environment.status.with_fields(pruned=pruned_until(environment, leaving))
+            await write_status(self.deps, environment, status)
 
     def _due(self, stack: str) -> Sequence[Leaving]:
         """Raises ValueError if an object cannot be read, because it may need any release of its stack."""
