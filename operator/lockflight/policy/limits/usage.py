@@ -11,10 +11,10 @@ from lockflight.policy.limits.outlook import Limit
 
 RECORDS: Final = "AuditRecord"
 
-# Bytes for each object, from the benchmark "age".
+# Typical bytes for each object. Those in memory follow docs/performance.md.
 _AS_JSON: Final = {"Release": 4_500, "Promotion": 6_700, "ChangeRequest": 12_000, "Environment": 8_000}
 _RECORD_AS_JSON: Final = 4_400
-_IN_MEMORY: Final = {"Release": 9_000, "Promotion": 5_000, "ChangeRequest": 16_000, "Environment": 30_000}
+_IN_MEMORY: Final = {"Release": 10_000, "Promotion": 5_000, "ChangeRequest": 16_000, "Environment": 30_000}
 _RECORD_IN_OPERATOR: Final = 300
 _EMPTY_WEB_POD: Final = 150 * 2**20
 _ETCD_OVERHEAD: Final = 1.25
