@@ -31,13 +31,15 @@ def http_status(port: int, path: str) -> int:
     return _status(http.client.HTTPConnection(LOOPBACK, port, timeout=2), path)
 
 
-def https_status(port: int, path: str, ca: Path | None) -> int:
-    """Status of an anonymous HTTPS GET on loopback; 0 when nothing answers. Without `ca`, nothing is verified."""
+def https_status(port: int, path: str, ca: Path | None, client: tuple[Path, Path] | None = None) -> int:
+    """Status of an HTTPS GET on loopback; 0 when nothing answers. Without `ca`, nothing is verified."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     if ca is None:
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     else:
         context.load_verify_locations(ca)
+    if client is not None:
+        context.load_cert_chain(*client)
     return _status(http.client.HTTPSConnection(LOOPBACK, port, timeout=2, context=context), path)
 
 

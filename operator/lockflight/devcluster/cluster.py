@@ -250,7 +250,9 @@ class Cluster(Access):
             return lambda: https_status(ports[name], path, self.ca) == 200
 
         launch(programs.etcd(layout, ports, ids), programs.registry(layout, ports))
-        ready("etcd", lambda: listening(ports["etcd"]))
+        # With much data, it listens long before it answers, and the API server would give up.
+        pair, etcd_ca = ids.etcd_ca.client("client", "kube-apiserver"), ids.etcd_ca.pair.cert
+        ready("etcd", lambda: https_status(ports["etcd"], "/version", etcd_ca, (pair.cert, pair.key)) == 200)
         launch(programs.kube_apiserver(layout, ports, ids, self._link))
         ready("registry", lambda: http_status(ports["registry"], "/v2/") == 200, f"http://{self.registry}")
         ready("kube-apiserver", healthy("kube-apiserver", "/readyz"), self.server)

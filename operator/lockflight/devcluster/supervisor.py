@@ -208,7 +208,7 @@ class Supervisor:
             "TMPDIR": str(private_folder(self.layout.data("tmp"))),
             # Collect garbage half as often: processor time is scarcer than memory.
             "GOGC": "200",
-            "GOMAXPROCS": os.environ.get("GOMAXPROCS", ""),
+            **{name: os.environ.get(name, "") for name in ("GOMAXPROCS", "GOMEMLIMIT")},
             **program.env,
         }
         argv: list[str | Path] = [program.executable or self.record.tools / program.name, *program.args]
