@@ -12,7 +12,7 @@ import pytest
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditSubject
 from lockflight.api.kinds import AnyObject
 from lockflight.policy.audit.chain import AuditEntry
-from lockflight.policy.backup.format import Backup, ChainRange, pack, unpack
+from lockflight.policy.backup.format import Backup, ChainRange, Serialized, pack, unpack
 from lockflight.policy.backup.proof import divide
 from lockflight.workflow.audit import archive
 from lockflight.workflow.audit.helm_comparison import RecordComparer
@@ -146,7 +146,8 @@ def test_a_backup_is_never_unpacked_as_a_whole() -> None:
 
     assert is_same
     assert objects == objects[:] == manifests
-    assert peak < 0.2 * len(gzip.decompress(packed))
+    unpacked = gzip.decompress(packed).split(b"\n", 2)[2]
+    assert Serialized(objects).unpacked_size == len(unpacked) > 5 * peak
 
 
 async def test_a_restore_keeps_only_the_records_that_its_objects_need(long: LongTrail) -> None:

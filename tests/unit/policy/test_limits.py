@@ -18,7 +18,9 @@ from lockflight.policy.limits.usage import Capacity, Measures, usages
 
 MONDAY = datetime(2027, 1, 4, 9, tzinfo=UTC)
 MIB = 2**20
-KEEPS_ALL = Capacity(operator_memory=1024 * MIB, web_memory=512 * MIB, etcd=1536 * MIB, has_backups=True)
+KEEPS_ALL = Capacity(
+    operator_memory=1024 * MIB, web_memory=512 * MIB, etcd=1536 * MIB, has_backups=True, backup=256 * MIB
+)
 DOCUMENTED = replace(KEEPS_ALL, build_days=14, release_days=90, object_days=90, record_days=90)
 
 

@@ -105,11 +105,6 @@ def pack(backup: Backup, sign: Callable[[bytes], bytes]) -> bytes:
     return b"".join(members)
 
 
-def unpacked_size(packed: bytes) -> int:
-    """What counts toward ``MAX_BYTES``. gzip has it in its last four bytes."""
-    return int.from_bytes(packed[-4:], "little")
-
-
 def unpack(name: str, packed: bytes, is_signed: Callable[[bytes, bytes], bool]) -> Backup:
     """The backup with this name. Nothing is parsed before the signature is verified. Raises BackupError."""
     head, rest = _verified_head(name, packed, is_signed)

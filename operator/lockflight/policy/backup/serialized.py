@@ -45,6 +45,11 @@ class Serialized(Sequence[Manifest]):
         """The JSON of all objects at once."""
         return [text for page in self.pages() for text in gzip.decompress(page.packed).splitlines()]
 
+    @property
+    def unpacked_size(self) -> int:
+        """The bytes of all JSON. Each member of a gzip file ends with its own."""
+        return sum(int.from_bytes(page.packed[-4:], "little") for page in self.pages())
+
     def pages(self) -> Sequence[Page]:
         """All objects, as they are stored."""
         self._close_page()

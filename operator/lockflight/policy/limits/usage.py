@@ -18,8 +18,9 @@ _IN_MEMORY: Final = {"Release": 10_000, "Promotion": 5_000, "ChangeRequest": 16_
 _RECORD_IN_OPERATOR: Final = 300
 _EMPTY_WEB_POD: Final = 150 * 2**20
 _ETCD_OVERHEAD: Final = 1.25
-_BACKUP_IN_MEMORY: Final = 1.5
-"""Times its size."""
+_BACKUP_COMPRESSION: Final = 10
+_BACKUP_IN_MEMORY: Final = 3 / _BACKUP_COMPRESSION
+"""Times its unpacked size."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,6 +31,8 @@ class Capacity:
     web_memory: float = 0
     etcd: float = 0
     has_backups: bool = False
+    backup: float = MAX_BYTES * _BACKUP_COMPRESSION
+    """Unpacked."""
     build_days: int = 0
     release_days: int = 0
     object_days: int = 0
@@ -85,7 +88,7 @@ def usages(capacity: Capacity, measures: Measures) -> Iterator[Usage]:
         Usage(Limit.OPERATOR_MEMORY, measures.peak_memory, capacity.operator_memory, in_operator),
         Usage(Limit.WEB_MEMORY, _EMPTY_WEB_POD + total(_IN_MEMORY), capacity.web_memory, _IN_MEMORY),
         Usage(Limit.ETCD, total(in_etcd), capacity.etcd, in_etcd),
-        Usage(Limit.BACKUP_SIZE, total(as_json), MAX_BYTES if capacity.has_backups else 0, as_json),
+        Usage(Limit.BACKUP_SIZE, total(as_json), capacity.backup if capacity.has_backups else 0, as_json),
         *(Usage(limit, used, used + free, {limit.value: 1}) for limit, (used, free) in measures.volume.items()),
     )
     return (usage for usage in possible if usage.size)

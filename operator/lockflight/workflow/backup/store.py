@@ -33,7 +33,6 @@ from lockflight.policy.backup.format import (
     latest_backup,
     pack,
     unpack,
-    unpacked_size,
 )
 from lockflight.policy.backup.orders import LATEST
 from lockflight.policy.backup.serialized import Serialized
@@ -127,7 +126,7 @@ class BackupStore:
         """Sign the backup, and put it into the archive. Returns its unpacked size."""
         packed = await asyncio.to_thread(pack, backup, self.key.sign)
         await self.archive.put(backup_path(backup.name), packed, backup.at + _LOCKED_FOR)
-        return unpacked_size(packed)
+        return Serialized(backup.objects).unpacked_size
 
     async def load(self, name: str) -> Backup:
         """The backup with this name, or the latest one, if the operator's key signed it."""
