@@ -1,5 +1,6 @@
 """Old releases are no live work, and emergencies and rollbacks go first."""
 
+import json
 import tracemalloc
 
 import pytest
@@ -114,10 +115,10 @@ async def test_a_rollback_goes_first_with_its_release_and_change(aged: FakeWorld
 
 async def test_the_store_keeps_all_of_a_release_in_less_memory_than_parsing_takes(aged: FakeWorld) -> None:
     raw, store = await aged.raw("Release", OLD), Store()
-    copies = [raw | {"metadata": raw["metadata"] | {"name": f"copy-{number}"}} for number in range(100)]
+    copies = [json.dumps(raw | {"metadata": raw["metadata"] | {"name": f"copy-{number}"}}) for number in range(100)]
     tracemalloc.start()
     try:
-        releases = [BY_NAME["Release"].model.model_validate(each) for each in copies]
+        releases = [BY_NAME["Release"].model.model_validate(json.loads(each)) for each in copies]
         parsed = tracemalloc.get_traced_memory()[0]
         for release in releases:
             store.put(release)
@@ -125,8 +126,8 @@ async def test_the_store_keeps_all_of_a_release_in_less_memory_than_parsing_take
     finally:
         tracemalloc.stop()
 
-    assert stored < 0.7 * parsed
+    assert stored < 0.4 * parsed
     releases[0].metadata.with_fields(deletion_timestamp=aged.clock.now())
-    original = BY_NAME["Release"].model.model_validate(copies[1])
+    original = BY_NAME["Release"].model.model_validate(json.loads(copies[1]))
     assert store.find(Key("Release", aged.stack, "copy-1")) == original
     assert releases[1].metadata.model_fields_set == original.metadata.model_fields_set

@@ -193,7 +193,9 @@ class Reads:
 
     def __init__(self) -> None:
         self._readers: dict[Topic, set[Key]] = defaultdict(set)
-        self._topics: dict[Key, set[Topic]] = {}
+        self._topics: dict[Key, tuple[Topic, ...]] = {}
+        self._shared: dict[Topic, Topic] = {}
+        """One instance of each topic, because thousands of old releases read the same ones."""
 
     @contextmanager
     def during(self, key: Key) -> Iterator[None]:
@@ -201,7 +203,7 @@ class Reads:
 
         They replace the previous reads of ``key``, or are added to them if the block raises.
         """
-        before, topics = self._topics.get(key, set()), set[Topic]()
+        before, topics = set(self._topics.get(key, ())), set[Topic]()
         raised = True
         try:
             with _reading((key, topics)):
@@ -242,8 +244,9 @@ class Reads:
             readers.discard(key)
             if not readers:
                 del self._readers[topic]
+                self._shared.pop(topic, None)
         if now:
-            self._topics[key] = now
+            self._topics[key] = tuple(self._shared.setdefault(topic, topic) for topic in now)
         else:
             self._topics.pop(key, None)
 

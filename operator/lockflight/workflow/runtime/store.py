@@ -14,11 +14,12 @@ from contextlib import AbstractContextManager
 from typing import Any, NamedTuple, TypeVar, cast
 
 from lockflight.api.changerequest import ENDED, ChangeRequest
-from lockflight.api.common import STACK_LABEL
+from lockflight.api.common import STACK_LABEL, Condition, Ref
+from lockflight.api.evidence import Evidence
 from lockflight.api.kinds import AnyObject
 from lockflight.api.promotion import Promotion
-from lockflight.api.release import Release
-from lockflight.memory.sharing import share_field_sets
+from lockflight.api.release import Boarded, Chart, Obstacle, Release, ResolvedComponent, Source
+from lockflight.memory.sharing import Sharing
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.analysis.watch import is_monitored, without_measurements
 from lockflight.policy.snapshot import ApplicationReleases, TargetPromotions
@@ -78,6 +79,7 @@ class Store:
         self._others: dict[tuple[Index, str, str], dict[str, TargetPromotions]] = {}
         self._by_uid: dict[str, Promotion] = {}
         self._reads = Reads()
+        self._sharing = Sharing(Boarded, Chart, Condition, Evidence, Obstacle, Ref, ResolvedComponent, Source)
         self.unreadable_objects: dict[Key, str] = {}
         """Objects that do not parse, and why. Gates that refer to them stay closed."""
         self.unreadable_status: dict[Key, UnreadableStatus] = {}
@@ -92,7 +94,7 @@ class Store:
         if previous is None or not _same(previous, obj):
             stored = bucket[key.name] = _trimmed(obj)
             if isinstance(stored, Release) or _has_ended(stored):
-                share_field_sets(stored)
+                self._sharing.share(stored)
             self._index(previous, stored)
             self._listed.pop(key.kind, None)
             self._changes[type(obj), key.namespace] += 1
