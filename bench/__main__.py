@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from bench import admission, analyses, commands, commits, deployers, fleet, gates, large, pages, writes
+from bench import admission, age, analyses, commands, commits, deployers, fleet, gates, large, pages, writes
 from bench.processes import MemoryMeter
 from bench.promotions import Measured, at_once, one_by_one, promote
 from bench.startup import OBJECTS, start_with_many
@@ -30,6 +30,7 @@ PARTS = (
     "analyses",
     "pages",
     "deployers",
+    "age",
 )
 _RUNS = 3
 
@@ -69,6 +70,8 @@ def _measure(chosen: argparse.Namespace) -> Table:
         table.add(pages.measure())
     if "deployers" in chosen.only and chosen.rounds:
         table.add(deployers.measure(chosen.rounds))
+    if "age" in chosen.only:
+        table.add(age.measure(chosen.builds, chosen.retained_builds, chosen.state, pods=chosen.pods))
     return table
 
 
@@ -85,6 +88,10 @@ def _arguments() -> argparse.Namespace:
     parser.add_argument("--stacks", type=int, nargs="+", default=fleet.SIZES, help="sizes of the growing fleet")
     parser.add_argument("--idle-seconds", type=int, default=fleet.IDLE_SECONDS, help="how long the fleet is idle")
     parser.add_argument("--no-freeze", action="store_true", help="leave the fleet idle without freezing it first")
+    parser.add_argument("--builds", type=int, nargs="*", default=age.KEPT, help="ages without retention")
+    parser.add_argument("--retained-builds", type=int, nargs="*", default=age.RETAINED, help="ages with retention")
+    parser.add_argument("--pods", action="store_true", help="for age: run real pods, after make real-node, as root")
+    parser.add_argument("--state", type=Path, metavar="FOLDER", help="for age: keep the clusters for later runs")
     parser.add_argument("--against", nargs="+", default=(), metavar="COMMIT", help="take turns with these commits")
     parser.add_argument("--runs", type=int, help=f"show the medians of so many runs (with --against: {_RUNS})")
     parser.add_argument("--rows", type=Path, metavar="FILE", help="run only this checkout, once, and write JSON")

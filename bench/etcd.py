@@ -12,6 +12,8 @@ from typing import Any
 from lockflight.devcluster import Cluster
 
 _EVERYTHING = {"key": base64.b64encode(b"/registry/").decode(), "rangeEnd": base64.b64encode(b"/registry0").decode()}
+_MAX_PUTS, _MAX_BYTES = 128, 1_000_000
+"""What etcd accepts in one transaction."""
 
 
 class Etcd:
@@ -36,13 +38,29 @@ class Etcd:
         for puts in zip_longest(*by_kind.values()):
             self._call("kv/txn", {"success": list(filter(None, puts))})
 
+    def replace(self, prefixes: Iterable[str], texts: Iterable[tuple[str, str]]) -> None:
+        """Delete the keys with these prefixes, and write texts under theirs, while no API server is watching."""
+        for prefix in prefixes:
+            end = prefix[:-1] + chr(ord(prefix[-1]) + 1)
+            self._call("kv/deleterange", {"key": _encoded(prefix), "rangeEnd": _encoded(end)})
+        self.used_bytes()
+        puts, size = list[dict[str, Any]](), 0
+        for key, text in texts:
+            if len(puts) == _MAX_PUTS or size + len(text) > _MAX_BYTES:
+                self._call("kv/txn", {"success": puts})
+                puts, size = [], 0
+            puts.append({"requestPut": {"key": _encoded(key), "value": _encoded(text)}})
+            size += len(text)
+        self._call("kv/txn", {"success": puts})
+
     def count(self) -> int:
         """The number of Kubernetes objects."""
         return int(self._call("kv/range", _EVERYTHING | {"countOnly": True})["count"])
 
     def used_bytes(self) -> int:
         """The size of the database after a compaction, which the API server otherwise requests every five minutes."""
-        revision = self._call("maintenance/status", {})["header"]["revision"]
+        # A revision cannot be compacted twice.
+        revision = self._call("kv/put", {"key": _encoded("/benchmark")})["header"]["revision"]
         self._call("kv/compaction", {"revision": revision, "physical": True})
         return int(self._call("maintenance/status", {})["dbSizeInUse"])
 

@@ -82,6 +82,11 @@ def memory_of(pid: int) -> int:
     return _status(pid).get("VmRSS", 0) // 1024
 
 
+def peak_memory_of(pid: int) -> int:
+    """The most that a process has used since its start, in MiB."""
+    return _status(pid).get("VmHWM", 0) // 1024
+
+
 def cpu_of(pid: int) -> float:
     """CPU seconds of a process, and of its children that have ended."""
     try:

@@ -1,0 +1,87 @@
+"""Runs the product's retention on the builds of one service, day by day. It is the same for all the others."""
+
+import json
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from bench.age.copies import Build, Copier
+from bench.age.hub import RETENTION, SERVICES, STACKS
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.environment import Environment
+from lockflight.api.kinds import BY_NAME, AnyObject
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Release
+from lockflight.api.release_record import PrunedEntry
+from lockflight.policy.audit.chain import AuditEntry
+from lockflight.policy.environments.effective import merge_baseline
+from lockflight.policy.retention.archived import pruned_record
+from lockflight.policy.retention.finished import FinishedObjects
+from lockflight.policy.retention.plan import Periods, plan_retention
+from lockflight.policy.retention.reasons import Stack
+from lockflight.policy.terms.baselines import baseline_for_tier
+from lockflight.policy.terms.digests import canonical_digest
+
+_OBJECT_DAYS = 90
+"""The chart's default."""
+
+
+@dataclass(frozen=True, slots=True)
+class Retained:
+    """What is left in the end."""
+
+    left: dict[Build, list[int]]
+    """The places of the objects that stay, among those of their build."""
+    pruned: dict[datetime, str]
+    """What was moved to the archive on each day: entries, as JSON."""
+
+    def records(self, stack: str) -> Iterator[tuple[datetime, AuditEntry]]:
+        """The records Pruned of a stack, with their times."""
+        for day, text in self.pruned.items():
+            rows = (row for service in SERVICES for row in json.loads(text.replace(SERVICES[0], service)))
+            yield day, pruned_record(stack, list(map(PrunedEntry.model_validate, rows)))
+
+
+def retain(copier: Copier, builds: Sequence[Build], *, removes_releases: bool) -> Retained:
+    """Without ``removes_releases``, only promotions and changes are deleted."""
+    made = {
+        build: [BY_NAME[obj["kind"]].model.model_validate(obj) for obj in copier.objects(build, STACKS[0], SERVICES[0])]
+        for build in builds
+    }
+    gone, pruned = set[str](), dict[datetime, str]()
+
+    def stack_at(now: datetime) -> Stack:
+        existing = (obj for build in builds if build.created <= now for obj in made[build])
+        return _stack(copier, [obj for obj in existing if obj.metadata.uid not in gone])
+
+    if removes_releases:
+        periods = Periods.in_days(
+            builds=RETENTION["buildDays"], releases=RETENTION["releaseDays"], finished=_OBJECT_DAYS
+        )
+        for days in range((copier.now - builds[0].created).days, -1, -1):
+            now = copier.now - timedelta(days=days)
+            if leaving := plan_retention(stack_at(now), periods, now).leaving:
+                gone |= {obj.metadata.uid for each in leaving for obj in each.objects.objects}
+                pruned[now] = json.dumps([each.entry(canonical_digest([each.name, days])).dump() for each in leaving])
+    else:
+        stack = stack_at(copier.now)
+        finished = FinishedObjects(stack.promotions, stack.changes, stack.releases)
+        gone = {obj.metadata.uid for obj in finished.prunable(copier.now - timedelta(days=_OBJECT_DAYS))}
+    left = {build: [n for n, obj in enumerate(own) if obj.metadata.uid not in gone] for build, own in made.items()}
+    return Retained(left, pruned)
+
+
+def _stack(copier: Copier, objects: Sequence[AnyObject]) -> Stack:
+    environments = list(map(Environment.model_validate, copier.environments(STACKS[0], SERVICES[:1])))
+    baselines = list(map(Environment.model_validate, copier.baselines))
+    return Stack(
+        releases={obj.metadata.name: obj for obj in objects if isinstance(obj, Release)},
+        promotions=[obj for obj in objects if isinstance(obj, Promotion)],
+        changes=[obj for obj in objects if isinstance(obj, ChangeRequest)],
+        environments=environments,
+        effective={
+            each.metadata.name: merge_baseline(each, baseline_for_tier(baselines, each.spec.tier), environments)
+            for each in environments
+        },
+        revisions=10,
+    )
