@@ -230,7 +230,7 @@ def cadence(
         raise CliError(msg)
     recorded, names = delivery_records(app, root, archive), [e.metadata.name for e in environments]
     stack = app.namespace
-    history = _history(app, root, recorded or DeliveryRecords(), archive)
+    history = _history(app, root, recorded or DeliveryRecords(), names, archive)
     recent = recent_figures(history.promotions, history.releases, history.changes, names, app.now())
     trains = _last(app, calendars[0], count) if calendars else ()
     since = counted_since(calendars[0], trains, app.now()) if calendars else None
@@ -257,7 +257,9 @@ def cadence(
     output.line(verdict(calendar, metrics))
 
 
-def _history(app: App, root: str, recorded: DeliveryRecords, archive: Archive | None) -> DeliveryHistory:
+def _history(
+    app: App, root: str, recorded: DeliveryRecords, production: Sequence[str], archive: Archive | None
+) -> DeliveryHistory:
     """The records tell nearly everything, but older ones not when a release was created."""
     stack, archived = app.namespace, list[object]()
     if archive is not None:
@@ -267,6 +269,7 @@ def _history(app: App, root: str, recorded: DeliveryRecords, archive: Archive | 
         with_archived(Promotion, list_all(app, Promotion, stack), archived),
         with_archived(Release, list_all(app, Release, stack), archived),
         with_archived(ChangeRequest, list_all(app, ChangeRequest, stack), archived),
+        production,
     )
 
 

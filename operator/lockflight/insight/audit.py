@@ -3,7 +3,7 @@
 import hashlib
 import json
 from collections import Counter, deque
-from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, Final
@@ -196,18 +196,21 @@ def open_ends(chains: Iterable[Chain], scope: Mapping[str, Any] | None) -> Itera
             yield f"{chain.stack}: its records end at {last.at}, and no later one shows that the period has no more"
 
 
-def chains_of(files: Mapping[str, bytes]) -> tuple[Chain, ...]:
-    """The chains that a pack holds. Raises InvalidPack."""
-    chains = []
+def chains_of(
+    files: Mapping[str, bytes], hold: Callable[[AuditRecord], AuditRecord] = lambda record: record
+) -> tuple[Chain, ...]:
+    """The chains that a pack holds. ``hold`` gives what is kept instead of a record. Raises InvalidPack."""
+    return tuple(Chain(stack, tuple(map(hold, records)), after) for stack, records, after in _chains(files))
+
+
+def _chains(files: Mapping[str, bytes]) -> Iterator[tuple[str, Iterator[AuditRecord], Head]]:
     for chain in _manifest(files)["chains"]:
         stack = str(chain["stack"])
         name = records_file(stack)
         if name not in files:
             msg = f"{name} is missing"
             raise InvalidPack(msg)
-        after = Head(int(chain["after"]["sequence"]), str(chain["after"]["hash"]))
-        chains.append(Chain(stack, tuple(_records(name, files[name])), after))
-    return tuple(chains)
+        yield stack, _records(name, files[name]), Head(int(chain["after"]["sequence"]), str(chain["after"]["hash"]))
 
 
 def check(files: Mapping[str, bytes]) -> tuple[Finding, ...]:
@@ -229,10 +232,10 @@ def _pack_flaws(files: Mapping[str, bytes]) -> Iterator[Finding]:
         elif hashlib.sha256(files[name]).hexdigest() != digest:
             yield Finding(Flaw.EDITED, name, f"its SHA-256 is not {digest}")
     ends = {str(chains_by_stack["stack"]): chains_by_stack for chains_by_stack in manifest["chains"]}
-    for chain in chains_of(files):
-        end = ends[chain.stack]
+    for stack, records, after in _chains(files):
+        end = ends[stack]
         until = Head(int(end["head"]["sequence"]), str(end["head"]["hash"]))
-        yield from verify_records(chain.stack, chain.records, after=chain.after, holds=(until,))
+        yield from verify_records(stack, records, after=after, holds=(until,))
 
 
 def _manifest(files: Mapping[str, bytes]) -> dict[str, Any]:

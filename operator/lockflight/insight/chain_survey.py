@@ -119,6 +119,7 @@ class ChainSurvey:
                 )
             except ValueError as error:
                 self._differences = (self._unreadable(str(error)),)
+            self._comparison.forget_promotions()
         return self._differences
 
     def _unreadable(self, problem: str) -> Finding:

@@ -183,6 +183,10 @@ class ChainComparison:
         if not self._has_objects and spec.action is AuditAction.FINISHED and spec.subject.uid not in self._in_helm:
             self._recorded.applied.pop(spec.subject.uid, None)
 
+    def forget_promotions(self) -> None:
+        """Free the memory after ``findings``. Only ``namespaces_in_use`` can be asked then."""
+        self._recorded = _RecordedState(last=self._recorded.last)
+
     def findings(self, observed: ActualState) -> tuple[Finding, ...]:
         """The differences, after the last record was added. Raises ValueError like ``compare``."""
         recorded, first_record_at = self._recorded, self._first_record_at

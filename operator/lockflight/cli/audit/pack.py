@@ -25,6 +25,7 @@ from lockflight.memory import MIB
 from lockflight.memory import files as bounded
 from lockflight.operations.packs import MISSING_DOCUMENTS, MISSING_OBJECTS, Pack, pack_period, pack_whole_chains
 from lockflight.operations.reports import quarter_period
+from lockflight.operations.shelf import Shelf
 from lockflight.policy.audit.chain import Head, InvalidCheckpoint, parse_checkpoint
 from lockflight.ports.audit import Archive
 from lockflight.ports.signatures import ArtifactSignatures
@@ -312,7 +313,7 @@ def verify_pack(
     files = read(pack)
     try:
         findings = audit.check(files)
-        chains = audit.chains_of(files)
+        chains = audit.chains_of(files, Shelf().put)
     except InvalidPack as error:
         raise CliError(str(error)) from error
     signed = signed_by(files, key) if key is not None else None

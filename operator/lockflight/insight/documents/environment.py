@@ -266,7 +266,7 @@ def _drift(environment: Environment) -> tuple[Block | None, Block | None]:
 
 def _figures(name: str, m: Material, inside: Callable[[datetime | None], bool]) -> Facts:
     own_records = [each.spec for each in m.records or () if each.spec.stack == m.stack]
-    history = DeliveryRecords(own_records).history(m.promotions, m.releases, m.changes)
+    history = DeliveryRecords(own_records).history(m.promotions, m.releases, m.changes, [name])
     promotions = [p for p in history.promotions if p.spec.environment_ref.name == name and inside(_when(p))]
     started = [p for p in promotions if began(p) is not None]
     types = [change_type(p, m.change(p.status.change)) for p in started]

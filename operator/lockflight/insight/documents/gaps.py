@@ -4,7 +4,7 @@ Auditors can tell that from the records. Everybody else has ``status.pruned`` of
 """
 
 import shlex
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from datetime import datetime
 from typing import Final
 
@@ -32,7 +32,7 @@ def gaps_of_release(m: Material, release: Release) -> list[str]:
     return _gaps(m, f"report release {name}", release.metadata.creation_timestamp, lacks_objects=lacks_objects)
 
 
-def gaps_of_change(m: Material, change: ChangeRequest, own_records: Iterable[AuditRecord]) -> list[str]:
+def gaps_of_change(m: Material, change: ChangeRequest, own_records: Sequence[AuditRecord]) -> list[str]:
     """For a change record."""
     known = {each.metadata.uid for each in _objects(m)}
     uses = (use for use in change.status.used_by if use.promotion_uid not in known)
@@ -51,7 +51,7 @@ def gaps_of_environment(
     environment: Environment,
     period: tuple[datetime | None, datetime],
     promotions: Iterable[Promotion],
-    own_records: Iterable[AuditRecord],
+    own_records: Sequence[AuditRecord],
 ) -> list[str]:
     """For the history of an environment, which has these promotions and records."""
     (start, end), name, pruned = period, environment.metadata.name, environment.status.pruned
@@ -98,9 +98,10 @@ def _objects(m: Material) -> Iterator[Release | Promotion | ChangeRequest]:
     yield from (*m.others, *m.releases, *m.promotions, *m.changes)
 
 
-def _lacks_subjects(m: Material, records: Iterable[AuditRecord]) -> bool:
-    missing = subjects_of(records) - names_of(_objects(m))
-    return any(missing & names_in(entry) for entry in entries_in(m.records or (), m.stack))
+def _lacks_subjects(m: Material, records: Sequence[AuditRecord]) -> bool:
+    """The promotions of a bulk change are in other stacks."""
+    missing, stacks = subjects_of(records) - names_of(_objects(m)), {record.spec.stack for record in records}
+    return any(missing & names_in(entry) for stack in stacks for entry in entries_in(m.records or (), stack))
 
 
 def _lacks_deployments(m: Material, releases: Iterable[Release], environments: Collection[str] | None = None) -> bool:

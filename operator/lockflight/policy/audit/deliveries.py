@@ -5,7 +5,7 @@ cluster counts only where the trail does not tell: it has not ended, or its reco
 """
 
 import json
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, Final, TypeVar
@@ -117,14 +117,24 @@ class DeliveryRecords:
             self.has_unreadable = True
 
     def history(
-        self, promotions: Iterable[Promotion], releases: Iterable[Release], changes: Iterable[ChangeRequest]
+        self,
+        promotions: Iterable[Promotion],
+        releases: Iterable[Release],
+        changes: Iterable[ChangeRequest],
+        environments: Collection[str] | None = None,
     ) -> DeliveryHistory:
-        """What was recorded, and these objects of the stack where the records do not tell."""
+        """What was recorded, and these objects of the stack where the records do not tell.
+
+        With ``environments``, it leaves out what was recorded about the releases that were never promoted to them.
+        """
         changes_by_name = {each.metadata.name: each for each in changes}
         last_named = self._last_change_named | {name: each.metadata.uid for name, each in changes_by_name.items()}
         by_uid = {each.metadata.uid: each for each in promotions}
+        needed = None if environments is None else self._promoted_to(environments, by_uid.values())
         for uid, text in self._promotions.items():
             outline = json.loads(text)
+            if needed is not None and outline["spec"]["releaseRef"]["name"] not in needed:
+                continue
             status, change_uid = outline["status"], outline.pop("changeUID", None)
             if change_uid and last_named.get(status.get("change")) != change_uid:
                 # A later change has taken its name.
@@ -135,13 +145,18 @@ class DeliveryRecords:
                 by_uid[uid] = promotion
         releases_by_name = {each.metadata.name: each for each in releases}
         for name, text in self._releases.items():
-            recorded = self._read(Release, json.loads(text))
+            recorded = self._read(Release, json.loads(text)) if needed is None or name in needed else None
             if recorded is not None and not _is_same(recorded, releases_by_name.get(name)):
                 releases_by_name[name] = recorded
         for uid, text in self._changes.items():
             if change := self._read(ChangeRequest, json.loads(text)):
                 changes_by_name[uid] = change
         return DeliveryHistory(promotions=tuple(by_uid.values()), releases=releases_by_name, changes=changes_by_name)
+
+    def _promoted_to(self, environments: Collection[str], promotions: Iterable[Promotion]) -> set[str]:
+        specs = (json.loads(text)["spec"] for text in self._promotions.values())
+        recorded = {each["releaseRef"]["name"] for each in specs if each["environmentRef"]["name"] in environments}
+        return recorded | {p.spec.release_ref.name for p in promotions if p.spec.environment_ref.name in environments}
 
     def _read(self, model: type[_T], outline: _Facts) -> _T | None:
         try:

@@ -151,7 +151,7 @@ async def _read(
     except PortError as error:
         return _Stack(name, note=f"its promotions cannot be read: {error}", is_troubled=True)
     history = (recorded or DeliveryRecords()).history(
-        promotions, objects.all(Release, (name,)), objects.all(ChangeRequest, (name,))
+        promotions, objects.all(Release, (name,)), objects.all(ChangeRequest, (name,)), chosen
     )
     activity = view.Activity(
         deployments(history.promotions, history.releases, history.changes, chosen),
