@@ -297,7 +297,7 @@ def _objects(
 
     if files.archive is None and (count := len({name for e in files.entries() for name in needed_in(e)} - names)):
         problem = f"{count} of {files.stack} have moved to the archive"
-        gaps += [f"{MISSING_OBJECTS}: {problem}. To include them, run lockflight audit export with {WITH_ARCHIVE}", ""]
+        gaps += [f"{MISSING_OBJECTS}: {problem}. To include them, export again with {WITH_ARCHIVE}", ""]
     # Of an object that was archived twice, the later copy counts.
     for each in replace(files, records=files.records[::-1]).objects(lambda entry: bool(needed_in(entry))):
         key = each.kind, each.metadata.name

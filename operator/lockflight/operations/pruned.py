@@ -142,6 +142,6 @@ class _Joined(Generic[_T]):
 
 def _refuse(stack: str, findings: Sequence[Finding]) -> None:
     if findings:
-        advice = f"see lockflight -n {stack} audit verify --archive FOLDER"
+        advice = f"see lockflight -n {stack} audit verify --archive ARCHIVE"
         msg = f"record {findings[0].record}: {findings[0].message}: {advice}"
         raise CliError(msg)

@@ -25,7 +25,7 @@ async def test_only_a_period_with_pruned_objects_needs_the_archive(opened: Open)
     for days, is_incomplete in ((30, False), (90, True)):
         answer = await browser.get(f"{BASE}/environments/payments/production?days={days}")
         assert answer.status == 200
-        assert ("--archive FOLDER" in await answer.text()) == is_incomplete
+        assert ("--archive ARCHIVE" in await answer.text()) == is_incomplete
 
 
 async def test_what_is_not_in_the_cluster_may_be_in_the_archive(opened: Open) -> None:
@@ -33,4 +33,4 @@ async def test_what_is_not_in_the_cluster_may_be_in_the_archive(opened: Open) ->
     for page, report in (("releases", "release old"), ("changes", "change old"), ("promotions", "release RELEASE")):
         answer = await browser.get(f"{BASE}/{page}/payments/old")
         assert answer.status == 404
-        assert f"lockflight -n payments report {report} --archive FOLDER" in await answer.text()
+        assert f"lockflight -n payments report {report} --archive ARCHIVE" in await answer.text()

@@ -158,7 +158,7 @@ def test_without_it_a_report_is_the_same_or_names_the_command(
     whole = states["whole"].document(line, is_auditor=is_auditor)
     for state in (states["pruned"], *([states["archived"]] if is_auditor else [])):
         result = state.run(f"{line} --format md", is_auditor=is_auditor)
-        advice = re.search(r"lockflight (.*?) --archive FOLDER", result.output)
+        advice = re.search(r"lockflight (.*?) --archive ARCHIVE", result.output)
         without = result.stdout
         if advice is None:
             assert without == whole

@@ -16,7 +16,7 @@ from lockflight.api.release import Passage, Release
 from lockflight.insight.documents.model import Material
 from lockflight.insight.pruned import archived_before, entries_in, is_of_release, names_in, names_of, subjects_of
 
-WITH_ARCHIVE: Final = "--archive FOLDER"
+WITH_ARCHIVE: Final = "--archive ARCHIVE"
 _OBJECTS: Final = "releases, promotions, or changes that belong in it have moved to the archive"
 
 
@@ -29,7 +29,12 @@ def gaps_of_release(m: Material, release: Release) -> list[str]:
         or _lacks_deployments(m, [release])
         or any(_was_pruned(m, each.name, each.deployed_at) for each in release.status.earlier_passages or ())
     )
-    return _gaps(m, f"report release {name}", release.metadata.creation_timestamp, lacks_objects=lacks_objects)
+    return _gaps(
+        m,
+        f"lockflight -n {m.stack} report release {name}",
+        release.metadata.creation_timestamp,
+        lacks_objects=lacks_objects,
+    )
 
 
 def gaps_of_change(m: Material, change: ChangeRequest, own_records: Sequence[AuditRecord]) -> list[str]:
@@ -42,7 +47,7 @@ def gaps_of_change(m: Material, change: ChangeRequest, own_records: Sequence[Aud
         or any(_was_pruned(m, use.environment, use.at) for use in uses)
         or _lacks_deployments(m, releases, change.spec.environments)
     )
-    command = f"report change {change.metadata.name}"
+    command = f"lockflight -n {m.stack} report change {change.metadata.name}"
     return _gaps(m, command, change.metadata.creation_timestamp, lacks_objects=lacks_objects)
 
 
@@ -63,7 +68,8 @@ def gaps_of_environment(
         releases = (each for each in m.releases if each.metadata.name in deployed)
         lacks_objects = _lacks_subjects(m, own_records) or _lacks_deployments(m, releases, [name])
     options = [*([f"--from {_time(start)}"] if start else []), *([f"--to {_time(end)}"] if end <= m.now else [])]
-    return _gaps(m, " ".join(["report environment", name, *options]), start, lacks_objects=lacks_objects)
+    command = f"lockflight -n {m.stack} report environment {name}"
+    return _gaps(m, " ".join([command, *options]), start, lacks_objects=lacks_objects)
 
 
 def with_pruned_changes(environments: Iterable[Environment], since: datetime) -> list[str]:
@@ -74,8 +80,10 @@ def with_pruned_changes(environments: Iterable[Environment], since: datetime) ->
 
 def describe_absence(word: str, stack: str, name: str) -> str:
     """For a "release", "promotion", or "change" that does not exist, in a stack from which some were pruned."""
-    subject = "release RELEASE" if word == "promotion" else f"{word} {shlex.quote(name)}"
-    command = f"lockflight -n {stack} report {subject} {WITH_ARCHIVE}"
+    quoted = "RELEASE" if word == "promotion" else shlex.quote(name)
+    command = f"lockflight -n {stack} report release {quoted} --archive ARCHIVE"
+    if word == "change":
+        command = f"lockflight -n {stack} report change {quoted} --archive ARCHIVE"
     return f"The {word} {name} is not in the cluster. If it has moved to the archive, run: {command}"
 
 
@@ -91,7 +99,7 @@ def _gaps(m: Material, command: str, since: datetime | None, *, lacks_objects: b
         problems.append(f"the audit records before {begin:%Y-%m-%d} are only in the archive")
     if m.has_archive or not problems:
         return []
-    return [describe_gap(", and ".join(problems), f"lockflight -n {m.stack} {command}")]
+    return [describe_gap(", and ".join(problems), command)]
 
 
 def _objects(m: Material) -> Iterator[Release | Promotion | ChangeRequest]:

@@ -14,7 +14,6 @@ from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.common import Tier
 from lockflight.api.kinds import AUDIT_RECORD
 from lockflight.insight.audit import records_of_change, rule_version, rules_on
-from lockflight.insight.documents.gaps import WITH_ARCHIVE
 from lockflight.insight.documents.model import Table
 from lockflight.insight.documents.rules import changed_rules
 from lockflight.insight.population import HEADERS, count_by_kind, describe_approval, people_in, recorded_changes
@@ -180,7 +179,7 @@ def _story(visit: Visit, related: Sequence[AuditRecord], stack: str, name: str) 
     """What the page shows of one change. Raises HTTPNotFound."""
     records, ratifications = records_of_change(related, stack, name), Ratifications(related)
     if not records:
-        advice = f" For earlier records, run: lockflight -n {stack} audit show {name} {WITH_ARCHIVE}"
+        advice = f" For earlier records, run: lockflight -n {stack} audit show {name} --archive ARCHIVE"
         problem = f"The audit trail in the cluster says nothing about change {name} in {stack}."
         raise web.HTTPNotFound(text=problem + (advice if archived_before(related, stack) else ""))
     done = [each for each in recorded_changes(related, *_ALWAYS) if each.change_key == (stack, name)]
