@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from lockflight.cli.app import App
 from lockflight.operations import builds
 from lockflight.policy.terms.past_labels import PAST_LABEL, PAST_OF_LABEL
 from lockflight.ports.errors import RefusedError
@@ -118,6 +119,18 @@ async def test_commands_read_only_the_past_of_their_own_application(tmp_path: Pa
     assert history <= await listed_by(fleet, ["train 2027-02-23"])
 
 
+async def test_the_past_is_read_again_only_when_something_has_left_the_present(tmp_path: Path) -> None:
+    fleet = await aged_fleet(tmp_path)
+    api = Reading(fleet, has_labels=True)
+    app = App(server=api)
+    names = builds.releases_of_application(app, "web").keys()
+    api.listed.clear()
+    assert builds.releases_of_application(app, "web").keys() == names
+    assert "web-1.0.1" not in api.listed
+    api.objects["Release", "shop", "web-1.1.0"]["metadata"]["labels"] = {PAST_LABEL: "Notable", PAST_OF_LABEL: "web"}
+    assert builds.releases_of_application(app, "web").keys() == names
+
+
 async def test_labeling_causes_no_other_work(tmp_path: Path) -> None:
     fleet = await aged_fleet(tmp_path)
     await fleet.build("web", "1.1.1")
@@ -185,3 +198,5 @@ async def test_the_past_of_production_and_of_deleted_releases(tmp_path: Path) ->
     assert "api-1.0.1-integration" in past(fleet, "Promotion")
     lines = (*OVERVIEWS, "why api-1.0.1-integration", "why web-1.0.3", "plan web-1.1.0 --env production")
     await listed_by(fleet, lines)
+    for line in ("why api-1.0.1", "promote api-1.0.1 --env uat"):
+        assert "release restore api-1.0.1 --archive" in await fleet.run("jo", line, exit_code=3)

@@ -24,7 +24,7 @@ from lockflight.insight.views import promotion as promotion_view
 from lockflight.insight.views.headline import since_then
 from lockflight.insight.views.tools import describe_tools
 from lockflight.operations.builds import promotions_of
-from lockflight.operations.objects import listing_once
+from lockflight.operations.objects import if_archived, listing_once
 from lockflight.operations.reading import (
     read_displaced,
     read_fates,
@@ -84,7 +84,7 @@ def explain_named(app: App, name: str, root: str, *, everything: bool) -> None:
                 raise NotFoundError(problem) from error
             _explain_change(app, change)
             return
-        raise
+        raise NotFoundError(error.problem, advice=if_archived(app, name)) from error
     errors = _internal_errors(app, current.spec.release_ref.name, [current])
     if app.as_data:
         output.show_data(

@@ -8,6 +8,7 @@ from typing import Any, Final
 from pydantic import BaseModel
 
 _MAX_FIELD_SETS: Final = 4096
+_TEXT_MAPS: Final = ("labels", "annotations")
 _MAX_KNOWN: Final = 20_000
 """What many objects have in common is seen again soon, so the table begins anew when it is full."""
 
@@ -43,7 +44,9 @@ class Sharing:
         given, fields = frozenset(value.__pydantic_fields_set__), value.__dict__
         object.__setattr__(value, "__pydantic_fields_set__", _shared_set(given))
         for name in given:
-            if part := fields[name]:
+            if (part := fields[name]) and name in _TEXT_MAPS and type(part) is dict:
+                fields[name] = known.setdefault((name, repr(part)), part)
+            elif part:
                 fields[name] = known.setdefault(part, part) if type(part) is str else self._shared(part)
         return known.setdefault((kind, given, *fields.values()), value) if kind in self._plain else value
 

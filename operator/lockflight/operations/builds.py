@@ -4,10 +4,11 @@ Whatever has no label is read, so the labels of the operator only save work.
 """
 
 import re
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
+from weakref import WeakKeyDictionary
 
 from lockflight.api.common import LABEL
 from lockflight.api.environment import Environment
@@ -32,6 +33,11 @@ _B = TypeVar("_B", Release, Promotion)
 _MAX_LABEL: Final = 63
 _MAX_LOOKUPS: Final = 50
 """If more releases are missing, whole lists are cheaper than a request for each."""
+_PAST_LISTS: Final = WeakKeyDictionary[object, dict[Hashable, tuple[set[tuple[str, str]], Sequence[Any]]]]()
+"""By the API of a command or a request: each list of past objects, and what was present when it was last used.
+
+The past only grows when something leaves the present, so it is not read again until then.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -146,8 +152,13 @@ def _with_past(
     names = sorted(each for each in applications if re.fullmatch(LABEL, each) and len(each) <= _MAX_LABEL)
     if not names or not isinstance(app.api, StreamingApi):
         return present
-    past = list_all(app, model, namespace, f"{PAST_OF_LABEL} in ({','.join(names)})")
-    by_key: dict[tuple[str, str], _B] = {_key(each): each for objects in (present, past) for each in objects}
+    selector, keys = f"{PAST_OF_LABEL} in ({','.join(names)})", set(map(_key, present))
+    known = _PAST_LISTS.setdefault(app.api, {})
+    earlier_keys, past = known.get((model, namespace, selector), (None, ()))
+    if earlier_keys is None or not earlier_keys <= keys:
+        past = list_all(app, model, namespace, selector)
+    known[model, namespace, selector] = keys, past
+    by_key: dict[tuple[str, str], _B] = {_key(each): each for objects in (past, present) for each in objects}
     return sorted(by_key.values(), key=_key)
 
 

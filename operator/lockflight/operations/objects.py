@@ -34,6 +34,7 @@ from lockflight.operations.errors import (
 )
 from lockflight.operations.manifests import SIGNED, Manifest, creator_annotations, edit_patch, last_edit, manifest
 from lockflight.operations.session import Session, StreamingApi
+from lockflight.policy.terms.commands import restore_command
 from lockflight.policy.terms.past_labels import PRESENT
 
 _MAX_NAMED = 5
@@ -118,11 +119,14 @@ def get(app: Session, model: type[T], name: str) -> T:
         return parse(app, model, app.api.get(kind, app.namespace, name))
     except NotFoundError as error:
         similar = _similar_names(app, kind, name)
-        if not similar:
-            raise
         more = f", and {len(similar) - _MAX_NAMED} more" if len(similar) > _MAX_NAMED else ""
-        msg = f"{error}; {app.namespace} has {', '.join(similar[:_MAX_NAMED])}{more}"
-        raise NotFoundError(msg) from error
+        msg = f"{error}; {app.namespace} has {', '.join(similar[:_MAX_NAMED])}{more}" if similar else str(error)
+        raise NotFoundError(msg, advice=if_archived(app, name) if model is Release else "") from error
+
+
+def if_archived(app: Session, name: str) -> str:
+    """The advice for the name of a release that is not in the cluster."""
+    return f"if it is a release that retention has archived, run {restore_command(app.namespace, name)}"
 
 
 def _similar_names(app: Session, kind: Kind, name: str) -> Sequence[str]:

@@ -220,7 +220,7 @@ def release_to_return_to(app: Session, name: str) -> Release:
     try:
         return get(app, Release, name)
     except NotFoundError as error:
-        raise NotFoundError(str(error), advice=f"if it was deleted, {_how_to_restore(app, name)}") from error
+        raise NotFoundError(error.problem, advice=f"if it was deleted, {_how_to_restore(app, name)}") from error
 
 
 def _how_to_restore(app: Session, name: str) -> str:

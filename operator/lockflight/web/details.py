@@ -27,7 +27,7 @@ async def with_details(
 ) -> list[_T]:
     """All objects of a kind in a stack: at least the named ones from the API server, the others from the store.
 
-    ``chosen`` stands in for the store's objects, without ordinary past builds. Raises PortError, also if the person
+    ``chosen`` stands in for the store's objects, and has few ordinary past builds. Raises PortError, also if the person
     may not list them.
     """
     stored: Sequence[_T] = readable.all(model, (stack,)) if readable.has_all(model, stack) else []

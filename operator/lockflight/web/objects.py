@@ -15,17 +15,18 @@ from pydantic import ValidationError
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.changesystem import ChangeSystem
-from lockflight.api.common import API_VERSION
+from lockflight.api.common import API_VERSION, Condition, Ref
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.kinds import BY_NAME, RULE_MODELS, AnyObject, Kind
 from lockflight.api.promotion import Phase, Promotion
-from lockflight.api.release import Release
+from lockflight.api.release import Boarded, Obstacle, Release, Source
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.schema import TOO_DEEP
 from lockflight.api.standardchange import StandardChange
 from lockflight.api.unreadable import advice
 from lockflight.insight.views.board import Stack, stacks
+from lockflight.memory.sharing import Sharing
 from lockflight.policy.terms.persons import Persons, persons_of
 
 log = structlog.get_logger()
@@ -39,6 +40,8 @@ WATCHED: Final = (*RULE_MODELS, Release, Promotion, ChangeRequest)
 
 _PAUSE: Final = 0.3
 """Seconds for which changes are collected before pages are notified."""
+_LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
+"""A copy of the whole object, which kubectl and Argo CD leave."""
 _PROMOTION_DETAILS: Final = (
     "gates", "forecast", "plan", "components", "steps", "verification", "beside", "history", "attestations", "soak",
 )  # fmt: skip
@@ -64,6 +67,7 @@ class Objects:
 
     def __init__(self) -> None:
         self._kinds: dict[str, dict[str, dict[str, AnyObject]]] = defaultdict(lambda: defaultdict(dict))
+        self._sharing = Sharing(Boarded, Condition, Obstacle, Ref, Source)
         self._omitted: dict[tuple[str, str], Omitted] = {}
         self._versions: dict[str, int] = defaultdict(int)
         self._stacks: dict[str, tuple[int, Stack | None]] = {}
@@ -94,6 +98,8 @@ class Objects:
             self._put_unreadable(kind, meta["namespace"], meta["name"], problem)
             return
         self.unreadable.pop((kind.name, meta["namespace"], meta["name"]), None)
+        if kind.model in (Release, Promotion, ChangeRequest):
+            self._sharing.share(obj)
         self._kinds[kind.name][meta["namespace"]][meta["name"]] = obj
         if kind.model is Release:
             self._omitted[meta["namespace"], meta["name"]] = _omitted_from(manifest)
@@ -239,6 +245,8 @@ def _is_older(version: str, than: str) -> bool:
 def overview(kind: Kind, manifest: Mapping[str, Any]) -> Mapping[str, Any]:
     """The object without what only its own page shows: finished objects are many, and their details are large."""
     meta = _without(manifest["metadata"], ("managedFields",))
+    if annotations := meta.get("annotations"):
+        meta["annotations"] = _without(annotations, (_LAST_APPLIED,))
     spec, status = manifest.get("spec") or {}, manifest.get("status") or {}
     if kind is BY_NAME["Release"]:
         spec, status = _without(spec, _RELEASE_DETAILS), _outline_of_release(status)

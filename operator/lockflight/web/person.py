@@ -49,6 +49,8 @@ T = TypeVar(
 
 _RIGHTS_FOR: Final = timedelta(seconds=60)
 _PROMOTERS_FOR: Final = timedelta(minutes=10)
+_PAGE: Final = "100"
+"""Decoded, a page of promotions takes 4 MiB."""
 _AT_ONCE: Final = 8
 """How many questions about rights, or requests for objects, are sent at the same time."""
 _JSON_PATCH: Final = "application/json-patch+json"
@@ -210,7 +212,7 @@ class Person(Rights):
     async def list_all(self, model: type[T], namespace: str, selector: str = "", skip: Container[str] = ()) -> list[T]:
         """The objects of a kind in a namespace, from the API server, except the names in ``skip``. Raises PortError."""
         objects: list[T] = []
-        query = {"labelSelector": selector} if selector else {}
+        query = {"limit": _PAGE, **({"labelSelector": selector} if selector else {})}
         async for item in self._client.all_items(_path(BY_NAME[model.__name__], namespace), query):
             if item["metadata"]["name"] not in skip:
                 with suppress(RefusedError):

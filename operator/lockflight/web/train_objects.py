@@ -31,7 +31,7 @@ from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
 from lockflight.workflow.runtime.store import is_open
 
-_STACKS_AT_ONCE: Final = 4
+_STACKS_AT_ONCE: Final = 2
 
 
 class _Forecasts(StackObjects):
@@ -54,6 +54,7 @@ async def read_trains(
     rules = {stack: _rules_and_changes(readable, (stack, root)) for stack in stacks}
     stored = {stack: (readable.all(Release, (stack,)), readable.all(Promotion, (stack,))) for stack in stacks}
     if day is None:
+        # No ordinary build is on the next train.
         stored = {stack: _without_ordinary(*stored[stack], rules[stack]) for stack in stacks}
 
     def outline(stack: str) -> tuple[StackObjects, StackContent]:
@@ -61,8 +62,11 @@ async def read_trains(
         return objects, replace(objects.train_content(), releases=releases, promotions=promotions)
 
     outlines = await asyncio.to_thread(lambda: [outline(stack) for stack in stacks])
-    contents = {content.name: content for _, content in outlines}
     listed = await asyncio.to_thread(_listed, outlines, day, now)
+    stored = {stack: _without_ordinary(*stored[stack], rules[stack], listed[stack]) for stack in stacks}
+    contents = {
+        each.name: replace(each, releases=stored[each.name][0], promotions=stored[each.name][1]) for _, each in outlines
+    }
     current = {
         stack: _current(content, readable.all(ChangeRequest, (stack, root))) for stack, content in contents.items()
     }
@@ -70,7 +74,7 @@ async def read_trains(
     async def read(stack: str) -> list[AnyObject]:
         async with places:
             releases, promotions = await asyncio.to_thread(_needed, contents[stack], readable, current[stack])
-            all_releases, all_promotions = stored[stack] if day is None else (None, None)
+            all_releases, all_promotions = stored[stack]
             return [
                 *rules[stack],
                 *await with_details(person, readable, Release, stack, releases | listed[stack], all_releases),
@@ -97,8 +101,11 @@ async def read_trains(
         incomplete = [stack for stack in stacks if not shown[stack] <= current[stack]]
         if not incomplete:
             return views, problems
+        # Otherwise, two sets of details would be in memory.
+        views.clear()
         for stack in incomplete:
             current[stack] |= shown[stack]
+            del objects[stack]
 
 
 def _rules_and_changes(readable: ReadableObjects, namespaces: Sequence[str]) -> list[AnyObject]:
@@ -112,12 +119,13 @@ def _rules_and_changes(readable: ReadableObjects, namespaces: Sequence[str]) -> 
 
 
 def _without_ordinary(
-    releases: Sequence[Release], promotions: Sequence[Promotion], others: Iterable[AnyObject]
+    releases: Sequence[Release], promotions: Sequence[Promotion], others: Iterable[AnyObject], listed: Iterable[str] = ()
 ) -> tuple[list[Release], list[Promotion]]:
-    """Without the past builds that the next train does not need, unless their labels lag behind."""
+    """Without the past builds that no train needs, unless they are ``listed``, or their labels lag behind."""
     current = (each for each in promotions if PAST_LABEL not in each.metadata.labels)
     ordinary = {each.metadata.name for each in releases if each.metadata.labels.get(PAST_LABEL) == Past.ORDINARY}
     ordinary -= {name for _, name in needed_releases((*others, *current))}
+    ordinary.difference_update(listed)
     return (
         [each for each in releases if each.metadata.name not in ordinary],
         [each for each in promotions if each.spec.release_ref.name not in ordinary],

@@ -408,7 +408,7 @@ def test_diff_is_available_as_data() -> None:
 
 def test_diff_reports_a_missing_release() -> None:
     result = run(FakeApi(change(planDigest=None, plans=[], waitsFor="release missing")), "diff", "chg-1042")
-    assert "release: payments-2.4.0, which does not exist" in result.stdout
+    assert "release: payments-2.4.0, which is not in the cluster" in result.stdout
     assert "plan digest: none yet: release missing" in result.stdout
 
 

@@ -8,6 +8,7 @@ import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
 from lockflight.api.kinds import BY_NAME
+from lockflight.api.promotion import Promotion
 from lockflight.web import details
 from lockflight.web.entrance import ProxyEntrance
 from lockflight.web.local import Access, connect
@@ -19,6 +20,7 @@ from tests.fakes.kube_api import READ, FakeUser, KubeApi
 from tests.unit.web.conftest import Browser, Open, kubeconfig_for
 from tests.workflow.fleet import Fleet, small_fleet
 from tests.workflow.histories.test_undoing import emergency
+from tests.workflow.test_past_builds import aged_fleet, past
 from tests.workflow.world import ROOT
 
 
@@ -101,6 +103,48 @@ async def test_past_builds_are_not_read_and_the_pages_stay_the_same(tmp_path: Pa
     _, read = await compare(fleet, tmp_path, "/delivery", "/delivery?stack=shop")
     assert read
     assert all("production" in name for name in read)
+
+
+async def test_labeled_builds_are_left_out_of_the_train_and_of_forms(tmp_path: Path) -> None:
+    fleet = await aged_fleet(tmp_path)
+    page, read = await compare(fleet, tmp_path, "/trains", "/trains?day=2027-02-23")
+    assert "web 1.1.0" in page
+    assert not [name for name in read if "1.0.1" in name]
+    async with pages(fleet, tmp_path) as (browser, api):
+        for path in ("/promote/shop/uat/web-1.1.0", "/rollback/shop/integration/web"):
+            await text(browser, path)
+        assert {name for _, name in api.read if name in past(fleet)} == {"web-1.0.1", "web-1.0.2"}
+
+
+async def test_pages_follow_names_to_releases_that_are_gone(tmp_path: Path) -> None:
+    fleet = await aged_fleet(tmp_path)
+    for kind, name in (("Release", "web-1.0.1"), ("Release", "web-1.0.0"), ("Promotion", "api-1.0.0-production")):
+        fleet.cluster.delete(kind, "shop", name)
+    changes = [each["metadata"] for each in fleet.cluster.all_raw() if each["kind"] == "ChangeRequest"]
+    async with pages(fleet, tmp_path) as (browser, _):
+        for path in (
+            *("/", "/trains", "/calendar", "/delivery", "/pipelines/shop/web", "/pipelines/shop/api"),
+            *("/promotions/shop/web-1.0.1-integration", "/releases/shop/api-1.0.0", "/environments/shop/production"),
+            *(f"/changes/{each['namespace']}/{each['name']}" for each in changes),
+        ):
+            await text(browser, path)
+        for path in ("/releases/shop/web-1.0.1", "/pipelines/shop/web?release=web-1.0.1"):
+            answer = await browser.get(path)
+            assert answer.status == 404
+            assert "release restore web-1.0.1 --archive" in await answer.text()
+
+
+def test_the_store_holds_equal_parts_once_and_no_copy_of_the_manifest() -> None:
+    objects, annotations = Objects(), {"kubectl.kubernetes.io/last-applied-configuration": "{}", "team": "shop"}
+    for name, environment in (("a", "integration"), ("b", "integration"), ("c", "uat")):
+        meta = {"name": name, "namespace": "shop", "annotations": annotations}
+        spec = {"releaseRef": {"name": name}, "environmentRef": {"name": environment}}
+        objects.put(BY_NAME["Promotion"], {"metadata": meta, "spec": spec})
+    held = objects.all(Promotion)
+    assert [each.spec.environment_ref.name for each in held] == ["integration", "integration", "uat"]
+    assert [each.metadata.annotations for each in held] == [{"team": "shop"}] * 3
+    assert len({id(each.metadata.annotations) for each in held}) < len(held)
+    assert held[0].spec.environment_ref is held[1].spec.environment_ref
 
 
 async def test_a_train_does_not_look_empty_to_somebody_who_may_not_read_releases(api: KubeApi, opened: Open) -> None:

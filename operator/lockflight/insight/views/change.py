@@ -335,7 +335,7 @@ def _release(change_diff: ChangeDiff) -> Iterator[Fact]:
             yield Fact("release", f"{row.name} of stack {row.stack}")
         return
     if release is None:
-        yield Fact("release", f"{spec.release}, which does not exist" if spec.release else "none")
+        yield Fact("release", f"{spec.release}, which is not in the cluster" if spec.release else "none")
         return
     yield Fact("release", f"{release.metadata.name}, digest {short(release.status.digest)}")
     source = release.spec.source

@@ -27,6 +27,7 @@ from lockflight.insight.views.timeline import earlier_setbacks, progress, timeli
 from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.terms.versions import version_order
 from lockflight.web import offers
+from lockflight.web.absence import not_in_cluster
 from lockflight.web.pipelines import banners, pipeline_of
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
@@ -83,6 +84,8 @@ async def application(visit: Visit) -> web.Response:
         if (each.application, each.environment) == (name, environment)
     ]
     selected = visit.request.query.get("release") or next(iter((*moving, *highest)), None)
+    if selected is not None and objects.get(Release, namespace, selected) is None:
+        raise await not_in_cluster(visit, "release", namespace, selected)
     if selected is not None and selected not in own:
         raise web.HTTPNotFound(text=f"There is no release {selected} of {name} in {namespace}.")
     running = {target.release for place in places.values() for target in place.targets}
