@@ -36,6 +36,7 @@ SLOW = (
     "tests/workflow/histories/test_pruned_reports.py",
     "tests/unit/web/test_forms.py",
     "tests/unit/web/test_old_builds.py",
+    "tests/workflow/test_past_builds.py",
     "tests/unit/web/test_pipelines_in_browser.py",
     "tests/unit/web/test_same_refusals.py",
     # The same scenario, again and again with one thing changed.

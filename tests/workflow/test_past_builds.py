@@ -81,6 +81,13 @@ async def label(fleet: Fleet) -> None:
     await label_past_builds(fleet.process.deps)
 
 
+def prune(fleet: Fleet, kind: str, name: str) -> None:
+    """Remove an object, and say in the environment that retention has been at work."""
+    fleet.cluster.delete(kind, "shop", name)
+    raw = fleet.cluster.raw("Environment", "shop", "integration")
+    fleet.cluster.put({**raw, "status": {**raw["status"], "pruned": {"promotionsUntil": "2027-02-02T00:00:00Z"}}})
+
+
 def past(fleet: Fleet, kind: str = "Release") -> dict[str, str]:
     metas = (each["metadata"] for each in fleet.cluster.all_raw() if each["kind"] == kind)
     return {each["name"]: each["labels"][PAST_LABEL] for each in metas if PAST_LABEL in each.get("labels", {})}
@@ -198,5 +205,8 @@ async def test_the_past_of_production_and_of_deleted_releases(tmp_path: Path) ->
     assert "api-1.0.1-integration" in past(fleet, "Promotion")
     lines = (*OVERVIEWS, "why api-1.0.1-integration", "why web-1.0.3", "plan web-1.1.0 --env production")
     await listed_by(fleet, lines)
-    for line in ("why api-1.0.1", "promote api-1.0.1 --env uat"):
-        assert "release restore api-1.0.1 --archive" in await fleet.run("jo", line, exit_code=3)
+    assert "archive" not in await fleet.run("jo", "why api-1.0.1", exit_code=3)
+    for line in ("why web-1.0.1", "promote web-1.0.1 --env uat"):
+        twin = await fleet.copy()
+        prune(twin, "Release", "web-1.0.1")
+        assert "release restore web-1.0.1 --archive" in await twin.run("jo", line, exit_code=3)

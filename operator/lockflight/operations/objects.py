@@ -1,7 +1,7 @@
 """Reads, writes, and waits for Lockflight objects."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from datetime import datetime, timedelta
 from difflib import get_close_matches
@@ -34,7 +34,6 @@ from lockflight.operations.errors import (
 )
 from lockflight.operations.manifests import SIGNED, Manifest, creator_annotations, edit_patch, last_edit, manifest
 from lockflight.operations.session import Session, StreamingApi
-from lockflight.policy.terms.commands import restore_command
 from lockflight.policy.terms.past_labels import PRESENT
 
 _MAX_NAMED = 5
@@ -125,8 +124,12 @@ def get(app: Session, model: type[T], name: str) -> T:
 
 
 def if_archived(app: Session, name: str) -> str:
-    """The advice for the name of a release that is not in the cluster."""
-    return f"if it is a release that retention has archived, run {restore_command(app.namespace, name)}"
+    """The advice for the name of a release that is not in the cluster; empty if retention has removed nothing."""
+    with suppress(CliError):
+        if any(each.status.pruned for each in list_all(app, Environment, app.namespace)):
+            command = app.command(f"release restore {name} --archive ARCHIVE")
+            return f"if it is a release that retention has archived, run {command}"
+    return ""
 
 
 def _similar_names(app: Session, kind: Kind, name: str) -> Sequence[str]:

@@ -119,7 +119,10 @@ def _rules_and_changes(readable: ReadableObjects, namespaces: Sequence[str]) -> 
 
 
 def _without_ordinary(
-    releases: Sequence[Release], promotions: Sequence[Promotion], others: Iterable[AnyObject], listed: Iterable[str] = ()
+    releases: Sequence[Release],
+    promotions: Sequence[Promotion],
+    others: Iterable[AnyObject],
+    listed: Iterable[str] = (),
 ) -> tuple[list[Release], list[Promotion]]:
     """Without the past builds that no train needs, unless they are ``listed``, or their labels lag behind."""
     current = (each for each in promotions if PAST_LABEL not in each.metadata.labels)

@@ -20,7 +20,7 @@ from tests.fakes.kube_api import READ, FakeUser, KubeApi
 from tests.unit.web.conftest import Browser, Open, kubeconfig_for
 from tests.workflow.fleet import Fleet, small_fleet
 from tests.workflow.histories.test_undoing import emergency
-from tests.workflow.test_past_builds import aged_fleet, past
+from tests.workflow.test_past_builds import aged_fleet, past, prune
 from tests.workflow.world import ROOT
 
 
@@ -119,7 +119,7 @@ async def test_labeled_builds_are_left_out_of_the_train_and_of_forms(tmp_path: P
 async def test_pages_follow_names_to_releases_that_are_gone(tmp_path: Path) -> None:
     fleet = await aged_fleet(tmp_path)
     for kind, name in (("Release", "web-1.0.1"), ("Release", "web-1.0.0"), ("Promotion", "api-1.0.0-production")):
-        fleet.cluster.delete(kind, "shop", name)
+        prune(fleet, kind, name)
     changes = [each["metadata"] for each in fleet.cluster.all_raw() if each["kind"] == "ChangeRequest"]
     async with pages(fleet, tmp_path) as (browser, _):
         for path in (
@@ -131,7 +131,7 @@ async def test_pages_follow_names_to_releases_that_are_gone(tmp_path: Path) -> N
         for path in ("/releases/shop/web-1.0.1", "/pipelines/shop/web?release=web-1.0.1"):
             answer = await browser.get(path)
             assert answer.status == 404
-            assert "release restore web-1.0.1 --archive" in await answer.text()
+            assert "moved to the archive" in await answer.text()
 
 
 def test_the_store_holds_equal_parts_once_and_no_copy_of_the_manifest() -> None:

@@ -50,8 +50,3 @@ def close_guard_command(address: str) -> str:
     command = f"lockflight guard close {namespace_in(address)}"
     cluster = cluster_of(address)
     return f"{command} --context CONTEXT (your context for cluster {cluster})" if cluster else command
-
-
-def restore_command(stack: str, release: str) -> str:
-    """The command that brings a release back from the archive."""
-    return f"lockflight -n {stack} release restore {release} --archive ARCHIVE"
