@@ -10,7 +10,10 @@ from lockflight.insight.decisions import review_fields
 from lockflight.insight.population import signed
 from lockflight.policy.record_comparison import compare
 from lockflight.policy.terms.plan import HelmStatus
+from lockflight.ports.helm import HelmJob, Rendered
 from lockflight.workflow.live.compare import compare_targets
+from tests.fakes.helm import rendering
+from tests.fakes.tools import merged
 from tests.workflow.test_auditcheck import observed
 from tests.workflow.test_drift import RECORD, SIGNED, as_it_was, drift, drifted, look, running, scaled
 from tests.workflow.world import UAT, FakeWorld
@@ -301,3 +304,39 @@ async def test_a_review_does_not_revert_the_same_change_by_hand_a_second_time(fa
         await look(fake)
     assert fake.helm.calls.count(BACK) == 1
     assert (await fake.status("ChangeRequest", f"{RECORD}-2"))["phase"] == "Review"
+
+
+def _with_job(job: HelmJob) -> Rendered:
+    seed = {
+        "apiVersion": "batch/v1",
+        "kind": "Job",
+        "metadata": {"name": "seed"},
+        "spec": {"ttlSecondsAfterFinished": 5},
+    }
+    service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"}, "spec": {}}
+    (workload,) = rendering(job).objects
+    return Rendered((merged(workload, {"spec": {"minReadySeconds": 1}}), service, seed))
+
+
+async def _correct_one_field(fake: FakeWorld) -> None:
+    """The replicas are ignored, and have changed, too."""
+    fake.helm._render = _with_job
+    await running(fake, spec=merged(CORRECT, {"drift": {"ignore": ["/spec/replicas"]}}))
+    edit = {"spec": {"minReadySeconds": 9, "replicas": 5}}
+    fake.helm.mutate = lambda obj: merged(obj, edit) if obj["kind"] == "Deployment" else obj
+    await look(fake)
+
+
+async def test_a_correction_applies_only_the_drift(fake: FakeWorld) -> None:
+    await _correct_one_field(fake)
+    repair = fake.helm.options[-1].repair
+    assert repair is not None
+    assert repair.objects == ("Deployment/payments-app",)
+    assert [(each.path, each.value) for each in repair.spared] == [(("spec", "replicas"), 5)]
+
+
+async def test_the_helm_program_corrects_nothing_if_a_job_would_run_again(fake: FakeWorld) -> None:
+    fake.process.deps.options = replace(fake.process.deps.options, helm_program=True)
+    await _correct_one_field(fake)
+    assert BACK not in fake.helm.calls
+    assert "that would also run Job seed again: undo it by hand" in (await drift(fake))[0]["revert"]["message"]

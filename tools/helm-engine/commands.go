@@ -200,12 +200,13 @@ func rollback(s *session, args []string) (string, error) {
 	flags.StringVar((*string)(&client.WaitStrategy), "wait", string(kube.HookOnlyStrategy), "")
 	flags.BoolVar(&client.WaitForJobs, "wait-for-jobs", false, "")
 	flags.DurationVar(&client.Timeout, "timeout", 5*time.Minute, "")
-	kept := keepFlag(flags)
+	kept, limits := keepFlag(flags), repairFlags(flags)
 	revisions, err := s.parse(flags, args, 2, configuration)
 	if err != nil {
 		return "", err
 	}
 	revisions.approve = kept.inRevision
+	configuration.KubeClient.(*kubeClient).repair = *limits
 	client.WaitOptions = s.waitOptions()
 	version, err := strconv.Atoi(flags.Arg(1))
 	if err != nil {

@@ -29,9 +29,11 @@ type keptValue struct {
 type keptValues []keptValue
 
 // KeepFlag adds --keep, which the helm program does not have.
-func keepFlag(flags *pflag.FlagSet) *keptValues {
+func keepFlag(flags *pflag.FlagSet) *keptValues { return valuesOfFlag(flags, "keep") }
+
+func valuesOfFlag(flags *pflag.FlagSet, name string) *keptValues {
 	var kept keptValues
-	flags.Func("keep", "", func(text string) error {
+	flags.Func(name, "", func(text string) error {
 		kept = append(kept, keptValue{})
 		return json.Unmarshal([]byte(text), &kept[len(kept)-1])
 	})

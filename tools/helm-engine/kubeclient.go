@@ -28,6 +28,7 @@ type kubeClient struct {
 	unawaited           []string
 	ignoreUnknownFields bool
 	data                protection
+	repair              repair
 	// Generated has the hooks that the API server has named in this action, by their manifest.
 	generated map[string]kube.ResourceList
 	// Adopted is the Job or the pod that an interrupted action has created for the next hook.
@@ -109,13 +110,17 @@ func (c *kubeClient) Update(original, target kube.ResourceList, options ...kube.
 	if err != nil {
 		return result, err
 	}
+	touched := c.touched(target)
+	if err := c.spareFields(touched); err != nil {
+		return result, err
+	}
 	if err := c.keepReplicas(original, target); err != nil {
 		return result, err
 	}
-	if err := keepSelectors(target); err != nil {
+	if err := keepSelectors(touched); err != nil {
 		return result, err
 	}
-	if err := c.applier(original, !c.history.appliedByServer()).all(target); err != nil {
+	if err := c.applier(original, !c.history.appliedByServer()).all(touched); err != nil {
 		return result, err
 	}
 	removed := slices.DeleteFunc(append(original.Difference(target), leftovers...), movedToFolder)

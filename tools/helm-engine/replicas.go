@@ -35,7 +35,7 @@ func (c *kubeClient) keepReplicas(original, target kube.ResourceList) error {
 			scaled[workload{info.Namespace, kind, name}] = true
 		}
 	}
-	for _, info := range target {
+	for _, info := range c.touched(target) {
 		wanted, has := replicasOf(info)
 		// A workload that the revision before lacks may come from another component.
 		if _, had := replicasOf(original.Get(info)); !(has || had) || (has && wanted == 0) {

@@ -44,7 +44,7 @@ func (w *waiter) WaitWithJobs(resources kube.ResourceList, timeout time.Duration
 		// The next component may look for them.
 		defer w.client.session.cluster.readAgain()
 	}
-	objects := resources.Filter(w.awaits)
+	objects := w.client.touched(resources).Filter(w.awaits)
 	results := make([]status.Result, len(objects))
 	for i, info := range objects {
 		results[i] = statusOf(contentOf(info))

@@ -38,6 +38,7 @@ from lockflight.policy.plans.cluster_scoped import ClusterKinds
 from lockflight.policy.plans.definitions import is_definition
 from lockflight.policy.plans.gone_kinds import without_kinds
 from lockflight.policy.plans.hooks import hook_events
+from lockflight.policy.plans.repair import Repair
 from lockflight.policy.terms.plan import PROMOTION_LABEL, HelmStatus, Revision, deployer_user
 from lockflight.ports.charts import CacheError, ChartError
 from lockflight.ports.errors import PortError, RefusedError
@@ -623,7 +624,14 @@ def _engine_args(options: ApplyOptions, apis: str) -> Sequence[str]:
     kept = (f"--keep={json.dumps(each.for_engine)}" for each in options.kept)
     unawaited = (f"--no-wait-for={pattern}" for pattern in options.no_wait_for)
     left_out = (f"--leave-out={kind}.{group}" for group, kind in sorted(options.left_out))
-    return (f"--apis={apis}", *ignore, *deletions, *kept, *left_out, *unawaited)
+    return (f"--apis={apis}", *ignore, *deletions, *kept, *left_out, *unawaited, *_repair_args(options.repair))
+
+
+def _repair_args(repair: Repair | None) -> Sequence[str]:
+    if repair is None:
+        return ()
+    spared = (f"--spare={json.dumps(each.for_engine)}" for each in repair.spared)
+    return ("--repair", *(f"--only={name}" for name in repair.objects), *spared)
 
 
 def _labels(labels: Mapping[str, str]) -> Sequence[str]:

@@ -9,6 +9,7 @@ from typing import Any, Final, Protocol, runtime_checkable
 from lockflight.policy.plans.approved_objects import NOTHING_APPROVED, ApprovedObjects
 from lockflight.policy.plans.cluster_scoped import ClusterKinds
 from lockflight.policy.plans.one_way import KeptValue
+from lockflight.policy.plans.repair import Repair
 from lockflight.policy.terms.plan import Revision
 from lockflight.ports.charts import PulledChart
 from lockflight.ports.errors import PortError
@@ -52,6 +53,8 @@ class ApplyOptions:
     """The failed revision of an interrupted attempt, to be finished instead of adding one. It needs the Helm engine."""
     left_out: frozenset[tuple[str, str]] = field(default=frozenset(), kw_only=True)
     """For a rollback: group and kind of the objects that are neither applied nor recorded. It needs the Helm engine."""
+    repair: Repair | None = field(default=None, kw_only=True)
+    """For a rollback that corrects drift: all that it applies. It needs the Helm engine."""
 
 
 DEFAULT_OPTIONS: Final = ApplyOptions()

@@ -19,6 +19,8 @@ from lockflight.devcluster.external import ClusterLike
 from lockflight.policy.live.facts import autoscaled, ref_of
 from lockflight.policy.live.manifest_comparison import compare_with_manifests
 from lockflight.policy.plans.definitions import DIGEST_LABEL, as_manifest
+from lockflight.policy.plans.one_way import KeptValue
+from lockflight.policy.plans.repair import Repair
 from lockflight.policy.terms.plan import deployer_user
 from lockflight.ports.charts import PulledChart
 from lockflight.ports.helm import ApplyOptions, HelmJob, HelmOutcome, HelmResult
@@ -362,6 +364,27 @@ async def test_pods_that_by_design_keep_an_earlier_template_are_no_difference(
 
 async def test_a_job_that_is_deleted_after_its_end_has_completed(app: App) -> None:
     await app.deploy(job(ttlSecondsAfterFinished=0), workload(template=pod({"lockflight.dev/kwok-ready-after": "2s"})))
+
+
+async def test_a_repair_touches_only_what_it_names(app: App) -> None:
+    await app.deploy(job(ttlSecondsAfterFinished=0), workload(replicas=1, minReadySeconds=1), config_map())
+    api = connected(app.cluster.kubeconfig())
+    await app.until(lambda: not api.listed("jobs", app.namespace))
+    for edited in (workload(replicas=2, minReadySeconds=2), {**config_map(), "data": {"a": "c"}}):
+        api.apply({**edited, "metadata": {**edited["metadata"], "namespace": app.namespace}})
+    replicas = KeptValue(("apps", "Deployment", "web"), "", ("spec", "replicas"), 2)
+    options = ApplyOptions(repair=Repair(("Deployment/web",), (replicas,)))
+    result = await app.helm.rollback(app.namespace, "shop-app", 1, app.job.timeout, hooks=False, options=options)
+
+    assert result.outcome is HelmOutcome.SUCCEEDED, result.message
+    spec = app.get("deployment")["spec"]
+    assert (spec["minReadySeconds"], spec["replicas"], app.get("configmap", "settings")["data"]) == (1, 2, {"a": "c"})
+    first, second = [await app.helm.recorded(app.namespace, "shop-app", number) for number in (1, 2)]
+    assert first is not None
+    assert second is not None
+    assert second.objects == first.objects
+    events = api.listed("events", app.namespace)
+    assert len({each["involvedObject"]["uid"] for each in events if each["involvedObject"]["kind"] == "Job"}) <= 1
 
 
 async def test_an_environment_can_name_objects_that_are_not_waited_for(app: App) -> None:

@@ -17,6 +17,8 @@ from lockflight.policy.live.manifest_comparison import (
     drift_status,
     possible_drift,
 )
+from lockflight.policy.plans.repair import spared_values
+from lockflight.policy.plans.writers import Writers
 from lockflight.policy.terms.digests import IgnoredFields
 
 NONE = IgnoredFields(())
@@ -225,3 +227,16 @@ def test_an_empty_name_that_the_server_drops_is_no_drift() -> None:
     wanted = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"}, "spec": {"ports": ports}}
     there = live({**wanted, "spec": {"ports": [{"port": 80, "protocol": "TCP", "targetPort": 80}]}})
     assert possible_drift(wanted, there, NONE) == ()
+
+
+def test_a_repair_spares_ignored_fields_but_never_an_image() -> None:
+    def workload(*containers: dict[str, Any]) -> dict[str, Any]:
+        spec = {"template": {"spec": {"containers": list(containers)}}}
+        return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": spec}
+
+    promoted = {"name": "web", "image": "web:1", "resources": {"limits": {"cpu": "1"}}}
+    resized = {**promoted, "resources": {"limits": {"cpu": "2"}}}
+    live = workload({"name": "proxy", "image": "proxy:1"}, {**resized, "image": "web:2"})
+    ignored = IgnoredFields(["/spec/template/spec/containers"])
+    (spared,) = spared_values(workload(promoted), live, ignored, Writers())
+    assert (spared.path, spared.value) == (("spec", "template", "spec", "containers"), [resized])

@@ -146,7 +146,11 @@ def _ledger(
     return replace(revision_ledger(promotions_at(address, promotions), rows), handed_over=kept)
 
 
-_HELM = "helm.sh/v3"
+def helm_release_ref(name: str) -> Ref:
+    """What a difference is about that concerns a whole Helm release."""
+    return Ref("helm.sh/v3", "HelmRelease", name)
+
+
 _REMOVED_KINDS = ("PodSecurityPolicy",)
 """No supported Kubernetes has them, so an old record that names them is no drift."""
 
@@ -168,7 +172,7 @@ async def compare_target(  # noqa: PLR0913
     promotions = _promotions_of(deps, environment, namespace, revisions)
     expected = _expected_helm_releases(deps, environment, application)
     base = baselines(revisions, promotions, expected, _shown(environment, application))
-    missing = [Difference(Ref(_HELM, "HelmRelease", name), "", "is missing") for name in base.missing]
+    missing = [Difference(helm_release_ref(name), "", "is missing") for name in base.missing]
     missing += [_unknown_revision(revision) for revision in base.foreign]
     missing += [_older_revision(revision, promoted) for revision, promoted in base.older]
     try:
@@ -376,7 +380,7 @@ async def _returned_to(deps: Deps, namespace: str, base: Baseline, revisions: Se
 
 def _unknown_revision(revision: Revision, value: str = "") -> Difference:
     description = f"is at revision {revision.revision}, which no promotion made"
-    return Difference(Ref(_HELM, "HelmRelease", revision.helm_release), "", description, value)
+    return Difference(helm_release_ref(revision.helm_release), "", description, value)
 
 
 def _older_revision(revision: Revision, promoted: int) -> Difference:
@@ -384,7 +388,7 @@ def _older_revision(revision: Revision, promoted: int) -> Difference:
         f"is at revision {revision.revision}, although {promoted} was promoted: the cluster may have been restored "
         "from a backup"
     )
-    return Difference(Ref(_HELM, "HelmRelease", revision.helm_release), "", description)
+    return Difference(helm_release_ref(revision.helm_release), "", description)
 
 
 async def _objects_of_revision(deps: Deps, namespace: str, revision: Revision) -> Sequence[Mapping[str, Any]] | None:

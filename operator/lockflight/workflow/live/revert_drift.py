@@ -1,4 +1,4 @@
-"""Correct drift: the deployer applies the recorded revision again, after the intent is written and sealed."""
+"""Correct drift: the deployer applies the drifted objects again, after the intent is written and sealed."""
 
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
@@ -9,7 +9,7 @@ from typing import Any
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import parse_duration
+from lockflight.api.common import Manifest, parse_duration
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.environment_rules import DriftRevert, DriftStatus
 from lockflight.api.promotion import Promotion
@@ -25,8 +25,11 @@ from lockflight.policy.environments.starting_point import has_withheld_secrets
 from lockflight.policy.environments.targets import with_newest_revisions
 from lockflight.policy.live.facts import ref_of
 from lockflight.policy.live.manifest_comparison import Drift, describe_differences
-from lockflight.policy.plans.data_objects import deletes_claims, object_name
+from lockflight.policy.plans.data_objects import object_name
+from lockflight.policy.plans.hooks import is_hook
+from lockflight.policy.plans.one_way import with_kept
 from lockflight.policy.plans.removals import volumes_lost_by_revert
+from lockflight.policy.plans.repair import Repair, spared_values
 from lockflight.policy.promotion.revert_decision import (
     closed_gates,
     redeploy_command,
@@ -36,8 +39,9 @@ from lockflight.policy.promotion.revert_decision import (
     why_not_reverted,
 )
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.plan import Revision
+from lockflight.policy.terms.plan import Ref, Revision
 from lockflight.policy.terms.progress import promoted_application
+from lockflight.policy.tools.outside import runs_once
 from lockflight.ports.deployer import Rollback
 from lockflight.ports.errors import PortError
 from lockflight.ports.helm import HelmJob
@@ -51,6 +55,7 @@ from lockflight.workflow.helm.run import apply_options, lock_cleared_message, su
 from lockflight.workflow.helm.start_problems import Awaited, message_with_causes
 from lockflight.workflow.live.unauthorized import stored_record_name
 from lockflight.workflow.plans.rendering import redact
+from lockflight.workflow.plans.writers import ignored_in, writers_in
 from lockflight.workflow.runtime.caches import helm_job
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
@@ -126,8 +131,10 @@ async def _revert_if_allowed(  # noqa: PLR0913
     if unverified := why_not_restorable(read.snapshot, target, current_drift):
         message = f"{unverified}: {redeploy_command(target, environment)}"
         return await _report_not_reverted(deps, environment, row, target, message)
-    if data_loss := await _find_data_loss(deps, target, current_drift):
-        return await _report_not_reverted(deps, environment, row, target, data_loss)
+    revisions = read.snapshot.revisions
+    repairs = await _plan_repairs(deps, environment, effective, target, current_drift, revisions)
+    if isinstance(repairs, str):
+        return await _report_not_reverted(deps, environment, row, target, repairs)
     await deps.fence()
     reinstall_jobs = _reinstall_jobs(read, target, current_drift.to_reinstall)
     if isinstance(reinstall_jobs, str):
@@ -142,7 +149,6 @@ async def _revert_if_allowed(  # noqa: PLR0913
         last_at=deps.clock.now(),
         message="reverting",
     )
-    revisions = read.snapshot.revisions
     new_revisions = {
         name: next_revision(revisions, name)
         for name in (*(name for name, _ in current_drift.to_roll_back), *current_drift.to_reinstall)
@@ -154,7 +160,7 @@ async def _revert_if_allowed(  # noqa: PLR0913
         environment.metadata.namespace, revert_record(environment, row, drift, target, record, new_revisions)
     )
     timeout = parse_duration(effective.spec.timeout or "10m")
-    problems = await _roll_back_drifted(deps, environment, effective, target, current_drift, revisions, timeout)
+    problems = await _roll_back_drifted(deps, environment, effective, target, repairs, revisions, timeout)
     for job in reinstall_jobs:
         await deps.fence()
         result = await deploy(
@@ -187,20 +193,50 @@ async def _revert_if_allowed(  # noqa: PLR0913
     return await _save(deps, environment, row.with_fields(revert=intent.with_fields(message=message[:1024])))
 
 
-async def _find_data_loss(deps: Deps, target: TargetStatus, drift: Drift) -> str:
+async def _plan_repairs(
+    deps: Deps,
+    environment: Environment,
+    effective: EffectiveEnvironment,
+    target: TargetStatus,
+    drift: Drift,
+    revisions: tuple[Revision, ...],
+) -> Mapping[tuple[str, int], Repair] | str:
+    """What is applied of each revision in ``drift.to_roll_back``, or why that would do more than people were shown."""
+    namespace, has_engine, repairs = target.namespace, not deps.options.helm_program, {}
+    drifted = {each.ref for each in drift.differences}
+    for name, number in drift.to_roll_back:
+        recorded = await deps.helm.recorded(namespace, name, number)
+        objects = [obj for obj in (recorded.objects if recorded else ()) if not is_hook(obj)]
+        by_tool = _component(environment, target, name, revisions).revision(number).tool is not None
+        if not (has_engine or by_tool) and (once := next(filter(runs_once, objects), None)):
+            problem = f"without the Helm engine, that would also run {ref_of(once, namespace)} again"
+            return f"{problem}: undo it by hand, or run {redeploy_command(target, environment)}"
+        is_limited = has_engine and not by_tool
+        # Somebody's Helm revision may differ in fields that no comparison counts.
+        is_whole = not is_limited or live_objects.helm_release_ref(name) in drifted
+        lasting = {ref_of(obj, namespace): obj for obj in objects if not runs_once(obj)}
+        touched = {ref: obj for ref, obj in lasting.items() if is_whole or ref in drifted}
+        live = (await deps.target.live(namespace, tuple(touched), pods=False)).objects if touched else {}
+        ignored, writers = ignored_in(effective.spec), writers_in(deps, namespace, effective.spec, objects)
+        spared = (each for ref, obj in live.items() for each in spared_values(touched[ref], obj, ignored, writers))
+        names = tuple(object_name(obj, namespace) for obj in touched.values())
+        repair = repairs[name, number] = Repair(names, tuple(spared) if is_limited else ())
+        applied = {ref: with_kept(obj, repair.spared) for ref, obj in touched.items()}
+        if data_loss := _describe_data_loss(applied, live, namespace, has_engine=has_engine):
+            return data_loss
+    return repairs
+
+
+def _describe_data_loss(
+    applied: Mapping[Ref, Manifest], live: Mapping[Ref, Manifest], namespace: str, *, has_engine: bool
+) -> str:
     """Why the revert would delete data, which nobody has approved; empty if it would not."""
-    namespace, has_engine = target.namespace, not deps.options.helm_program
-    for name, revision in drift.to_roll_back:
-        recorded = await deps.helm.recorded(namespace, name, revision)
-        objects = recorded.objects if recorded is not None else ()
-        deleting = {ref_of(obj, namespace): obj for obj in objects if deletes_claims(obj, "whenScaled")}
-        live = (await deps.target.live(namespace, tuple(deleting), pods=False)).objects if deleting else {}
-        for ref, obj in live.items():
-            if volumes := volumes_lost_by_revert(deleting[ref], obj, has_engine=has_engine):
-                return (
-                    f"it would shrink {ref}, and delete {volumes}: scale it back by hand, or deploy a release that "
-                    f"keeps the pods or has --delete-data {object_name(deleting[ref], namespace)}"
-                )
+    for ref, obj in live.items():
+        if volumes := volumes_lost_by_revert(applied[ref], obj, has_engine=has_engine):
+            return (
+                f"it would shrink {ref}, and delete {volumes}: scale it back by hand, or deploy a release that "
+                f"keeps the pods or has --delete-data {object_name(applied[ref], namespace)}"
+            )
     return ""
 
 
@@ -270,7 +306,7 @@ async def _roll_back_drifted(  # noqa: PLR0913
     environment: Environment,
     effective: EffectiveEnvironment,
     target: TargetStatus,
-    drift: Drift,
+    repairs: Mapping[tuple[str, int], Repair],
     revisions: tuple[Revision, ...],
     timeout: timedelta,
 ) -> list[str]:
@@ -281,10 +317,10 @@ async def _roll_back_drifted(  # noqa: PLR0913
         environment.metadata.namespace,
         environment.metadata.name,
         cluster_of(target.namespace),
-        (name for name, _ in drift.to_roll_back),
+        (name for name, _ in repairs),
         target.namespace,
     )
-    for name, revision in drift.to_roll_back:
+    for (name, revision), repair in repairs.items():
         await deps.fence()
         last_revision = newest_revision(revisions, name)
         if last_revision is not None and last_revision.status.pending:
@@ -298,12 +334,11 @@ async def _roll_back_drifted(  # noqa: PLR0913
                 reasons.HELM_LOCK_CLEARED,
                 lock_cleared_message(target.namespace, last_revision),
             )
+        options = replace(apply_options(effective), repair=None if deps.options.helm_program else repair)
         await reclaim_fields(deps, target.namespace, name, revisions, effective)
         contents = ledger.contents.get((name, revision), "")
         component = _component(environment, target, name, revisions)
-        action = Rollback(
-            component.revision(revision), timeout, contents, hooks=False, options=apply_options(effective)
-        )
+        action = Rollback(component.revision(revision), timeout, contents, hooks=False, options=options)
         result = await deploy(deps, component, effective, action)
         if not succeeded(result):
             awaited = Awaited(target.namespace, name, "rollback")

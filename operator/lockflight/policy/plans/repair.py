@@ -1,0 +1,58 @@
+"""What a correction of drift applies: the objects that have drifted, without their fields that are no drift."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import takewhile
+from typing import Any
+
+from lockflight.api.common import Manifest
+from lockflight.policy.live.facts import Path
+from lockflight.policy.live.ignored import ABSENT, changes_what_runs, is_ignored
+from lockflight.policy.live.manifest_comparison import all_differences
+from lockflight.policy.plans.approved_objects import identity_of
+from lockflight.policy.plans.data_objects import field_of
+from lockflight.policy.plans.one_way import KeptValue
+from lockflight.policy.plans.writers import Writers
+from lockflight.policy.terms.digests import IgnoredFields
+
+
+@dataclass(frozen=True, slots=True)
+class Repair:
+    """The limits of a rollback that corrects drift. Its revision still records the whole manifest."""
+
+    objects: tuple[str, ...]
+    """The only ones that are applied, in the form of ``object_name``."""
+    spared: tuple[KeptValue, ...] = ()
+    """What is applied instead of the manifest's fields that others may set."""
+
+
+def spared_values(recorded: Manifest, live: Manifest, ignored: IgnoredFields, writers: Writers) -> Iterator[KeptValue]:
+    """For the fields of the manifest that others have changed as the rules permit. A list is given as a whole."""
+    is_scaled = writers.permitted_replicas(recorded, live) is not None
+    spared, fields = recorded, dict[tuple[str, ...], None]()
+    for pair in all_differences(recorded, live):
+        path, before, now = pair
+        is_permitted = is_ignored(pair, ignored) or (is_scaled and path == ("spec", "replicas"))
+        is_changed = before is not ABSENT and now is not ABSENT
+        # The manifest of a Secret may have the key in stringData.
+        if is_permitted and is_changed and path[0] in recorded and not changes_what_runs(pair):
+            spared = _with_live_value(spared, live, path)
+            fields[tuple(map(str, takewhile(lambda segment: isinstance(segment, str), path)))] = None
+    namespace = str(field_of(recorded, "metadata", "namespace") or "")
+    return (KeptValue(identity_of(recorded), namespace, path, field_of(spared, *path)) for path in fields)
+
+
+def _with_live_value(recorded: Any, live: Any, path: Path) -> Any:
+    if not path:
+        return live
+    key, rest = path[0], path[1:]
+    if isinstance(key, str):
+        return {**recorded, key: _with_live_value(recorded.get(key), live[key], rest)}
+    position = _position(recorded, live[key], key)
+    return [_with_live_value(item, live[key], rest) if i == position else item for i, item in enumerate(recorded)]
+
+
+def _position(recorded: Sequence[Any], live_item: Any, live_position: int) -> int:
+    """An injected container can change the place of the others."""
+    name = live_item.get("name") if isinstance(live_item, Mapping) else None
+    return next((i for i, item in enumerate(recorded) if name and field_of(item, "name") == name), live_position)
