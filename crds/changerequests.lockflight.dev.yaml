@@ -2033,15 +2033,16 @@ spec:
                           effect:
                             description: 'Deleted: its data is deleted. NotAllowed: it would be, so the promotion does
                               not start. Allowed: spec.deleteData of the release names it, but it is not in what runs.
-                              Kept: its data stays in the cluster. Removed: it holds no data. With ByRollback: the same,
-                              if the release is rolled back. FieldsRemoved: the object stays, without the fields in detail,
-                              which others have added.'
+                              Kept: its data stays in the cluster. Stays: it is no longer managed, but is not deleted.
+                              Removed: it holds no data. With ByRollback: the same, if the release is rolled back. FieldsRemoved:
+                              the object stays, without the fields in detail, which others have added.'
                             enum:
                             - NotAllowed
                             - Deleted
                             - Allowed
                             - DeletedByRollback
                             - Kept
+                            - Stays
                             - KeptByRollback
                             - FieldsRemoved
                             - Removed

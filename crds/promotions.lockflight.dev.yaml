@@ -811,6 +811,30 @@ spec:
                       description: Name of the Helm release.
                       maxLength: 253
                       type: string
+                    hooksToDelete:
+                      description: 'In a removal: the hooks that are deleted after Helm has uninstalled the rest.'
+                      items:
+                        description: An object in the target namespace that Helm has created as a hook.
+                        properties:
+                          apiVersion:
+                            description: Its API version.
+                            maxLength: 384
+                            type: string
+                          kind:
+                            description: Its kind.
+                            maxLength: 384
+                            type: string
+                          name:
+                            description: Its name.
+                            maxLength: 384
+                            type: string
+                        required:
+                        - apiVersion
+                        - kind
+                        - name
+                        type: object
+                      maxItems: 64
+                      type: array
                     kept:
                       description: Fields that its rollback leaves as they are, because Kubernetes does not let them return.
                       items:
@@ -1566,15 +1590,16 @@ spec:
                         effect:
                           description: 'Deleted: its data is deleted. NotAllowed: it would be, so the promotion does not
                             start. Allowed: spec.deleteData of the release names it, but it is not in what runs. Kept:
-                            its data stays in the cluster. Removed: it holds no data. With ByRollback: the same, if the
-                            release is rolled back. FieldsRemoved: the object stays, without the fields in detail, which
-                            others have added.'
+                            its data stays in the cluster. Stays: it is no longer managed, but is not deleted. Removed:
+                            it holds no data. With ByRollback: the same, if the release is rolled back. FieldsRemoved:
+                            the object stays, without the fields in detail, which others have added.'
                           enum:
                           - NotAllowed
                           - Deleted
                           - Allowed
                           - DeletedByRollback
                           - Kept
+                          - Stays
                           - KeptByRollback
                           - FieldsRemoved
                           - Removed
@@ -1595,6 +1620,9 @@ spec:
                     items:
                       description: A Helm release to be removed, as bound by approvals.
                       properties:
+                        gone:
+                          description: 'true: it is no longer installed, so the removal only records that.'
+                          type: boolean
                         helmRelease:
                           description: Name of the Helm release.
                           maxLength: 253
@@ -2795,6 +2823,30 @@ spec:
                             description: Name of the Helm release.
                             maxLength: 253
                             type: string
+                          hooksToDelete:
+                            description: 'In a removal: the hooks that are deleted after Helm has uninstalled the rest.'
+                            items:
+                              description: An object in the target namespace that Helm has created as a hook.
+                              properties:
+                                apiVersion:
+                                  description: Its API version.
+                                  maxLength: 384
+                                  type: string
+                                kind:
+                                  description: Its kind.
+                                  maxLength: 384
+                                  type: string
+                                name:
+                                  description: Its name.
+                                  maxLength: 384
+                                  type: string
+                              required:
+                              - apiVersion
+                              - kind
+                              - name
+                              type: object
+                            maxItems: 64
+                            type: array
                           kept:
                             description: Fields that its rollback leaves as they are, because Kubernetes does not let
                               them return.

@@ -154,6 +154,8 @@ async def revert_of_drift(people: People) -> Done:
     await _compare(service)
     if not before or service.production() != before:
         raise RefusedError(await people.run("drift show --env production"))
+    repair = service.helm.options[-1].repair
+    assert service.tools or repair.objects == (f"Deployment/{service.helm_release}",), "more than the drift was applied"
     return Done()
 
 

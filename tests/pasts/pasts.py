@@ -140,6 +140,18 @@ async def removed_and_returned(people):
     people.service.ran_before = earlier
 
 
+@past("installed", refuses=_NEED_A_DEPLOYMENT)
+async def gone_and_removed(people):
+    """Its namespace was deleted first, and is created again afterwards."""
+    service, (place,) = people.service, people.service.places
+    await service.helm.uninstall(place, service.helm_release, timedelta())
+    del service.cluster.namespaces[place]
+    await service.restart()
+    await actions.removal(people)
+    service.cluster.put_namespace(place, **_PRODUCTION)
+    await service.restart()
+
+
 @past("patched")
 async def removal_failed(people):
     people.service.helm.fail(people.service.helm_release, "pre-delete hooks failed", at="hook")

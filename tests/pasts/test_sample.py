@@ -16,6 +16,7 @@ SAMPLE = (
     ("rolled_back", "standard_change", "yaml"),
     ("irreversible", "rollback", "yaml"),
     ("removed", "freeze", "yaml"),
+    ("gone_and_removed", "train", "command"),
     ("removal_failed", "failed_deployment", "yaml"),
     ("removal_failed", "revert_of_drift", "yaml"),
     ("renamed", "hold", "command"),

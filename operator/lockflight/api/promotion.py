@@ -43,7 +43,15 @@ from lockflight.api.deployer import ToolStatus
 from lockflight.api.failure_log import FailureLog
 from lockflight.api.failures import EarlierFailure
 from lockflight.api.release import Neighbors
-from lockflight.api.removals import MAX_GENERATED, GeneratedKeys, RemovalOptions, Removals, WithRemovalOptions
+from lockflight.api.removals import (
+    MAX_GENERATED,
+    MAX_HARMLESS,
+    GeneratedKeys,
+    HookObject,
+    RemovalOptions,
+    Removals,
+    WithRemovalOptions,
+)
 from lockflight.api.replacing import MAX_REPLACED, KeptField, KindAndName
 from lockflight.api.restored import Restorable
 from lockflight.api.routes import RouteStatus
@@ -246,6 +254,7 @@ class RemovedStatus(Schema):
     version: ObjectName | None = Field(None, description="Version of that Release.")
     release_digest: ObjectName | None = Field(None, description="First 40 characters of the release digest.")
     plan: ObjectName | None = Field(None, description="First 40 characters of the digest of the plan that deployed it.")
+    gone: bool | None = Field(None, description="true: it is no longer installed, so the removal only records that.")
 
 
 class PlanStatus(Schema):
@@ -323,6 +332,9 @@ class ComponentStatus(Schema):
     )
     left_out: Annotated[tuple[Annotated[str, Field(max_length=320)], ...], Field(max_length=MAX_REPLACED)] | None = (
         Field(None, description="Objects, as KIND/NAME, that its rollback leaves out, because their kind is gone.")
+    )
+    hooks_to_delete: Annotated[tuple[HookObject, ...], Field(max_length=MAX_HARMLESS)] | None = Field(
+        None, description="In a removal: the hooks that are deleted after Helm has uninstalled the rest."
     )
 
     @property

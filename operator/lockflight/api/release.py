@@ -430,7 +430,7 @@ class ReleaseSpec(Schema):
     take_over: bool | None = Field(
         None,
         description="true: the first deployment of each component takes over objects in the target namespace that "
-        "kubectl, Argo CD, or Flux has applied. Part of the release digest.",
+        "kubectl, Argo CD, or Flux has applied, or that another application has let go. Part of the release digest.",
     )
     hold: Reason | None = Field(None, description="Prevents promotion to further environments.")
     delete_data: (

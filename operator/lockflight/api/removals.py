@@ -28,6 +28,7 @@ class Effect(StrEnum):
     ALLOWED = "Allowed"
     DELETED_BY_ROLLBACK = "DeletedByRollback"
     KEPT = "Kept"
+    STAYS = "Stays"
     KEPT_BY_ROLLBACK = "KeptByRollback"
     FIELDS_REMOVED = "FieldsRemoved"
     REMOVED = "Removed"
@@ -43,7 +44,8 @@ class Removal(Schema):
     effect: Effect = Field(
         description="Deleted: its data is deleted. NotAllowed: it would be, so the promotion does not start. Allowed: "
         "spec.deleteData of the release names it, but it is not in what runs. Kept: its data stays in the "
-        "cluster. Removed: it holds no data. With ByRollback: the same, if the release is rolled back. "
+        "cluster. Stays: it is no longer managed, but is not deleted. "
+        "Removed: it holds no data. With ByRollback: the same, if the release is rolled back. "
         "FieldsRemoved: the object stays, without the fields in detail, which others have added."
     )
     detail: Annotated[str, Field(max_length=MAX_DETAIL)] | None = Field(
@@ -58,6 +60,14 @@ class Removal(Schema):
     def __str__(self) -> str:
         name = self.object.replace("/", " ", 1)
         return f"{name} ({self.detail})" if self.detail else name
+
+
+class HookObject(Schema):
+    """An object in the target namespace that Helm has created as a hook."""
+
+    api_version: Annotated[str, Field(max_length=MAX_NAME)] = Field(description="Its API version.")
+    kind: Annotated[str, Field(max_length=MAX_NAME)] = Field(description="Its kind.")
+    name: Annotated[str, Field(max_length=MAX_NAME)] = Field(description="Its name.")
 
 
 class GeneratedKeys(Schema):

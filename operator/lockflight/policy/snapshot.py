@@ -360,6 +360,13 @@ class Snapshot:
     """Before the start: why today's cluster cannot hold the objects of the way back."""
     used_versions: tuple[UsedVersion, ...] = ()
     """The content that has reached UAT under the version of the release. Only the operator knows it."""
+    claimed_objects: PlanProblem | None = None
+    """Before the deployment: why the release cannot take over objects that it asks for."""
+
+    @property
+    def removes_without_namespace(self) -> bool:
+        """Whether it is a removal, and no namespace was found. It only has a plan if that is known not to exist."""
+        return self.promotion.spec.action is Action.REMOVE and self.namespace is None
 
     @property
     def assumptions(self) -> frozenset[str]:

@@ -92,10 +92,12 @@ def test_data_goes_only_if_a_deployment_names_it(obj: Json, name: str, text: str
     assert holds_data(obj)
     assert _removals([obj], []) == [f"NotAllowed {text}"]
     assert _removals([obj], [], allowed=[name]) == [f"Deleted {text}"]
-    assert _removals([obj], [], action=Action.ROLLBACK) == _removals([obj], action=Action.REMOVE) == [f"Kept {text}"]
+    runs_on = ["Stays StatefulSet db (deleting it would delete its volumes)"] if name == "StatefulSet/db" else []
+    kept = [f"Kept {text}", *runs_on]
+    assert _removals([obj], [], action=Action.ROLLBACK) == _removals([obj], action=Action.REMOVE) == kept
     assert _removals([obj], [], live=[]) == []
     assert _removals([obj], [], [obj]) == []
-    assert _removals([_with(obj, annotations=KEEP)], []) == [f"Kept {text}"]
+    assert _removals([_with(obj, annotations=KEEP)], []) == kept
 
 
 def test_what_holds_no_data_is_only_listed() -> None:
@@ -105,7 +107,8 @@ def test_what_holds_no_data_is_only_listed() -> None:
         "Removed Service web",
         "RemovedByRollback Service new",
     ]
-    assert _removals([], [SERVICE]) == _removals([_with(SERVICE, annotations=KEEP)], []) == []
+    assert _removals([], [SERVICE]) == []
+    assert _removals([_with(SERVICE, annotations=KEEP)], []) == ["Stays Service web (helm.sh/resource-policy: keep)"]
 
 
 def test_the_annotation_of_the_live_object_counts_unless_the_operator_has_set_it() -> None:
@@ -196,7 +199,17 @@ def test_a_rollback_that_scales_down_is_announced_and_not_stopped() -> None:
 def test_a_hook_that_exists_is_deleted_before_it_runs_again(hook: Json, *, deletes: bool) -> None:
     expected = ["NotAllowed PersistentVolumeClaim uploads (a hook that Helm deletes)"] if deletes else []
     assert _removals([hook], [hook]) == expected
-    assert _removals([hook], [hook], live=[]) == _removals([hook], []) == []
+    assert _removals([hook], [hook], live=[]) == _removals([hook], [], live=[]) == []
+
+
+def test_a_deployment_names_the_hooks_that_it_leaves_behind() -> None:
+    hooks = [_hook(CLAIM), _hook(SECRET), _hook(_object("Job", "migrate"))]
+    assert _removals(hooks, []) == ["Kept PersistentVolumeClaim uploads", "Stays Secret keys (a hook)"]
+
+
+def test_a_removal_leaves_a_hook_outside_of_its_namespace() -> None:
+    role = _hook(_object("ClusterRole", "migrate"))
+    assert _removals([role], action=Action.REMOVE) == ["Stays ClusterRole migrate (a hook that others may use)"]
 
 
 def test_a_claim_that_becomes_a_hook_stays_only_with_the_engine_and_if_the_hook_lasts() -> None:

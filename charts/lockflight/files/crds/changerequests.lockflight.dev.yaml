@@ -2210,7 +2210,8 @@ spec:
                             description: 'Deleted: its data is deleted. NotAllowed:
                               it would be, so the promotion does not start. Allowed:
                               spec.deleteData of the release names it, but it is not
-                              in what runs. Kept: its data stays in the cluster. Removed:
+                              in what runs. Kept: its data stays in the cluster. Stays:
+                              it is no longer managed, but is not deleted. Removed:
                               it holds no data. With ByRollback: the same, if the
                               release is rolled back. FieldsRemoved: the object stays,
                               without the fields in detail, which others have added.'
@@ -2220,6 +2221,7 @@ spec:
                             - Allowed
                             - DeletedByRollback
                             - Kept
+                            - Stays
                             - KeptByRollback
                             - FieldsRemoved
                             - Removed

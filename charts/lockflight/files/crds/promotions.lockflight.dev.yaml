@@ -882,6 +882,32 @@ spec:
                       description: Name of the Helm release.
                       maxLength: 253
                       type: string
+                    hooksToDelete:
+                      description: 'In a removal: the hooks that are deleted after
+                        Helm has uninstalled the rest.'
+                      items:
+                        description: An object in the target namespace that Helm has
+                          created as a hook.
+                        properties:
+                          apiVersion:
+                            description: Its API version.
+                            maxLength: 384
+                            type: string
+                          kind:
+                            description: Its kind.
+                            maxLength: 384
+                            type: string
+                          name:
+                            description: Its name.
+                            maxLength: 384
+                            type: string
+                        required:
+                        - apiVersion
+                        - kind
+                        - name
+                        type: object
+                      maxItems: 64
+                      type: array
                     kept:
                       description: Fields that its rollback leaves as they are, because
                         Kubernetes does not let them return.
@@ -1687,7 +1713,8 @@ spec:
                           description: 'Deleted: its data is deleted. NotAllowed:
                             it would be, so the promotion does not start. Allowed:
                             spec.deleteData of the release names it, but it is not
-                            in what runs. Kept: its data stays in the cluster. Removed:
+                            in what runs. Kept: its data stays in the cluster. Stays:
+                            it is no longer managed, but is not deleted. Removed:
                             it holds no data. With ByRollback: the same, if the release
                             is rolled back. FieldsRemoved: the object stays, without
                             the fields in detail, which others have added.'
@@ -1697,6 +1724,7 @@ spec:
                           - Allowed
                           - DeletedByRollback
                           - Kept
+                          - Stays
                           - KeptByRollback
                           - FieldsRemoved
                           - Removed
@@ -1717,6 +1745,10 @@ spec:
                     items:
                       description: A Helm release to be removed, as bound by approvals.
                       properties:
+                        gone:
+                          description: 'true: it is no longer installed, so the removal
+                            only records that.'
+                          type: boolean
                         helmRelease:
                           description: Name of the Helm release.
                           maxLength: 253
@@ -2998,6 +3030,32 @@ spec:
                             description: Name of the Helm release.
                             maxLength: 253
                             type: string
+                          hooksToDelete:
+                            description: 'In a removal: the hooks that are deleted
+                              after Helm has uninstalled the rest.'
+                            items:
+                              description: An object in the target namespace that
+                                Helm has created as a hook.
+                              properties:
+                                apiVersion:
+                                  description: Its API version.
+                                  maxLength: 384
+                                  type: string
+                                kind:
+                                  description: Its kind.
+                                  maxLength: 384
+                                  type: string
+                                name:
+                                  description: Its name.
+                                  maxLength: 384
+                                  type: string
+                              required:
+                              - apiVersion
+                              - kind
+                              - name
+                              type: object
+                            maxItems: 64
+                            type: array
                           kept:
                             description: Fields that its rollback leaves as they are,
                               because Kubernetes does not let them return.

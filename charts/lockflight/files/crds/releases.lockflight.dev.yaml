@@ -620,7 +620,8 @@ spec:
               takeOver:
                 description: 'true: the first deployment of each component takes over
                   objects in the target namespace that kubectl, Argo CD, or Flux has
-                  applied. Part of the release digest.'
+                  applied, or that another application has let go. Part of the release
+                  digest.'
                 type: boolean
               train:
                 description: Name of a later release train than the one whose cut-off

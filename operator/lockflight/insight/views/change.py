@@ -353,7 +353,10 @@ def _release(change_diff: ChangeDiff) -> Iterator[Fact]:
     if release.spec.adopts:
         yield Fact("adopted", f"it describes what ran in {release.spec.adopts} before Lockflight, and was not tested")
     elif release.spec.take_over:
-        yield Fact("takes over", "objects that already run, where a component is deployed for the first time")
+        yield Fact(
+            "takes over",
+            "objects that already run or that another application has let go, in each new component",
+        )
     yield Fact("evidence", ", ".join(_describe_evidence(release, change_diff.persons)) or "none")
     counted, exempt = change_diff.counted_evidence, change_diff.needs_no_evidence
     if accepted := [f"in {name}: {text}" for name, text in counted.items() if name not in exempt]:

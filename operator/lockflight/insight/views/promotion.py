@@ -525,7 +525,8 @@ def notes(promotion: Promotion) -> Iterator[str]:
         yield f"deleted, to be created again because of immutable fields: {', '.join(replaced)}"
     removals = status.plan.removals if status.plan is not None else None
     yield from (
-        f"planned: {topic}: {names}" for topic, names in describe_removals(removals, (Effect.DELETED, Effect.KEPT))
+        f"planned: {topic}: {names}"
+        for topic, names in describe_removals(removals, (Effect.DELETED, Effect.KEPT, Effect.STAYS))
     )
     yield from map(describe_replacement, replaced_results(promotion))
     open_ = authorized_step(status.steps) is not None or phase in (Phase.DEPLOYING, Phase.AWAITING_VERIFICATION)

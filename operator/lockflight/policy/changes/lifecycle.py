@@ -397,7 +397,7 @@ def _used(  # noqa: PLR0913
         return ChangeState(ChangePhase.CLOSED, reasons.CLOSED, message, approved=True, outcome=ReviewOutcome.SUCCESSFUL)
     outcome = _describe_outcome(setbacks, remaining)
     covers_until = None if is_over else until
-    cover = _describe_cover(covers_until, zone_name)
+    cover = "" if change.spec.removes else _describe_cover(covers_until, zone_name)
     state = _in_review(change, release, covers_until, outcome + cover, now, persons)
     actual = outcome_of_uses(uses, is_complete=not remaining)
     if state.outcome is ReviewOutcome.SUCCESSFUL and actual is not ReviewOutcome.SUCCESSFUL:

@@ -16,6 +16,7 @@ _TOPICS: Final[Mapping[Effect, str]] = {
     Effect.ALLOWED: "may delete data",
     Effect.DELETED_BY_ROLLBACK: "a rollback deletes data",
     Effect.KEPT: "leaves data behind",
+    Effect.STAYS: "does not delete",
     Effect.KEPT_BY_ROLLBACK: "a rollback leaves data behind",
     Effect.FIELDS_REMOVED: "removes what others have added",
     Effect.REMOVED_BY_ROLLBACK: "a rollback removes",
@@ -47,7 +48,7 @@ def data_losses(
 
 def removal_notes(removals: Collection[Removal] | None) -> Iterator[str]:
     """What neither ``data_losses`` nor the changed objects show, and why a promotion will not start."""
-    harmless = (Effect.FIELDS_REMOVED, Effect.KEPT, Effect.KEPT_BY_ROLLBACK, Effect.REMOVED_BY_ROLLBACK)
+    harmless = (Effect.FIELDS_REMOVED, Effect.KEPT, Effect.STAYS, Effect.KEPT_BY_ROLLBACK, Effect.REMOVED_BY_ROLLBACK)
     if refusal := describe_refusal(removals):
         yield f"The promotion will not start, because {refusal}"
     yield from (f"{topic.capitalize()}: {names}" for topic, names in describe_removals(removals, harmless))

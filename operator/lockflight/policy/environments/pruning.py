@@ -11,14 +11,16 @@ block the rollout, such as an old pod that holds a volume, are left to the deplo
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
+from lockflight.api.address import cluster_of, namespace_in
 from lockflight.api.common import Manifest
 from lockflight.api.deployer import DeployerType
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.live.facts import APPLIED_BY_ANNOTATION, CONTAINERS, pod_specs, ref_of
 from lockflight.policy.live.ownership import SPARED
-from lockflight.policy.plans.hooks import is_hook
+from lockflight.policy.plans.data_objects import claim_templates
+from lockflight.policy.plans.hooks import is_hook, name_of
 from lockflight.policy.plans.removals import is_lasting_hook
-from lockflight.policy.terms.plan import Revision
+from lockflight.policy.terms.plan import Ref, Revision
 from lockflight.policy.terms.status_text import join_names
 from lockflight.policy.tools.objects import annotation, at
 
@@ -44,6 +46,7 @@ _RESTRICTING_KINDS: Final = frozenset(
         "ValidatingWebhookConfiguration",
     }
 )
+_MAX_STAYING: Final = 12
 _VERIFIED_DEPLOYMENTS: Final = 2
 """How far back spared objects are looked for. What old pods still used is left to the next deployment."""
 
@@ -156,6 +159,31 @@ def _references(pod: Manifest) -> Iterator[tuple[str, object]]:
         for variable in container.get("env") or ():
             yield "ConfigMap", at(variable, "valueFrom", "configMapKeyRef", "name")
             yield "Secret", at(variable, "valueFrom", "secretKeyRef", "name")
+
+
+def claims_left_by(objects: Iterable[Manifest], claims: Iterable[Manifest]) -> list[Ref]:
+    """Those of ``claims`` that StatefulSets among ``objects`` have made from their templates."""
+    prefixes = {f"{template}-{name_of(obj)}" for obj in objects for template in claim_templates(obj)}
+    parts = (name_of(claim).rpartition("-") for claim in claims)
+    names = ("".join(each) for each in parts if each[0] in prefixes and each[2].isdigit())
+    return [Ref("v1", "PersistentVolumeClaim", name) for name in names]
+
+
+def describe_staying(refs: Iterable[Ref], target: str, *, is_guarded: bool) -> str:
+    """For the final message of a removal: the objects that are left, and how to delete them; empty without any."""
+    left = sorted(set(refs), key=str)
+    if not left:
+        return ""
+    by_namespace: dict[str, list[str]] = {}
+    for ref in left[:_MAX_STAYING]:
+        kind = ".".join(filter(None, (ref.kind.lower(), ref.api_version.rpartition("/")[0])))
+        by_namespace.setdefault(ref.namespace or namespace_in(target), []).append(f"{kind}/{ref.name}")
+    commands = " && ".join(
+        f"kubectl -n {namespace} delete {' '.join(names)}" for namespace, names in by_namespace.items()
+    )
+    place = f" in cluster {cluster_of(target)}" if cluster_of(target) else ""
+    opening = f"open the guard of {namespace_in(target)} for planned work, and " if is_guarded else ""
+    return f"not deleted: {join_names(map(str, left), _MAX_STAYING)}; to delete that{place}, {opening}run {commands}"
 
 
 def describe_kept(names: Iterable[str]) -> str:

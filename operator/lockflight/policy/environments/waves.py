@@ -7,7 +7,7 @@ nothing is left to do. External steps are not supported, because their results w
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from typing import TypeVar
@@ -235,14 +235,19 @@ def common_plan_digest(waves: Iterable[WaveStatus]) -> str:
     return common_digest({wave.cluster: wave.plan_digest for wave in waves})
 
 
-def without_nothing_to_remove(found: Mapping[str, T]) -> Mapping[str, T]:
-    """The same without clusters in which a removal has nothing to do, unless that is the case in all of them."""
+def without_nothing_to_remove(
+    found: Mapping[str, T], is_gone: Callable[[T], bool] = lambda _: False
+) -> Mapping[str, T]:
+    """The same without clusters in which a removal has nothing to do, unless that is the case in all of them.
+
+    Those in which it only records that the application ``is_gone`` count if there are no others.
+    """
     needed = {
         cluster: each
         for cluster, each in found.items()
         if not isinstance(each, PlanProblem) or each.reason != reasons.NOTHING_TO_REMOVE
     }
-    return needed or found
+    return {cluster: each for cluster, each in needed.items() if not is_gone(each)} or needed or found
 
 
 def planned_waves(snapshots: Mapping[str, Snapshot]) -> tuple[WaveStatus, ...] | PlanProblem | None:
@@ -252,7 +257,9 @@ def planned_waves(snapshots: Mapping[str, Snapshot]) -> tuple[WaveStatus, ...] |
     in all of them. It does not even have to answer.
     """
     known = {cluster: as_recorded(s) for cluster, s in snapshots.items()}
-    plans = without_nothing_to_remove({cluster: s.plan for cluster, s in known.items()})
+    plans = without_nothing_to_remove(
+        {cluster: s.plan for cluster, s in known.items()}, lambda plan: isinstance(plan, Plan) and plan.is_gone
+    )
     for cluster, problem in plans.items():
         if isinstance(problem, PlanProblem):
             return _problem_in(cluster, problem)

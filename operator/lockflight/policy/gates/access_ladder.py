@@ -30,6 +30,8 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     tier, ladder, recheck_at = inputs.effective.spec.tier, inputs.snapshot.ladder, now + RECHECK_INTERVAL
     if HIGHEST_LEVEL[tier] is AccessLevel.ADMIN and not inputs.effective.promotes_from:
         return not_applicable(f"tier {tier} does not limit access, and no environment is upstream")
+    if inputs.snapshot.removes_without_namespace and inputs.snapshot.plan is not None:
+        return not_applicable("the target namespace no longer exists")
     if ladder is None:
         return waiting(reasons.CANNOT_EVALUATE, "access to the target namespace has not been read yet", recheck_at)
     if isinstance(ladder, PlanProblem):

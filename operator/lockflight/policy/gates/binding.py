@@ -35,12 +35,11 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         return waiting(s.plan.reason, s.plan.message, recheck_at)
     if isinstance(s.plan, PlanProblem) and s.plan.reason == reasons.CLUSTER_NOT_LISTED:
         return denied(s.plan.reason, s.plan.message)
-    closed = (
-        _check_place(inputs, target, recheck_at)
-        or _check_absence(inputs, now)
-        or _check_namespace(inputs, target, recheck_at)
-        or _check_permissions(inputs, target, recheck_at)
-    )
+    closed = _check_place(inputs, target, recheck_at) or _check_absence(inputs, now)
+    if not (s.removes_without_namespace and s.plan is not None):
+        closed = (
+            closed or _check_namespace(inputs, target, recheck_at) or _check_permissions(inputs, target, recheck_at)
+        )
     if closed is not None:
         return closed
     if isinstance(s.plan, PlanProblem):
@@ -73,9 +72,8 @@ def _check_namespace(inputs: GateInput, target: str, recheck_at: datetime) -> Ve
             recheck_at,
         )
     if s.namespace.terminating:
-        return waiting(
-            reasons.NAMESPACE_TERMINATING, f"namespace {target} is being deleted: wait, then create it again"
-        )
+        advice = "wait until it is gone" if inputs.removal else "wait, then create it again"
+        return waiting(reasons.NAMESPACE_TERMINATING, f"namespace {target} is being deleted: {advice}")
     required_labels = {
         STACK_LABEL: s.stack,
         ENVIRONMENT_LABEL: inputs.environment.metadata.name,
@@ -214,6 +212,10 @@ def _tests_emergency(inputs: GateInput, now: datetime) -> bool:
 def _check_existing_objects(inputs: GateInput, target: str, recheck_at: datetime) -> Verdict:
     """The last check: data is deleted, and objects are replaced, only where the release allows it."""
     s = inputs.snapshot
+    if isinstance(s.plan, Plan) and s.plan.is_gone:
+        return passed(f"nothing of it is installed in {target} anymore, so the removal only records that")
+    if s.claimed_objects is not None:
+        return waiting(s.claimed_objects.reason, s.claimed_objects.message, recheck_at)
     if isinstance(s.removals, PlanProblem):
         return waiting(s.removals.reason, s.removals.message, recheck_at)
     obstacle = describe_obstacle(s.immutable)

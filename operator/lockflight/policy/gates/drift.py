@@ -5,6 +5,7 @@ from datetime import datetime
 from lockflight.api import reasons
 from lockflight.api.environment_rules import DriftMode
 from lockflight.policy.changes.back_out import back_out
+from lockflight.policy.environments.absence import is_from_before, service_in
 from lockflight.policy.environments.handovers import is_unwatched
 from lockflight.policy.environments.queue import redeploys_current_release
 from lockflight.policy.environments.settings import drift_mode
@@ -20,6 +21,10 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     s, name = inputs.snapshot, inputs.effective.name
     if drift_mode(inputs.effective.spec) is DriftMode.OFF:
         return not_applicable(f"drift detection is off in {name} (spec.drift.mode)")
+    left = service.retirement if (service := service_in(s)) is not None else None
+    if left is not None and not s.revisions and is_from_before(s.promotion.metadata, left.left_at):
+        # The environment may still list what the removal has just uninstalled.
+        return passed("not compared, because it was removed")
     drift = s.drift
     if not isinstance(drift, Drift):
         problem = (

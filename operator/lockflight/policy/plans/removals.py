@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Final
 
+from lockflight.api.address import namespace_in
 from lockflight.api.common import Manifest
 from lockflight.api.promotion import Action
 from lockflight.api.removals import MAX_DELETE_DATA, MAX_DETAIL, MAX_HARMLESS, MAX_NAME, Effect, Removal
@@ -25,7 +26,7 @@ from lockflight.policy.plans.data_objects import (
 )
 from lockflight.policy.plans.definitions import is_definition
 from lockflight.policy.plans.generated import Generated, Keys, secrets_in, values_of
-from lockflight.policy.plans.hooks import is_hook
+from lockflight.policy.plans.hooks import hook_events, is_hook
 from lockflight.policy.terms.plan import Ref
 from lockflight.policy.terms.status_text import join_names
 
@@ -35,6 +36,7 @@ _Identity = tuple[str, str]
 _AUTOSCALERS: Final = ("HorizontalPodAutoscaler", "ScaledObject")
 _MAX_REPLICAS: Final = 100_000
 _DELETE_POLICY: Final = "helm.sh/hook-delete-policy"
+_ASKS_TO_STAY: Final = "helm.sh/resource-policy: keep"
 _BEFORE, _AFTER = "before-hook-creation", "hook-succeeded"
 
 
@@ -70,6 +72,8 @@ class LiveData:
     """The metadata of all claims, if a custom resource is removed."""
     lost: Keys = field(default_factory=dict)
     """The generated values that a deployment replaces, or has no place for."""
+    of_others: Collection[str] = ()
+    """The names of the objects of other Helm releases, if it removes hooks. A hook does not say whose it is."""
 
 
 @dataclass(frozen=True)
@@ -91,7 +95,17 @@ class Transition:
         """The objects for which it depends on the live one whether data is lost."""
         dropped = (obj for obj, _ in self._dropped if _may_hold_data(obj))
         shrinking = (new for _, new in self._staying if deletes_claims(new, "whenScaled"))
-        return (*dropped, *self._recreated_hooks, *shrinking)
+        return (*dropped, *self._recreated_hooks, *shrinking, *self._dropped_hooks)
+
+    @property
+    def removes_hooks(self) -> bool:
+        """Whether it is a removal of a release that has hooks."""
+        return self.action is Action.REMOVE and bool(self._dropped_hooks)
+
+    def hooks_to_delete(self, live: LiveData) -> list[Manifest]:
+        """Those that a removal deletes. Helm leaves all of them."""
+        judged = ((hook, self._of_dropped_hook(hook, live)) for hook in self._dropped_hooks)
+        return [hook for hook, removal in judged if removal is not None and not staying_objects([removal])]
 
     @property
     def drops_custom_resources(self) -> bool:
@@ -101,7 +115,8 @@ class Transition:
     def removals(self, live: LiveData) -> tuple[Removal, ...]:
         """All that it and its rollback remove, the worst first."""
         found = [
-            *(removal for obj, source in self._dropped if (removal := self._of_dropped(obj, source, live))),
+            *(removal for obj, source in self._dropped for removal in self._of_dropped(obj, source, live)),
+            *(removal for hook in self._dropped_hooks if (removal := self._of_dropped_hook(hook, live))),
             *(removal for hook in self._recreated_hooks if (removal := self._of_hook(hook, live))),
             *(removal for old, new in self._staying for removal in self._of_stateful_set(old, new, live)),
             *self._of_generated_keys(live),
@@ -132,6 +147,17 @@ class Transition:
         hooks = (obj for part in self.planned for obj in part.objects if self.has_engine and is_lasting_hook(obj))
         staying = {*self._after, *map(self._identity, hooks)}
         return [each for identity, each in self._before.items() if identity not in staying]
+
+    @cached_property
+    def _dropped_hooks(self) -> Sequence[Manifest]:
+        """All in a removal. Otherwise those that go on running or being used, which a finished Job does not."""
+        others = {*self._before, *(self._identity(obj) for part in self.planned for obj in part.objects)}
+        hooks: dict[_Identity, Manifest] = {}
+        for obj in (obj for source in self.running for obj in source.objects if is_hook(obj)):
+            lasts = is_lasting_hook(obj) and obj.get("kind") not in ("Job", "Pod")
+            if field_of(obj, "metadata", "name") and (lasts or self.action is Action.REMOVE):
+                hooks.setdefault(self._identity(obj), obj)
+        return [hook for identity, hook in hooks.items() if identity not in others]
 
     @cached_property
     def _generated(self) -> Generated:
@@ -182,10 +208,10 @@ class Transition:
             return _removal(name, Effect.KEPT, detail)
         return _removal(name, Effect.DELETED if name in self.allowed else Effect.NOT_ALLOWED, detail)
 
-    def _of_dropped(self, obj: Manifest, source: InPlace, live: LiveData) -> Removal | None:
+    def _of_dropped(self, obj: Manifest, source: InPlace, live: LiveData) -> Iterator[Removal]:
         name, current = object_name(obj, self.target), self._live(obj, live) if _may_hold_data(obj) else obj
         if current is None:
-            return None
+            return
         data, is_named = self._data_in(obj, current, live), name in self.allowed
         # Generated values that move to another Secret, or of which it is not known, stay without closing the gate.
         is_spare_copy = False
@@ -195,13 +221,39 @@ class Transition:
         # Helm reads the annotation from the live object in an upgrade, and from its record when it uninstalls.
         is_kept = all(asks_to_keep) if is_named else any(asks_to_keep) or (source.is_leftover and data is not None)
         if is_kept or (not is_named and (is_spare_copy or (source.by_tool and is_definition(obj)))):
-            return None if data is None else _removal(name, Effect.KEPT, data)
+            found = None if data is None else _removal(name, Effect.KEPT, data)
+            if found is None and asks_to_keep[0 if self.action is Action.REMOVE else 1]:
+                yield _removal(name, Effect.STAYS, _ASKS_TO_STAY)
+        elif data is not None:
+            found = self._deletion(name, data)
+        else:
+            # Others may still write to it, so approvers have to see whatever the release names.
+            gone = _removal(name, Effect.DELETED if is_named else Effect.REMOVED)
+            yield _removal(name, Effect.KEPT, "its volumes") if claim_templates(obj) else gone
+            return
+        if found is not None:
+            yield found
+            if found.effect is Effect.KEPT and claim_templates(obj):
+                yield _removal(name, Effect.STAYS, "deleting it would delete its volumes")
+
+    def _of_dropped_hook(self, hook: Manifest, live: LiveData) -> Removal | None:
+        name, current = object_name(hook, self.target), self._live(hook, live)
+        is_created_now = self.action is Action.REMOVE and any(each.endswith("-delete") for each in hook_events(hook))
+        if current is None and (not is_created_now or is_scratch(hook)):
+            return None
+        data = self._data_in(hook, current or hook, live)
+        if data is None and (generated := self._generated.keys(name)):
+            data = _describe_generated(generated)
         if data is not None:
-            return self._deletion(name, data)
-        if claim_templates(obj):
-            return _removal(name, Effect.KEPT, "its volumes")
-        # Others may still write to it, so approvers have to see whatever the release names.
-        return _removal(name, Effect.DELETED if is_named else Effect.REMOVED)
+            return _removal(name, Effect.STAYS if claim_templates(hook) else Effect.KEPT, data)
+        if self.action is not Action.REMOVE:
+            return _removal(name, Effect.STAYS, "a hook")
+        if _asks_to_keep(hook) or _asks_to_keep(current or hook):
+            return _removal(name, Effect.STAYS, _ASKS_TO_STAY)
+        is_elsewhere = current is not None and field_of(current, "metadata", "namespace") != namespace_in(self.target)
+        if is_elsewhere or ref_of(hook, self.target).namespace or name in live.of_others:
+            return _removal(name, Effect.STAYS, "a hook that others may use")
+        return _removal(name, Effect.KEPT, "its volumes") if claim_templates(hook) else _removal(name, Effect.REMOVED)
 
     def _of_hook(self, hook: Manifest, live: LiveData) -> Removal | None:
         current = self._live(hook, live)
@@ -262,6 +314,15 @@ def worst_first(removals: Iterable[Removal]) -> tuple[Removal, ...]:
     allowed = [each for each in ordered if each.effect is Effect.ALLOWED and each.object not in deleted]
     harmless = [each for each in ordered if not each.deletes_data and each.effect is not Effect.ALLOWED]
     return (*(deleting + allowed)[:MAX_DELETE_DATA], *harmless[:MAX_HARMLESS])
+
+
+def staying_objects(removals: Iterable[Removal]) -> set[str]:
+    """The names of the objects that are not deleted. Of a StatefulSet that is Kept, only the volumes may be left."""
+    return {
+        each.object
+        for each in removals
+        if each.effect is Effect.STAYS or (each.effect is Effect.KEPT and not each.object.startswith("StatefulSet/"))
+    }
 
 
 def owning_stateful_sets(claims: Objects) -> tuple[Ref, ...]:

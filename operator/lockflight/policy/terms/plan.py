@@ -251,6 +251,8 @@ class RemovedHelmRelease:
     version: str = ""
     release_digest: str = ""
     plan: str = ""
+    is_gone: bool = False
+    """Only the status of the environment still has it."""
 
 
 DIGEST_VERSION: Final = 2
@@ -277,6 +279,11 @@ class Plan:
     digest_version: int = DIGEST_VERSION
     hands_over: bool = False
     """Whether ``removes`` keep running."""
+
+    @property
+    def is_gone(self) -> bool:
+        """Whether it is the removal of an application that is no longer installed."""
+        return any(each.is_gone for each in self.removes)
 
     @property
     def helm_releases(self) -> frozenset[str]:

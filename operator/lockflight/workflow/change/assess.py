@@ -52,7 +52,7 @@ from lockflight.policy.plans.difference import (
     running_version,
     whole_changes,
 )
-from lockflight.policy.plans.removals import worst_first
+from lockflight.policy.plans.removals import staying_objects, worst_first
 from lockflight.policy.plans.stand_ins import restore_secrets, scalars
 from lockflight.policy.plans.whole_difference import WholeChange, pack, room_for_plan, shortened
 from lockflight.policy.promotion.change_decision import ACTIVITY_RECHECK_INTERVAL, check_activity
@@ -74,6 +74,7 @@ from lockflight.workflow.gather.claims import own_revisions
 from lockflight.workflow.gather.clusters import problem_with_cluster
 from lockflight.workflow.gather.definitions import live_definitions, running_with_definitions
 from lockflight.workflow.gather.gatherer import secrets_allowed
+from lockflight.workflow.gather.gone import plan_removal
 from lockflight.workflow.gather.live_objects import read_revisions as helm_revisions
 from lockflight.workflow.gather.snapshot import (
     changes_with_debts,
@@ -86,7 +87,7 @@ from lockflight.workflow.plans.generated import find_fates
 from lockflight.workflow.plans.gone_kinds import check_revisions
 from lockflight.workflow.plans.immutable import find_immutable_changes
 from lockflight.workflow.plans.kept_digest import with_kept_digest
-from lockflight.workflow.plans.planning import plan_for, planned_removal, rules_of, with_starting_commit_of
+from lockflight.workflow.plans.planning import plan_for, rules_of, with_starting_commit_of
 from lockflight.workflow.plans.removals import find_removals
 from lockflight.workflow.plans.rendering import redact, render
 from lockflight.workflow.runtime.caches import Planned
@@ -213,7 +214,9 @@ def _combine(
 
     ``recorded``: clusters that do not answer, and in which nothing is left to do. ``removed``: see ``_removed_so_far``.
     """
-    needed = without_nothing_to_remove({c: a for c, a in found.items() if c not in recorded})
+    needed = without_nothing_to_remove(
+        {c: a for c, a in found.items() if c not in recorded}, lambda a: isinstance(a, Assessment) and a.plan.is_gone
+    )
     rows = {cluster: a for cluster, a in needed.items() if isinstance(a, Assessment)}
     if len(rows) < len(needed) or not rows:
         return next(a for a in (needed or found).values() if isinstance(a, PlanProblem))
@@ -267,13 +270,14 @@ async def _assess_target(  # noqa: PLR0913
     namespace, tier = environment.target_namespace(application), environment.spec.tier
     revisions = await read_revisions(deps, release, environment.metadata.name, namespace)
     try:
+        revisions = await _unless_gone(deps, namespace, revisions) if removes else revisions
         if not removes:
             allowed = await secrets_allowed(deps, release, environment, effective)
             planned = await plan_for(deps, stack, release, environment, effective, namespace, secrets=allowed)
         elif isinstance(revisions, PlanProblem):
             planned = revisions
         else:
-            planned = planned_removal(deps, release, environment, effective, revisions, removal)
+            planned = plan_removal(deps, release, environment, effective, revisions, removal, ignored_promotions)
     except PortError as problem:
         return PlanProblem(reasons.CANNOT_EVALUATE, str(problem))
     if isinstance(planned, Planned) and not environment.cluster:
@@ -336,7 +340,7 @@ async def _assess_target(  # noqa: PLR0913
     summary = (
         _removal_summary(planned.plan, removal or UNINSTALL)
         if removes
-        else _summary(deps, release, environment, planned.plan, difference, running_revisions)
+        else _summary(deps, release, environment, planned.plan, _with_staying(difference, removals), running_revisions)
     )
     return Assessment(
         environment=environment.metadata.name,
@@ -356,6 +360,14 @@ async def _assess_target(  # noqa: PLR0913
         replaced=replaced_revisions(environment, application, running_revisions),
         releases=siblings,
     )
+
+
+async def _unless_gone(
+    deps: Deps, namespace: str, revisions: tuple[Revision, ...] | PlanProblem
+) -> tuple[Revision, ...] | PlanProblem:
+    """Helm's storage cannot be read in a namespace that does not exist, and has nothing there. Raises PortError."""
+    is_gone = isinstance(revisions, PlanProblem) and await deps.target.namespace(namespace) is None
+    return () if is_gone else revisions
 
 
 async def _assess_adoption(  # noqa: PLR0913
@@ -445,18 +457,36 @@ async def _compare_with_running(
     )
 
 
+def _with_staying(difference: PlanDifference | str, removals: Sequence[Removal]) -> PlanDifference | str:
+    """The difference for people to read, in which nothing is called removed that stays."""
+    if isinstance(difference, str):
+        return difference
+    staying = staying_objects(removals)
+    objects = (
+        replace(each, action="left behind")
+        if each.action == "removed" and f"{each.kind}/{each.name}" in staying
+        else each
+        for each in difference.objects
+    )
+    return replace(difference, objects=tuple(objects))
+
+
 def _joined(parts: Iterator[str]) -> str:
     return truncate("; ".join(parts), _SUMMARY)
 
 
 def _removal_summary(plan: Plan, options: RemovalOptions) -> Iterator[str]:
-    if plan.hands_over:
+    if plan.is_gone:
+        yield f"nothing is installed in {plan.namespace} anymore, so it deletes nothing, and only records the removal"
+    elif plan.hands_over:
         yield f"hands over what runs in {plan.namespace}: nothing is deleted, and no gate applies to it afterwards"
     elif options.left_in:
         yield f"uninstalls the copy that was left behind in {options.left_in}, with its Helm history"
     else:
         yield "uninstalls what is running, with its Helm history"
-    fate = "keeps running" if plan.hands_over else "removed"
+    if options == UNINSTALL:
+        yield "ends all that waits for the application here, also emergencies and rollbacks"
+    fate = "keeps running" if plan.hands_over else "gone" if plan.is_gone else "removed"
     yield from (f"{r.helm_release}: {fate}, revision {r.revision} of {r.release or r.version}" for r in plan.removes)
 
 
@@ -613,6 +643,8 @@ async def _changed_fields(deps: Deps, assessment: Assessment) -> Sequence[WholeC
             lambda text: redact(text if readable_lines is None else _mask_unknown_lines(readable_lines, text), secrets),
             assessment.plan.namespace,
         )
+        staying = {name.replace("/", " ", 1) for name in staying_objects(assessment.removals)}
+        changes = (each for each in changes if each.how != "Removed" or each.object not in staying)
         return list(changes if fates is None else fates.shown_in(changes))
 
     return await asyncio.to_thread(compared)

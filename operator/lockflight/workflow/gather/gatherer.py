@@ -59,6 +59,7 @@ from lockflight.workflow.gather.artifacts import with_artifact_facts
 from lockflight.workflow.gather.claims import own_revisions
 from lockflight.workflow.gather.clusters import problem_with_cluster
 from lockflight.workflow.gather.definitions import running_with_definitions
+from lockflight.workflow.gather.gone import plan_removal
 from lockflight.workflow.gather.ladder import read_access_ladder
 from lockflight.workflow.gather.passages import current_passages, current_targets
 from lockflight.workflow.gather.related_applications import read_neighbors
@@ -80,9 +81,10 @@ from lockflight.workflow.gather.tools import find_tool_problem
 from lockflight.workflow.plans.gone_kinds import check_way_back
 from lockflight.workflow.plans.immutable import find_immutable_changes
 from lockflight.workflow.plans.kept_digest import with_kept_digest
-from lockflight.workflow.plans.planning import CHART_UNAVAILABLE, plan_for, plan_from_history, planned_removal
+from lockflight.workflow.plans.planning import CHART_UNAVAILABLE, plan_for, plan_from_history
 from lockflight.workflow.plans.removals import find_removals
 from lockflight.workflow.plans.returning_values import find_returning_values
+from lockflight.workflow.plans.taking_over import find_claimed_objects
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, Key
@@ -439,7 +441,8 @@ async def _read_target(deps: Deps, snapshot: Snapshot, *, read_again: bool) -> G
                 raise
             return Gathered(replace(snapshot, plan=PlanProblem(reasons.CLUSTER_NOT_READY, str(lost))))
     snapshot = replace(snapshot, namespace=namespace)
-    if namespace is None or namespace.terminating or namespace.labels.get(STACK_LABEL) != stack:
+    is_bound = namespace is not None and not namespace.terminating and namespace.labels.get(STACK_LABEL) == stack
+    if not (is_bound or snapshot.removes_without_namespace):
         # The namespace does not belong to this stack, so nothing in it is read. Gate Binding reports it.
         return Gathered(snapshot)
     return await _read_bound_target(deps, snapshot, release, environment, effective, read_again=read_again)
@@ -458,7 +461,7 @@ async def _read_bound_target(
     stack, target = snapshot.stack, environment.target_namespace(release.spec.application)
     may, revisions, plan, admission, related, ladder = await asyncio.gather(
         _deployer_may(deps, target),
-        _read_revisions(deps, release, environment.metadata.name, target, fresh=read_again),
+        _read_revisions(deps, snapshot, release, target, fresh=read_again),
         _make_plan(deps, snapshot, release, environment, effective, fresh=read_again),
         _admission_self_test(deps, snapshot, effective, fresh=read_again),
         read_neighbors(deps, snapshot, fresh=read_again),
@@ -489,7 +492,7 @@ async def _read_bound_target(
     drift = await _compare_with_live(deps, snapshot, release, revisions, labels, fresh=read_again)
     snapshot = replace(snapshot, drift=drift)
     if plan is None:
-        plan = planned_removal(deps, release, environment, effective, revisions, snapshot.promotion.spec.removal)
+        plan = plan_removal(deps, release, environment, effective, revisions, snapshot.promotion.spec.removal)
     elif (
         isinstance(plan, PlanProblem) and plan.reason in CHART_UNAVAILABLE and any(rollback_targets(snapshot).values())
     ):
@@ -564,7 +567,8 @@ async def _with_obstacles(
     tool_problem = await find_tool_problem(deps, snapshot, plan)
     action, uid = promotion.spec.action, promotion.metadata.uid
     removals = await find_removals(deps, release, plan, revisions, action, fresh=fresh, own_promotions=(uid,))
-    return replace(snapshot, immutable=immutable, tool_problem=tool_problem, removals=removals)
+    claimed = await find_claimed_objects(deps, release, promotion.spec.environment_ref.name, plan, revisions)
+    return replace(snapshot, immutable=immutable, tool_problem=tool_problem, removals=removals, claimed_objects=claimed)
 
 
 async def _compare_with_live(
@@ -593,9 +597,12 @@ async def _compare_with_live(
 
 
 async def _read_revisions(
-    deps: Deps, release: Release, environment: str, target: str, *, fresh: bool
+    deps: Deps, snapshot: Snapshot, release: Release, target: str, *, fresh: bool
 ) -> tuple[Revision, ...] | PlanProblem:
     """The Helm revisions in ``target`` that belong to the application of the release."""
+    if snapshot.namespace is None:
+        return ()
+    environment = snapshot.promotion.spec.environment_ref.name
     try:
         adopted = deps.store.siblings(release.metadata.namespace, release.spec.application).adopted_helm_releases
         # The store may not contain this release yet.

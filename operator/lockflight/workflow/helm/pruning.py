@@ -51,6 +51,7 @@ from lockflight.workflow.helm.pin import ActionError, Component, Transfer
 from lockflight.workflow.helm.run import PlannedRun, Run, succeeded
 from lockflight.workflow.plans.generated import read_generated
 from lockflight.workflow.plans.removals import read_claims
+from lockflight.workflow.plans.taking_over import find_claims
 
 _Versions = Mapping[Identity, Sequence[Manifest]]
 """The manifests that some revisions have of each object."""
@@ -97,7 +98,7 @@ async def plan_transfer(
 async def _find_taken(
     run: Run, component: Component, objects: Mapping[Identity, Manifest], action: HelmJob | Rollback
 ) -> dict[Ref, str] | HelmResult:
-    """The existing objects that the component gets, with their owners. Those of other applications stay theirs."""
+    """The existing objects that the component gets, with their owners. Other applications keep what they have."""
     name, namespace, own = component.helm_release, namespace_in(run.namespace), own_helm_releases(run)
     deployer = run.effective.spec.deployer if run.effective is not None else None
     helm_checks_owners = isinstance(action, HelmJob) and tool_in(deployer, cluster_of(run.namespace)) is None
@@ -110,8 +111,16 @@ async def _find_taken(
     has_other_owners = not set(owners.values()).issubset(own)
     installed, former = await _installed_and_former(run) if has_other_owners else ((), ())
     taken = dict.fromkeys(await _former_hooks(run, {ref: found[ref] for ref in found.keys() - owners.keys()}), "")
+    if isinstance(action, HelmJob) and run.release is not None:
+        environment = run.promotion.spec.environment_ref.name
+        claims = await find_claims(
+            run.deps, run.release, environment, run.namespace, name, objects.values(), run.revisions
+        )
+        taken |= {each.ref: each.owner for each in claims if each.is_let_go}
     for ref, owner in owners.items():
         live = found[ref]
+        if ref in taken:
+            continue
         if owner in own or owner in former:
             if is_spared(live) or not is_owned_by(live, namespace, name):
                 taken[ref] = owner
@@ -285,6 +294,17 @@ async def uninstall_component(
         with suppress(PortError):
             await edit_metadata(run.deps, run.namespace, [*with_data], lambda *_: metadata_to_hand_over(name))
     return result
+
+
+async def objects_kept_for_data(run: Run, helm_release: str) -> list[Ref]:
+    """Those that uninstalling it leaves for their data, also of earlier revisions."""
+    account, namespace = await _read_account(run, helm_release), namespace_in(run.namespace)
+    own = {key: account.versions[key] for key in account.unsettled if key not in account.holders}
+    return [
+        ref
+        for key, (ref, live) in (await _read_live(run, own)).items()
+        if owner_of(live, namespace) == helm_release and await _holds_data(run, own[key], live, account.generated)
+    ]
 
 
 async def objects_that_stay(run: Run, revision: Revision, refs: Collection[Ref]) -> set[Ref]:

@@ -16,11 +16,12 @@ from lockflight.policy.environments.revisions import revision_for_charts
 from lockflight.policy.environments.targets import obsolete_helm_releases
 from lockflight.policy.live.facts import ref_of
 from lockflight.policy.plans.approved_objects import Objects
-from lockflight.policy.plans.data_objects import KINDS_WITH_DATA, allowed_deletions
+from lockflight.policy.plans.data_objects import KINDS_WITH_DATA, allowed_deletions, object_name
 from lockflight.policy.plans.immutable import revisions_in_place
 from lockflight.policy.plans.removals import InPlace, LiveData, ToApply, Transition, owning_stateful_sets
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Ref, Revision
+from lockflight.policy.tools.handover import revisions_in_effect
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.workflow.plans.generated import find_fates, keys_of_revision
 from lockflight.workflow.runtime.caches import Planned, RemovalCheck
@@ -63,7 +64,8 @@ async def find_removals(  # noqa: PLR0913
         transition = Transition(target, action, running, to_apply, allowed, has_engine=not deps.options.helm_program)
         fates = await find_fates(deps, planned, revisions) if action is Action.DEPLOY else None
         lost = {} if fates is None or has_begun else fates.lost
-        removals = transition.removals(replace(await _read_live(deps, transition), lost=lost))
+        live = await _read_live(deps, transition, {each.helm_release for each in in_place})
+        removals = transition.removals(replace(live, lost=lost))
     except PortError as error:
         message = f"it is not known whether the release deletes data in {target}: {error}"
         return PlanProblem(reasons.CANNOT_EVALUATE, message) if action is Action.DEPLOY else ()
@@ -71,6 +73,24 @@ async def find_removals(  # noqa: PLR0913
     until = now + _CACHE_FOR if depends_on_live else None
     planned.removal_checks[action] = RemovalCheck(in_place, removals, until, has_begun)
     return removals
+
+
+async def read_uninstallation(
+    deps: Deps, release: Release, target: str, in_place: Sequence[Revision], leaving: Collection[str]
+) -> tuple[Transition, LiveData]:
+    """What the plan of a removal is made from, for one of the Helm releases that are ``leaving``. Raises PortError."""
+    transition = Transition(target, Action.REMOVE, await _read_records(deps, release, target, in_place), (), ())
+    return transition, await _read_live(deps, transition, leaving)
+
+
+async def objects_by_helm_release(deps: Deps, target: str, without: Collection[str]) -> dict[str, set[str]]:
+    """The names of the objects and hooks that the other Helm releases in a namespace have. Raises PortError."""
+    revisions, found = await deps.helm.revisions(target, None), defaultdict[str, set[str]](set)
+    for name in {each.helm_release for each in revisions}.difference(without):
+        for revision in revisions_in_effect(revisions, name):
+            recorded = await deps.revision_cache.recorded(deps.helm, target, revision)
+            found[name].update(object_name(obj, target) for obj in (recorded.objects if recorded else ()))
+    return dict(found)
 
 
 def _revisions_to_compare(
@@ -107,13 +127,15 @@ def _to_apply(planned: Planned, revisions: tuple[Revision, ...]) -> list[ToApply
     return [ToApply(planned.approved[c.name].of(n).planned, n > 1, dict(c.generated)) for c, n in numbers]
 
 
-async def _read_live(deps: Deps, transition: Transition) -> LiveData:
+async def _read_live(deps: Deps, transition: Transition, own: Collection[str]) -> LiveData:
     target, by_kind = transition.target, defaultdict[str, dict[Ref, Manifest]](dict)
     for obj in transition.suspects:
         by_kind[str(obj.get("kind"))][ref_of(obj, target)] = obj
     claims, owners = await read_claims(deps, target) if transition.drops_custom_resources else ((), {})
     found = await asyncio.gather(*(_read_kind(deps, target, kind, objects) for kind, objects in by_kind.items()))
-    return LiveData({**owners, **{ref: obj for of_kind in found for ref, obj in of_kind.items()}}, claims)
+    objects = {**owners, **{ref: obj for of_kind in found for ref, obj in of_kind.items()}}
+    others = await objects_by_helm_release(deps, target, own) if transition.removes_hooks else {}
+    return LiveData(objects, claims, of_others=set[str]().union(*others.values()))
 
 
 async def _read_kind(deps: Deps, target: str, kind: str, objects: Mapping[Ref, Manifest]) -> Mapping[Ref, Manifest]:

@@ -245,6 +245,7 @@ def plan_status(plan: Plan) -> PlanStatus:
                 version=r.version or None,
                 release_digest=r.release_digest or None,
                 plan=r.plan or None,
+                gone=r.is_gone or None,
             )
             for r in plan.removes
         ),

@@ -220,7 +220,8 @@ def _verdicts_if_it_starts(deps: Deps, snapshot: Snapshot) -> tuple[NamedVerdict
 
 
 def _target(snapshot: Snapshot) -> tuple[str, str]:
-    namespace = snapshot.namespace.name if snapshot.namespace else ""
+    planned = snapshot.plan.namespace if isinstance(snapshot.plan, Plan) else ""
+    namespace = snapshot.namespace.name if snapshot.namespace else planned
     return namespace, snapshot.release.spec.application if snapshot.release else ""
 
 

@@ -1,0 +1,100 @@
+"""Which objects of other applications a release with ``takeOver`` gets: those that they have let go.
+
+Helm's annotation only says who applied an object last. So Helm's storage decides whether that one still has it.
+"""
+
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+
+from lockflight.api import reasons
+from lockflight.api.address import namespace_in
+from lockflight.api.common import Manifest
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Release
+from lockflight.policy.live.facts import ref_of
+from lockflight.policy.live.ownership import owner_of
+from lockflight.policy.plans.data_objects import field_of
+from lockflight.policy.terms.helm_history import is_complete
+from lockflight.policy.terms.plan import PlanProblem, Ref, Revision
+from lockflight.policy.terms.status_text import join_names
+from lockflight.policy.tools.artifact import is_kept
+from lockflight.policy.tools.outside import runs_once
+from lockflight.ports.errors import PortError, RefusedError
+from lockflight.workflow.plans.removals import objects_by_helm_release
+from lockflight.workflow.runtime.caches import Planned
+from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.runtime.keys import Index
+
+
+@dataclass(frozen=True, slots=True)
+class Claim:
+    """An object that is marked as that of another application's Helm release."""
+
+    ref: Ref
+    owner: str
+    is_let_go: bool
+
+
+async def find_claims(  # noqa: PLR0913
+    deps: Deps,
+    release: Release,
+    environment: str,
+    target: str,
+    helm_release: str,
+    objects: Iterable[Manifest],
+    revisions: Sequence[Revision],
+) -> list[Claim]:
+    """For ``objects`` in the target namespace, in the first deployment of a component. Raises PortError."""
+    if not release.spec.take_over or any(is_complete(each) for each in revisions if each.helm_release == helm_release):
+        return []
+    stack, namespace = release.metadata.namespace, namespace_in(target)
+    own = {"", *release.spec.helm_releases(environment), *(each.helm_release for each in revisions)}
+    marked = {}
+    for ref in (ref_of(obj, target) for obj in objects if not runs_once(obj)):
+        # The deployer reports a kind that it must not touch.
+        with suppress(RefusedError):
+            live = (await deps.target.metadata(target, [ref])).get(ref)
+            if live and field_of(live, "metadata", "namespace") == namespace and owner_of(live, namespace) not in own:
+                marked[ref] = live
+    if not marked:
+        return []
+    installed = await objects_by_helm_release(deps, target, own)
+    former = {
+        name
+        for each in deps.store.siblings(stack, release.spec.application).values()
+        for name in each.spec.helm_releases()
+    }
+    # A back-out would need the object again.
+    executing = deps.store.by_index(Promotion, Index.EXECUTING_IN, stack, environment)
+    busy = {row.helm_release for each in executing for row in each.status.components}
+    claims = []
+    for ref, live in marked.items():
+        owner = owner_of(live, namespace)
+        if owner in installed:
+            is_let_go = f"{ref.kind}/{ref.name}" not in installed[owner]
+        else:
+            # Its records may be in another namespace. Uninstalling leaves only what is marked as kept.
+            is_let_go = owner in former or ("/" not in owner and is_kept(live))
+        claims.append(Claim(ref, owner, is_let_go and owner not in busy))
+    return claims
+
+
+async def find_claimed_objects(
+    deps: Deps, release: Release, environment: str, planned: Planned, revisions: Sequence[Revision]
+) -> PlanProblem | None:
+    """Why the release cannot take over all of its objects yet. Without ``takeOver``, no request is made."""
+    target = planned.plan.namespace
+    for component in (each for each in planned.plan.components if each.name in planned.approved):
+        objects = planned.approved[component.name].of(1).planned
+        try:
+            claims = await find_claims(deps, release, environment, target, component.helm_release, objects, revisions)
+        except PortError as error:
+            return PlanProblem(reasons.CANNOT_EVALUATE, f"it is not known whose objects it takes over: {error}")
+        if held := [f"{each.ref} (Helm release {each.owner})" for each in claims if not each.is_let_go]:
+            return PlanProblem(
+                reasons.CLAIMED_BY_OTHER_APPLICATION,
+                f"another application still has {join_names(held, 5)}: deploy a release of that one that marks it with "
+                "helm.sh/resource-policy: keep, and then one without it",
+            )
+    return None
