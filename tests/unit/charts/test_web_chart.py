@@ -32,7 +32,9 @@ def test_calendar_links_need_a_key_and_a_question_about_rights() -> None:
     environment = {row["name"]: row["value"] for row in pod["containers"][0]["env"]}
     assert environment["LOCKFLIGHT_WEB_CALENDAR_KEY_FILE"] == "/etc/lockflight/calendar/key"
     assert environment["LOCKFLIGHT_WEB_CALENDAR_REVOKED"] == '["0123456789ab"]'
-    assert [volume["secret"]["secretName"] for volume in pod["volumes"]] == ["calendar-key"]
+    scratch, *secrets = pod["volumes"]
+    assert scratch == {"name": "tmp", "emptyDir": {"sizeLimit": "2Gi"}}
+    assert [volume["secret"]["secretName"] for volume in secrets] == ["calendar-key"]
 
 
 def test_the_pages_run_without_rights_on_the_node() -> None:
