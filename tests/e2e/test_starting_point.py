@@ -39,7 +39,7 @@ def _with_extras(chart):
 
 @pytest.mark.parametrize("deployer", ["helm", "helm without server-side apply", "argocd-controller"])
 def test_it_keeps_its_pods_and_returns_with_its_secrets(stack, deployer):
-    rules = {"autoPromote": False, "drift": {"mode": "Detect"}}
+    rules = {"autoPromote": False, "drift": {"mode": "Detect", "ignore": ["/spec/minReadySeconds"]}}
     stack.install([{"name": "integration", "tier": "Integration", "spec": rules}])
     namespace, name = f"{stack.name}-integration", f"{stack.name}-app"
     for version in ("1.0.0", "1.1.0"):
@@ -50,6 +50,8 @@ def test_it_keeps_its_pods_and_returns_with_its_secrets(stack, deployer):
     else:
         objects = stack.helm("template", *arguments, "--skip-tests")
         stack.kubectl("apply", "--field-manager", deployer, "-f", "-", stdin=objects, namespace=namespace)
+        patch = ("--field-manager", deployer, "-p", '{"spec": {"minReadySeconds": 1}}')
+        stack.kubectl("patch", "deployment", "worker", *patch, namespace=namespace)
 
     def state():
         password = base64.b64decode(stack.get("secret", "login", namespace)["data"]["password"])
@@ -72,6 +74,7 @@ def test_it_keeps_its_pods_and_returns_with_its_secrets(stack, deployer):
 
     stack.wait_for_phase(stack.promote(stack.release("1.1.0", values={"password": "new"}), "integration"), "Succeeded")
     assert "env" not in state()[1]["spec"]["containers"][0]
+    assert ("minReadySeconds" in stack.get("deployment", "worker", namespace)["spec"]) == ("helm" not in deployer)
 
     stack.wait_for_phase(stack.promote("adopted", "integration", name="back", action="Rollback"), "Succeeded")
     assert state() == before

@@ -4,7 +4,8 @@ from typing import Any
 
 import pytest
 
-from lockflight.policy.live.ownership import metadata_to_take_over
+from lockflight.policy.live.ownership import keeping_ignored_fields, metadata_to_take_over
+from lockflight.policy.terms.digests import IgnoredFields
 
 
 def _live(**metadata: Any) -> dict[str, Any]:
@@ -37,3 +38,23 @@ def test_only_the_fields_of_earlier_manifests_change_their_owner() -> None:
         "metallb": ["f:ip"],
         "helm": ["f:ports", "f:type"],
     }
+
+
+def test_a_takeover_keeps_ignored_fields_that_the_release_lacks_unless_they_decide_what_runs() -> None:
+    web, proxy = {"name": "web", "args": ["-v"], "resources": {"limits": {}}}, {"name": "proxy", "image": "proxy"}
+    owned = {
+        f'k:{{"name":"{each["name"]}"}}': {f"f:{field}": {} for field in each}
+        for each in (web, proxy | {"resources": 1})
+    }
+    fields = {"f:spec": {"f:replicas": {}, "f:paused": {}, "f:containers": owned}}
+    live = _live(managedFields=[{"manager": "kustomize-controller", "operation": "Apply", "fieldsV1": fields}])
+    live["spec"] = {"replicas": 3, "paused": True, "containers": [web, proxy | {"resources": {}}]}
+    ignored = IgnoredFields(["/spec/replicas", "/spec/containers/*/resources", "/spec/containers/*/args"])
+    desired = {"spec": {"containers": [{"name": "web"}]}}
+
+    edit = keeping_ignored_fields(metadata_to_take_over(live, "shop", "web"), desired, live, ignored)
+
+    assert edit is not None
+    helm, kept = (each["fieldsV1"]["f:spec"] for each in edit["managedFields"])
+    assert kept == {"f:replicas": {}, "f:containers": {'k:{"name":"web"}': {"f:resources": {}}}}
+    assert list(helm) == ["f:paused", "f:containers"]

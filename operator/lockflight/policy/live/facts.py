@@ -3,7 +3,7 @@
 import copy
 import json
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from decimal import Decimal
 from typing import Any, Final
@@ -163,6 +163,8 @@ APPLIED_BY_ANNOTATION: Final = f"{GROUP}/deployer"
 AUTOSCALER: Final = "kube-controller-manager"
 _HANDOVER: Final = "lockflight-autoscaled"
 """Holds the number of replicas until the autoscaler changes it: see tools/helm-engine/replicas.go."""
+_KEEPER: Final = "lockflight-ignored"
+"""Holds the fields in ``drift.ignore`` that the deployer before Lockflight has set."""
 _AUTOSCALERS: Final = (AUTOSCALER, "k3s", "keda")
 _CONTROLLERS: Final = (AUTOSCALER, "cloud-controller-manager", "kube-scheduler", "kubelet")
 FLAGGER: Final = "flagger"
@@ -290,6 +292,35 @@ def hand_over_to_helm(live: Mapping[str, Any], managers: Collection[str]) -> Seq
         if entry is not own and entry.get("manager") in managers and not entry.get("subresource"):
             _merge(own, "fieldsV1", entry.pop("fieldsV1", {}))
     return [entry for entry in entries if entry.get("fieldsV1")]
+
+
+def keep_from_deployer(
+    desired: Mapping[str, Any], live: Mapping[str, Any], is_kept: Callable[[Path, Any], bool]
+) -> Sequence[Mapping[str, Any]]:
+    """The managedFields of the object, in which its deployer has given up those fields that its manifest lacks and
+    that ``is_kept`` names. Its next apply would remove them.
+    """
+    entries, own = _entries_with_helm(live)
+    kept = next((entry for entry in entries if entry.get("manager") == _KEEPER), None)
+    if kept is None:
+        entries.append(kept := {**own, "manager": _KEEPER, "operation": "Update", "fieldsV1": {}})
+    for keys in list(_kept(own["fieldsV1"], desired, live, (), is_kept)):
+        _insert_branch(kept["fieldsV1"], keys, _remove_branch(own["fieldsV1"], keys))
+    return [entry for entry in entries if entry.get("fieldsV1")]
+
+
+def _kept(
+    fields: Mapping[str, Any], desired: Any, live: Any, path: Path, is_kept: Callable[[Path, Any], bool]
+) -> Iterator[tuple[str, ...]]:
+    """Their keys of FieldsV1. An item of a list that the manifest lacks stays whole, or not at all."""
+    for key, children in fields.items():
+        if (child := _place(key, live)) is None:
+            continue
+        in_manifest = _in_manifest(key, desired)
+        if in_manifest is None and is_kept((*path, child), live[child]):
+            yield (key,)
+        elif in_manifest is not None or isinstance(child, str):
+            yield from ((key, *keys) for keys in _kept(children, in_manifest, live[child], (*path, child), is_kept))
 
 
 def _entries_with_helm(live: Mapping[str, Any]) -> tuple[list[dict[str, Any]], dict[str, Any]]:

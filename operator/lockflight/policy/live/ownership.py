@@ -5,7 +5,9 @@ from datetime import datetime
 from typing import Any, Final
 
 from lockflight.api.common import GROUP
-from lockflight.policy.live.facts import HELM, hand_over_to_helm
+from lockflight.policy.live.facts import HELM, Path, hand_over_to_helm, keep_from_deployer
+from lockflight.policy.live.ignored import ABSENT, changes_what_runs, is_ignored
+from lockflight.policy.terms.digests import IgnoredFields
 
 SPARED: Final = f"{GROUP}/spared"
 """On an object that only Lockflight may delete: the other annotations that were added for that."""
@@ -45,6 +47,22 @@ def metadata_to_take_over(live: Mapping[str, Any], namespace: str, helm_release:
     ):
         return None
     return {"labels": {_MANAGED_BY: "Helm"}, "annotations": owner, "managedFields": hand_over_to_helm(live, _APPLIERS)}
+
+
+def keeping_ignored_fields(
+    edit: Mapping[str, Any] | None, desired: Mapping[str, Any], live: Mapping[str, Any], ignored: IgnoredFields
+) -> Mapping[str, Any] | None:
+    """An ``edit`` that gives Helm the old deployer's fields, except for those in ``drift.ignore`` that are not
+    ``desired``.
+    """
+    if edit is None:
+        return None
+
+    def is_kept(path: Path, value: Any) -> bool:
+        return is_ignored((path, ABSENT, value), ignored) and not changes_what_runs((path, ABSENT, value))
+
+    taken = {**live, "metadata": {**live["metadata"], "managedFields": edit["managedFields"]}}
+    return {**edit, "managedFields": keep_from_deployer(desired, taken, is_kept)}
 
 
 def owner_of(live: Mapping[str, Any], namespace: str) -> str:

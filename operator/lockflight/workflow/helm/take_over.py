@@ -3,10 +3,13 @@
 from collections.abc import Sequence
 
 from lockflight.api.address import namespace_in
+from lockflight.api.common import Manifest
+from lockflight.policy.environments.settings import drift_ignored_fields
 from lockflight.policy.live.facts import is_temporary, ref_of
-from lockflight.policy.live.ownership import created_before, metadata_to_take_over
+from lockflight.policy.live.ownership import created_before, keeping_ignored_fields, metadata_to_take_over
+from lockflight.policy.terms.digests import IgnoredFields
 from lockflight.policy.terms.helm_history import is_complete
-from lockflight.policy.terms.plan import Revision
+from lockflight.policy.terms.plan import Ref, Revision
 from lockflight.policy.terms.status_text import join_names
 from lockflight.ports.helm import HelmJob
 from lockflight.workflow.helm.live_metadata import edit_metadata
@@ -22,11 +25,14 @@ async def take_over_objects(run: PlannedRun, job: HelmJob) -> None:
     history = (revision for revision in run.revisions if revision.helm_release == job.helm_release)
     if not run.release.spec.take_over or any(map(is_complete, history)):
         return
-    refs = [ref_of(obj, run.namespace) for obj in job.approved.planned if not is_temporary(obj)]
-    namespace = namespace_in(run.namespace)
-    await edit_metadata(
-        run.deps, run.namespace, refs, lambda _, live: metadata_to_take_over(live, namespace, job.helm_release)
-    )
+    planned = {ref_of(obj, run.namespace): obj for obj in job.approved.planned if not is_temporary(obj)}
+    pointers = drift_ignored_fields(run.effective.spec)
+
+    def edit(ref: Ref, live: Manifest) -> Manifest | None:
+        taken = metadata_to_take_over(live, namespace_in(run.namespace), job.helm_release)
+        return keeping_ignored_fields(taken, planned[ref], live, IgnoredFields(pointers))
+
+    await edit_metadata(run.deps, run.namespace, tuple(planned), edit, whole=bool(pointers))
 
 
 async def why_not_uninstall(run: Run, revisions: Sequence[Revision]) -> str | None:

@@ -2,10 +2,14 @@
 
 from datetime import datetime
 
+from lockflight.api.common import Manifest
 from lockflight.api.promotion import ComponentStatus, Phase
 from lockflight.policy.environments.revisions import newest_revision, next_revision
+from lockflight.policy.environments.settings import drift_ignored_fields
 from lockflight.policy.environments.starting_point import refuse_adoption
-from lockflight.policy.terms.plan import HelmStatus, PlanProblem, helm_labels
+from lockflight.policy.live.ownership import keeping_ignored_fields
+from lockflight.policy.terms.digests import IgnoredFields
+from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Ref, helm_labels
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.tools import NewRevision
 from lockflight.workflow.audit import trail
@@ -81,7 +85,12 @@ def _is_recorded(run: Run, component: ComponentStatus) -> bool:
 
 async def _add_revision(run: PlannedRun, component: AdoptedComponent, number: int) -> None:
     release, promotion = run.release, run.promotion.metadata
-    await edit_metadata(run.deps, run.namespace, tuple(component.lasting), lambda _, live: component.metadata_for(live))
+    lasting, pointers = component.lasting, drift_ignored_fields(run.effective.spec)
+
+    def edit(ref: Ref, live: Manifest) -> Manifest | None:
+        return keeping_ignored_fields(component.metadata_for(live), lasting[ref], live, IgnoredFields(pointers))
+
+    await edit_metadata(run.deps, run.namespace, tuple(lasting), edit, whole=bool(pointers))
     revision = NewRevision(
         helm_release=component.helm_release,
         revision=number,
