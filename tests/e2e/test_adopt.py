@@ -24,7 +24,7 @@ def test_an_existing_helm_release_is_adopted_and_later_removed(stack: Stack) -> 
 
     charts = place.rsplit("/", 1)[0]
     options = ("--env", "integration", "--tier", "Integration", "--application", stack.name, "--charts", charts)
-    drafted = stack.lockflight("adopt", target, *options, person="admin")
+    drafted = stack.lockflight("adopt", target, *options, "--plain-http", person="admin")
     assert drafted.returncode == 0, drafted.stderr
     drafts = {obj["kind"]: obj for obj in yaml.safe_load_all(drafted.stdout) if obj}
     release = drafts["Release"]["metadata"]["name"]

@@ -3,6 +3,7 @@
 import json
 import re
 import shlex
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -12,7 +13,7 @@ import yaml
 
 from lockflight.assets import asset
 from lockflight.devcluster.deployers import DeployerTool
-from tests.e2e.stack import IMAGE, Stack, eventually
+from tests.e2e.stack import EVIDENCE, IMAGE, Stack, eventually
 from tests.gitops_tools.adoption import approve_change, run_command, steps_in
 from tests.gitops_tools.repository import GitServer, Repository
 
@@ -53,7 +54,7 @@ class Legacy:
     def kind(self) -> str:
         return "application" if self.tool.name == "argocd" else "kustomization"
 
-    def deploy(self) -> None:
+    def deploy(self, more: Mapping[str, str] | None = None) -> None:
         chart = asset("charts/sample-app")
         files = {f"chart/{file.relative_to(chart)}": file.read_text() for file in chart.rglob("*") if file.is_file()}
         kustomization = {
@@ -73,7 +74,7 @@ class Legacy:
             "apps/child.yaml": yaml.safe_dump(child),
             "apps/other.yaml": yaml.safe_dump(self._object("v1", "ConfigMap", f"{self.stack.name}-other")),
         }
-        self.repository.commit(files)
+        self.repository.commit({**files, **(more or {})})
         self.kubectl("apply", "-f", "-", stdin=yaml.safe_dump_all(parent))
         expected = 3 if self.tool.name == "argocd" else 2
         eventually(lambda: len(self.pods()) == expected and self._is_applied(), "the tool to deploy from Git")
@@ -208,6 +209,60 @@ def test_the_old_deployer_is_resumed_as_printed(stack: Stack, tool: DeployerTool
 
     stack.kubectl("delete", "deployment", "web", namespace=legacy.target)
     eventually(lambda: "Deployment web" in legacy.objects(), "the tool to deploy again")
+
+
+MIGRATION = f"""
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: migrate
+  annotations:
+    argocd.argoproj.io/hook: PreSync
+    argocd.argoproj.io/hook-delete-policy: HookSucceeded
+spec:
+  template:
+    spec: {{restartPolicy: Never, containers: [{{name: migrate, image: "{IMAGE}"}}]}}
+"""
+
+
+@pytest.mark.parametrize("site", ["argocd"], indirect=True)
+@pytest.mark.parametrize("deployer", ["argocd", "helm"])
+def test_a_migration_stays_a_hook(stack: Stack, tool: DeployerTool, git: GitServer, deployer: str) -> None:
+    legacy = Legacy(stack, tool, git.repository(stack.name, stack.folder / "work"))
+    legacy.deploy({"chart/templates/migrate.yaml": MIGRATION})
+    pods, registry, migration = legacy.pods(), f"oci://{stack.cluster.registry}/{stack.name}", MIGRATION
+    command = (
+        *("adopt", tool.namespace, f"--from=application/{stack.name}", "--env=integration", "--tier=Integration"),
+        *(f"--push={registry}", "--plain-http", "--group-prefix=", f"--output-dir={stack.folder / 'adopted'}"),
+        "--deployer=helm" if deployer == "helm" else f"--repository={registry}/deployments",
+    )
+    if deployer == "helm":
+        refusal = " ".join(stack.lockflight(*command, person="admin").stderr.split())
+        assert "only Argo CD runs Job migrate as a hook" in refusal
+        advised = "".join(f"    {each}\n" for each in re.findall(r'helm\.sh/hook\S* "[^"]*"', refusal))
+        migration = MIGRATION.replace("  annotations:\n", f"  annotations:\n{advised}")
+        revision = legacy.repository.commit({"chart/templates/migrate.yaml": migration})
+        legacy.kubectl("annotate", "application", stack.name, "argocd.argoproj.io/refresh=normal")
+        synced = ("get", "application", stack.name, "-o", "jsonpath={.status.sync.revisions}")
+        eventually(lambda: revision in legacy.kubectl(*synced), "Git to be read")
+    drafted = stack.lockflight(*command, person="admin")
+    assert drafted.returncode == 0, drafted.stderr
+    for text, commands in steps_in(drafted.stdout):
+        if "BY HAND" in text:
+            legacy.remove_from_git()
+        for each in commands if "if it is still there" not in text or legacy.is_still_there() else ():
+            run_command(stack, *each)
+    assert legacy.pods() == pods
+
+    spec = yaml.safe_load((stack.folder / "adopted/release.yaml").read_text())["spec"]
+    del spec["adopts"]
+    spec["components"][1]["values"]["replicas"] = 3
+    evidence = [{"type": kind, "result": "Passed"} for kind in EVIDENCE]
+    stack.create("Release", "next", spec | {"version": "2.0.0", "evidence": evidence})
+    stack.wait_for_phase(stack.promote("next", "integration"), "Succeeded")
+    assert "name: migrate" in stack.helm("get", "hooks", stack.name, "-n", legacy.target)
+    assert "migrate" in stack.kubectl("get", "events", "--field-selector=reason=Completed", namespace=legacy.target)
+    assert stack.objects("job", namespace=legacy.target) == []
 
 
 HELM_RELEASES = """

@@ -9,7 +9,7 @@ import pytest
 
 from tests.pasts import actions
 from tests.pasts.people import AsYaml, RefusedError
-from tests.pasts.service import ENVIRONMENTS, Deployed, Service, database_of, image_of
+from tests.pasts.service import ENVIRONMENTS, Deployed, Service, image_of
 from tests.workflow.test_clusters import connect
 
 _NEED_A_DEPLOYMENT = (
@@ -83,7 +83,7 @@ async def adopted(people):
     service = people.service
     service.helm_release, version = "pay", service.next_minor()
     for environment in ENVIRONMENTS:
-        values = {"image": image_of(version), "database": database_of(environment)}
+        values = {"image": image_of(version), **service.values_in(environment)}
         await service.install_by_hand(service.target(environment), "pay", values)
         component = {"name": "app", "releaseName": "pay", "chart": service.chart(), "values": values}
         release = f"payments-{version}-adopted-{environment}"
@@ -96,6 +96,16 @@ async def adopted(people):
     await actions.lead_time(service)
     await actions.has_succeeded(people)
     service.runs = Deployed(release, version, service.production())
+
+
+@past(refuses=PASTS["adopted"].refuses)
+async def adopted_with_reused_defaults(people):
+    """Its pipeline has kept the replicas of an earlier chart, so the drafted values have them."""
+    service = people.service
+    service.reused = {"replicaCount": 3}
+    for environment in ENVIRONMENTS:
+        await service.install_by_hand(service.target(environment), "pay", service.reused)
+    await adopted(people)
 
 
 @past("adopted")

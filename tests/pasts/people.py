@@ -3,7 +3,7 @@
 import json
 from dataclasses import dataclass
 
-from tests.pasts.service import ENVIRONMENTS, Service, database_of, image_of
+from tests.pasts.service import ENVIRONMENTS, Service, image_of
 from tests.workflow.bank import EVIDENCE, IMPACT
 from tests.workflow.reader import HOLDERS, recommended_in
 
@@ -86,7 +86,7 @@ class ByCommand(People):
         service = self.service
         values = f"--values {self._file('values', image=image_of(version))}"
         for name in ENVIRONMENTS:
-            values += f" --env-values {name}={self._file(name, database=database_of(name))}"
+            values += f" --env-values {name}={self._file(name, **service.values_in(name))}"
         includes = "".join(f" --includes {each}" for each in service.hotfixes)
         return await self._create(version, f"--chart oci://registry.example/app:1.0.0 {values}{includes}")
 
@@ -185,7 +185,7 @@ class AsYaml(People):
             application=service.application,
             source={"branch": "main", "tag": f"v{version}"},
             components=[component],
-            environments={each: {"values": {"database": database_of(each)}} for each in ENVIRONMENTS},
+            environments={each: {"values": service.values_in(each)} for each in ENVIRONMENTS},
             evidence=[{"type": kind, "result": "Passed"} for kind in EVIDENCE],
             includes=[] if "basedOn" in spec else service.hotfixes,
             **spec,

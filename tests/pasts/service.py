@@ -85,6 +85,8 @@ class Service(Company):
         self.ran_before: Deployed | None = None
         """Where a rollback has to lead."""
         self.hotfixes: list[str] = []
+        self.reused: dict[str, Any] = {}
+        """Values that it has in every environment since its adoption."""
         self._versions: list[str] = []
         self._applied_by_tool: dict[str, list[dict[str, Any]]] = {}
         self._scaled_at: dict[str, int] = {}
@@ -97,6 +99,9 @@ class Service(Company):
 
     def use_tools(self) -> None:
         self.process.deps.tools = self.tools = PinnedTools(self.helm, self.faults.around, self._apply)
+
+    def values_in(self, environment: str) -> dict[str, Any]:
+        return {"database": database_of(environment), **self.reused}
 
     def next_minor(self) -> str:
         return self._unused(f"1.{number}.0" for number in count())

@@ -10,6 +10,7 @@ SAMPLE = (
     ("new", "train", "command"),
     ("installed", "new_values", "command"),
     ("adopted", "emergency", "command"),
+    ("adopted_with_reused_defaults", "hotfix", "command"),
     ("adopted_and_hotfixed", "hotfix", "command"),
     ("patched", "rollback", "command"),
     ("hotfixed", "config_release", "command"),

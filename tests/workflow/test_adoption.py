@@ -179,6 +179,7 @@ def _header(user, password):
     [
         (f"[db]\npassword={WITHHELD}\ntls=on", "[db]\npassword=hunter2\ntls=on", True),
         (f"[db]\npassword={WITHHELD}\ntls=on", "[db]\npassword=hunter2\ntls=off", False),
+        ("set -e\nexit 0\n", "set -e\nexit 0", True),
         *((_header(user, WITHHELD), _header(user, "hunter2"), True) for user in ("a", "ab", "abc")),
     ],
 )
@@ -205,3 +206,15 @@ def test_a_release_may_lack_only_the_hooks_that_never_run_again(events, is_equal
     difference = difference_from_record([ApprovedObjects(rendered, rendered)], recorded, TARGET, 1)
 
     assert (difference is None) == is_equal
+
+
+@pytest.mark.parametrize("is_autoscaled", [False, True])
+def test_only_an_autoscaler_accounts_for_other_replicas(is_autoscaled):
+    scaler = {"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler", "metadata": {"name": "app"}}
+    workload = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "app"}}
+    rendered, recorded = ([workload | {"spec": {"replicas": n}}, *[scaler] * is_autoscaled] for n in (2, 1))
+
+    difference = difference_from_record([ApprovedObjects(rendered, rendered)], recorded, TARGET, 2)
+
+    expected = "Deployment app differs in spec.replicas: the chart renders 2, but 1 runs"
+    assert difference == (None if is_autoscaled else expected)

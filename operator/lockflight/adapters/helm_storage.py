@@ -350,6 +350,7 @@ def _recorded(text: str, uid: str) -> Recorded:
         contents_before_removal=_contents(release, uid, before_removal) if before_removal != as_deployed else "",
         idle_hooks=tuple(obj for obj in objects if obj in idle_objects),
         uncertain_hooks=(*uncertain.objects, *uncertain.hooks),
+        description=str((release.get("info") or {}).get("description") or ""),
     )
 
 

@@ -194,7 +194,8 @@ def adopt(
         if len(sources) > 1:
             msg = "for one application, give either one --charts (an OCI registry) or one --repo (a chart repository)"
             raise click.UsageError(msg)
-        adopt_namespace(app, SingleOptions(**shared, source=next(iter(sources), None), only=only))
+        source = next(iter(sources), None)
+        adopt_namespace(app, SingleOptions(**shared, source=source, only=only, helm=helm, plain_http=plain_http))
         return
     _refuse(["charts", "repo", "only"], "is for Helm releases: leave it out with --from")
     options = Options(

@@ -69,10 +69,12 @@ class LocalChart:
                 return (*installed, *_objects(_run(attempt, text)))
         return installed
 
-    def manifest(self, release: str, namespace: str, values: Mapping[str, Any], *, is_upgrade: bool) -> Objects:
-        """What Helm would record, without hooks. Raises click.ClickException."""
+    def manifest(
+        self, release: str, namespace: str, values: Mapping[str, Any], *, is_upgrade: bool, hooks: bool = False
+    ) -> Objects:
+        """What Helm would record. Raises click.ClickException."""
         command, text = self._template(release, namespace, (), values)
-        return _objects(_run([*command, "--no-hooks", f"--is-upgrade={is_upgrade}"], text))
+        return _objects(_run([*command, f"--no-hooks={not hooks}", f"--is-upgrade={is_upgrade}"], text))
 
     def _template(
         self, release: str, namespace: str, files: Sequence[str], values: Mapping[str, Any]

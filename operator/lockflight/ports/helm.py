@@ -122,6 +122,7 @@ class Recorded:
     """Like ``Revision.stored``, at the time when this was read."""
     contents_before_removal: str = ""
     """What ``contents`` was if a failed removal was the first to run a hook that has other events, too."""
+    description: str = field(default="", compare=False)
 
     def has_contents(self, digest: str) -> bool:
         """Whether the revision is the one for which this digest was stored."""

@@ -10,10 +10,20 @@ import yaml
 
 from lockflight.api.environment import Environment
 from lockflight.api.release import WITHHELD, Release
+from lockflight.cli.adoption.build import Builder
+from lockflight.cli.commands import CliError
 from lockflight.policy.environments.effective import merge_baseline
 from tests.unit.cli.fakes import FakeApi, run
 
 LIST = "secrets?labelSelector=owner%3Dhelm%2Cstatus%3Ddeployed"
+
+
+@pytest.fixture(autouse=True)
+def unreachable_charts(monkeypatch: pytest.MonkeyPatch) -> None:
+    def pull(*_: object) -> None:
+        raise CliError("no access")
+
+    monkeypatch.setattr(Builder, "pull", pull)
 
 
 def stored(name: str, version: str = "1.4.0", config: dict[str, Any] | None = None, **labels: str) -> dict[str, Any]:
@@ -49,6 +59,7 @@ def test_the_drafts_are_valid_objects() -> None:
     assert merge_baseline(environment, None, (environment,)).problems == ()
     assert (made.metadata.name, made.spec.adopts) == ("payments-2.3.1", "production")
     assert "hunter2" not in result.output
+    assert "billing is not compared with its chart, so it may be refused: no access" in result.stderr
 
 
 def test_an_existing_environment_and_release_are_left_alone() -> None:

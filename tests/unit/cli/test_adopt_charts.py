@@ -1,14 +1,18 @@
 """``adopt --from``: charts that Flux has changed on their way. tests/helm_controller has the real controller."""
 
 import tarfile
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
+import yaml
 
 from lockflight.cli.adoption.build import Builder, Built
 from lockflight.cli.adoption.helm_record import HelmRecord
-from lockflight.cli.adoption.origin import Part
+from lockflight.cli.adoption.origin import Parameter, Part
+from lockflight.cli.commands import CliError
 from lockflight.cli.manifests.chart import GeneratedChart
 from tests.unit.charts.helm import HELM
 
@@ -24,6 +28,7 @@ spec:
     metadata: {annotations: {chart: "{{ .Chart.Version }}", key: "{{ .Values.key }}"}}
     spec: {containers: [{name: web}]}
 """
+LABELED = "{apiVersion: v1, kind: Service, metadata: {name: web, labels: {chart: '{{ .Chart.Version }}'}}}"
 
 
 def part(version: str, key: str = "") -> Part:
@@ -35,31 +40,49 @@ def part(version: str, key: str = "") -> Part:
     return Part(name="shop", source=PUBLISHED, helm_release="shop", record=record)
 
 
-def build(source: Part, folder: Path, *, can_push: bool = True) -> Built:
-    files = {"Chart.yaml": "apiVersion: v2\nname: shop\nversion: 1.0.0", "templates/web.yaml": TEMPLATE}
+def build(source: Part, folder: Path, template: str = TEMPLATE, *, can_push: bool = True, **more: Any) -> Built:
+    files = {"Chart.yaml": "apiVersion: v2\nname: shop\nversion: 1.0.0", "templates/web.yaml": template}
     with tarfile.open(folder / "shop.tgz", "w:gz") as archive:
         for name, text in files.items():
             (folder / "file").write_text(text)
             archive.add(folder / "file", f"shop/{name}")
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(Builder, "pull", lambda *_: (folder / "shop.tgz", PUBLISHED))
-        return Builder(folder, helm=str(HELM), can_push=can_push).build(source, "live")
+        return Builder(folder, helm=str(HELM), can_push=can_push, **more).build(source, "live")
 
 
-def test_a_chart_is_only_copied_if_its_pods_have_the_version_that_flux_gave_it(tmp_path: Path) -> None:
+def test_a_chart_is_only_copied_if_its_objects_have_the_version_that_flux_gave_it(tmp_path: Path) -> None:
     published, copied = build(part("1.0.0"), tmp_path), build(part(VERSION), tmp_path)
     assert (published.chart, published.notes) == (PUBLISHED, ())
     assert isinstance(copied.chart, GeneratedChart)
     assert copied.chart.version == VERSION
-    assert "the pods of Deployment web differ" in build(part(VERSION), tmp_path, can_push=False).notes[0]
+    with pytest.raises(CliError, match="add --push"):
+        build(part(VERSION), tmp_path, can_push=False)
+
+
+def test_a_version_in_a_label_counts_although_no_pod_has_it(tmp_path: Path) -> None:
+    record = replace(part(VERSION).record, objects=[yaml.safe_load(LABELED.replace("{{ .Chart.Version }}", VERSION))])
+    assert build(replace(part(VERSION), record=record), tmp_path, LABELED).chart.version == VERSION
+
+
+def test_what_the_operator_would_refuse_is_refused_before_flux_is_paused(tmp_path: Path) -> None:
+    with pytest.raises(CliError, match=r"annotations\.key: the chart renders nothing, but 'other' runs"):
+        build(part("1.0.0", "other"), tmp_path)
+
+
+def test_a_parameter_of_argo_cd_is_printed_as_it_runs(tmp_path: Path) -> None:
+    (live,) = part("1.0.0", "20261230").record.objects
+    source = replace(part("1.0.0"), record=None, values=[Parameter("key", "20261230", False)])
+    assert build(source, tmp_path, read_live=lambda *_: live).values == {"key": "20261230"}
 
 
 def test_patched_objects_become_manifests_unless_they_have_secret_values(tmp_path: Path) -> None:
     patched = replace(part("1.0.0", "patched"), is_post_rendered=True)
-    manifests, chart = build(patched, tmp_path), build(replace(patched, secret_values={"key": "hunter2"}), tmp_path)
+    manifests = build(patched, tmp_path)
     assert (manifests.chart, "patched" in str(manifests.objects)) == (None, True)
     assert manifests.objects[0]["metadata"]["labels"] == {}
-    assert (chart.chart, "lacks these patches" in chart.notes[0]) == (PUBLISHED, True)
+    with pytest.raises(CliError, match="values from a Secret reach other objects"):
+        build(replace(patched, secret_values={"key": "hunter2"}), tmp_path)
 
 
 @pytest.mark.parametrize(
@@ -72,5 +95,5 @@ def test_a_hook_that_patched_objects_would_lose_is_named_before_the_adoption(tmp
         "kind": "Job",
         "metadata": {"name": "db", "annotations": {"helm.sh/hook": events}},
     }
-    (note,) = build(replace(patched, record=replace(patched.record, hooks=[hook])), tmp_path).notes
-    assert ("will be refused" in note and "hooks for a rollback" in note) == is_refused
+    with pytest.raises(CliError, match="hooks for a rollback") if is_refused else nullcontext():
+        build(replace(patched, record=replace(patched.record, hooks=[hook])), tmp_path)

@@ -4,6 +4,7 @@ import base64
 import copy
 import gzip
 import json
+import tarfile
 from pathlib import Path
 from typing import Any
 
@@ -39,6 +40,7 @@ KINDS = {"Deployment": "apps/v1", "ClusterRole": "rbac.authorization.k8s.io/v1",
 
 def rendered(name: str, values: dict[str, Any]) -> list[dict[str, Any]]:
     container = {"name": "web", "image": f"web@{DIGEST}", "env": [{"name": "A", "value": values.get("password", "a")}]}
+    container |= {"ports": [{"containerPort": 53, "protocol": each} for each in ("TCP", "UDP")]}
     spec = {"replicas": values.get("replicas", 1), "paused": False, "template": {"spec": {"containers": [container]}}}
     kinds = {"Deployment": {"spec": spec}, **{kind: {} for kind in values.get("kinds", ())}}
     return [{"apiVersion": KINDS[k], "kind": k, "metadata": {"name": name}, **rest} for k, rest in kinds.items()]
@@ -89,10 +91,11 @@ def api(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Cluster:
     def pull(_: Builder, chart: dict[str, str]) -> tuple[Path, dict[str, str]]:
         if "none" in chart["oci"] or chart["version"] == "9.0.0":
             raise CliError("not found")
-        return Path(chart["version"]), {**chart, "digest": DIGEST}
+        tarfile.open(tmp_path.parent / chart["version"], "w").close()
+        return tmp_path.parent / chart["version"], {**chart, "digest": DIGEST}
 
     def manifest(chart: LocalChart, name: str, _: str, values: dict[str, Any], **__: bool) -> Any:
-        return rendered(name, {"password": "b"} if chart.path == "8.0.0" else values)
+        return rendered(name, {"password": "b"} if chart.path.endswith("8.0.0") else values)
 
     monkeypatch.setattr(Builder, "pull", pull)
     monkeypatch.setattr(LocalChart, "manifest", manifest)
@@ -121,6 +124,7 @@ def test_the_check_names_each_obstacle_and_needs_no_lockflight(api: Cluster, mon
     api.install("prod", "good")
     api.install("prod", "ours", {"lockflight.dev/promotion": "uid"})
     api.install("prod", "edited")["spec"]["template"]["spec"]["containers"][0]["env"] = []
+    api.install("prod", "dns")["spec"]["template"]["spec"]["containers"][0]["ports"].pop()
     api.install("prod", "unpublished", version="9.0.0")
     api.install("prod", "overwritten", version="8.0.0")
     api.install("prod", "add-on", kinds=["ClusterRole"])
@@ -145,6 +149,7 @@ def test_the_check_names_each_obstacle_and_needs_no_lockflight(api: Cluster, mon
     refusals = {
         "failed": "helm -n prod rollback failed 1",
         "edited": "edited outside of Helm",
+        "dns": "helm -n prod get manifest dns | kubectl -n prod apply --server-side",
         "unpublished": "9.0.0 was not found",
         "overwritten": "does not render what runs",
         "add-on": "does not allow clusterroles",

@@ -1,25 +1,27 @@
 """Builds on this machine what the tool builds from a source: with Git, Kustomize, and Helm."""
 
-import gzip
 import hashlib
-import io
 import os
 import re
 import subprocess
-import tarfile
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 from tempfile import mkdtemp
-from typing import IO, Any, Final
+from typing import Any, Final
 
 import click
 
 from lockflight.api.common import Manifest
+from lockflight.cli.adoption.archive import chart_metadata, content_of, file_in_chart, with_version
+from lockflight.cli.adoption.comparison import Comparison
+from lockflight.cli.adoption.fitting import Fit, fitted
 from lockflight.cli.adoption.helm_record import HelmRecord, restarted_workloads
 from lockflight.cli.adoption.origin import Folder, GitPath, Parameter, Part, ValuesFile
 from lockflight.cli.adoption.texts import substitute, with_parameter
+from lockflight.cli.adoption.withheld import Secrecy, text_paths
 from lockflight.cli.commands import CliError
 from lockflight.cli.local_chart import LocalChart
 from lockflight.cli.manifests.chart import TIMESTAMP, GeneratedChart
@@ -27,14 +29,11 @@ from lockflight.cli.manifests.programs import DIGEST_LINE
 from lockflight.cli.manifests.sources import KUSTOMIZATIONS, SUFFIXES, read_objects
 from lockflight.cli.releasespec import merged, read_values, values_from, without_credentials
 from lockflight.cli.yaml_output import dump_documents
-from lockflight.memory import MIB
-from lockflight.memory import files as bounded
 from lockflight.policy.live.facts import is_test_hook
 from lockflight.policy.plans.adoption import is_spent_hook
 from lockflight.policy.plans.approved_objects import identity_of
 from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.plans.manifests import objects_in
-from lockflight.policy.plans.values_file import write_values_file
 from lockflight.policy.plans.yaml import YamlError, read_documents
 from lockflight.policy.terms.status_text import join_names
 from lockflight.policy.tools.objects import annotation, at
@@ -42,6 +41,7 @@ from lockflight.policy.tools.settings.patterns import glob
 
 _SECONDS: Final = 300
 _SUBSTITUTE: Final = "kustomize.toolkit.fluxcd.io/substitute"
+_PATCHES: Final = "spec.postRenderers or spec.commonMetadata"
 _HELM_RELEASE_LABEL: Final = "helm.toolkit.fluxcd.io/"
 
 
@@ -57,6 +57,11 @@ class Built:
     notes: Sequence[str] = ()
     """Where it is not what the source says, or not what runs."""
 
+    def withhold(self, secrecy: Secrecy) -> tuple[dict[str, Any], dict[str, str]]:
+        """The values for the Release, and the secrets among them by path."""
+        secrecy = replace(secrecy, secret=[*secrecy.secret, *text_paths(self.part.secret_values)])
+        return secrecy.withhold(merged([self.values, self.part.secret_values]), self.objects)
+
 
 @dataclass(frozen=True, slots=True)
 class Builder:
@@ -71,6 +76,9 @@ class Builder:
     """Local repositories, which are tried first."""
     can_push: bool = False
     """Whether there is a registry for a chart that stands in for the published one."""
+    secrecy: Secrecy = Secrecy()
+    read_live: Callable[[Manifest, str], Manifest | None] = lambda *_: None
+    """Returns what runs of a manifest in a namespace."""
 
     def build(self, part: Part, namespace: str) -> Built:
         """Build the source as the tool does."""
@@ -121,9 +129,9 @@ class Builder:
         printed = _run(self.helm, "pull", *self._transport, *where, f"--destination={folder}", "--", reference)
         archive = next(folder.iterdir())
         found = DIGEST_LINE.search(printed) if "oci" in chart else None
-        digest = found[1] if found else f"sha256:{hashlib.sha256(_content(archive)).hexdigest()}"
+        digest = found[1] if found else f"sha256:{hashlib.sha256(content_of(archive)).hexdigest()}"
         # The tag of a chart that is named by its digest need not be a version.
-        version = {"version": str(_chart_metadata(archive)["version"])} if "digest" in chart else {}
+        version = {"version": str(chart_metadata(archive)["version"])} if "digest" in chart else {}
         return archive, {**chart, **version, "digest": digest}
 
     def _package(self, folder: Path) -> tuple[Path, GeneratedChart]:
@@ -136,34 +144,64 @@ class Builder:
             os.utime(file, (TIMESTAMP, TIMESTAMP), follow_symlinks=False)
         _run(self.helm, "package", str(folder), f"--destination={packaged}")
         archive = next(packaged.iterdir())
-        metadata = _chart_metadata(archive)
-        return archive, GeneratedChart(metadata["name"], str(metadata["version"]), _content(archive))
+        metadata = chart_metadata(archive)
+        return archive, GeneratedChart(metadata["name"], str(metadata["version"]), content_of(archive))
 
     def _chart(self, part: Part, namespace: str, archive: Path, chart: Mapping[str, str] | GeneratedChart) -> Built:
-        """The chart, or what stands in for it if it would replace the pods that Flux has deployed."""
+        """The chart, or what stands in for it if it does not render what Flux has deployed."""
         built, record = self._render(part, namespace, archive, chart), part.record
         if part.is_post_rendered:
             return self._post_rendered(built, namespace, archive)
-        if record is None or not (restarted := join_names(restarted_workloads(built.objects, record), 5)):
-            return built
-        cause = "the chart renders other pod templates than the deployed ones, as with random values or lookup"
-        if (version := record.chart["version"]) != str(_chart_metadata(archive)["version"]):
-            copy = GeneratedChart(record.chart["name"], version, _with_version(archive, version))
+        if record is None:
+            return self._like_live_objects(built, namespace, archive)
+        version = record.chart["version"]
+        built, problem = self._like_record(built, record, namespace, archive)
+        needs_copy = problem or (self.can_push and restarted_workloads(built.objects, record))
+        if needs_copy and version != str(chart_metadata(archive)["version"]):
+            copy = GeneratedChart(record.chart["name"], version, with_version(archive, version))
             archive = Path(mkdtemp(dir=self.scratch), archive.name)
             archive.write_bytes(copy.archive)
-            again = self._render(part, namespace, archive, copy)
-            if not restarted_workloads(again.objects, record):
-                cause = f"Flux changed the chart's version to {version}, and the pods have that version"
-                if self.can_push:
-                    return replace(again, notes=[f"{cause}: the first release has a copy of the chart with it"])
-                cause += ". To keep them, add --push oci://HOST/PATH"
-        return replace(built, notes=[f"the adoption may be refused, because the pods of {restarted} differ: {cause}"])
+            built, problem = self._like_record(self._render(part, namespace, archive, copy), record, namespace, archive)
+            cause = f"Flux changed the chart's version to {version}, and the objects have that version"
+            if not problem and not self.can_push:
+                problem = f"{cause}: add --push oci://HOST/PATH, for a copy of the chart with it"
+            built = replace(built, notes=[*built.notes, f"{cause}: the first release has a copy of the chart with it"])
+        if problem:
+            msg = f"{part.name} cannot be adopted: {problem}"
+            raise CliError(msg)
+        return built
+
+    def _like_record(self, built: Built, record: HelmRecord, namespace: str, archive: Path) -> tuple[Built, str]:
+        """With the values that render what Helm has recorded, and why the operator would refuse them."""
+        comparison = Comparison(LocalChart(self.helm, str(archive), self.template_options), record, namespace)
+        fit = comparison.fit(merged([built.values, built.part.secret_values]))
+        built = self._with_fit(built, fit, namespace, archive)
+        return built, comparison.problem(fit.values, *built.withhold(self.secrecy))
+
+    def _like_live_objects(self, built: Built, namespace: str, archive: Path) -> Built:
+        """Argo CD keeps no record, but it also renders with Helm 3, and passes parameters with ``--set``."""
+        local, namespace = LocalChart(self.helm, str(archive), self.template_options), namespace or "default"
+        running: list[Manifest] = []
+        for obj in built.objects:
+            with suppress(CliError):
+                running += filter(None, [self.read_live(obj, namespace)])
+        if not running:
+            return built
+        render = partial(local.manifest, built.part.helm_release, namespace, is_upgrade=False, hooks=True)
+        fit = fitted(built.values, render, running, archive)
+        return self._with_fit(built, fit, namespace, archive)
+
+    def _with_fit(self, built: Built, fit: Fit, namespace: str, archive: Path) -> Built:
+        if not fit.notes:
+            return built
+        again = self._render(replace(built.part, values=[fit.values]), namespace, archive, built.chart or {})
+        return replace(again, part=built.part, notes=fit.notes)
 
     def _post_rendered(self, built: Built, namespace: str, archive: Path) -> Built:
         """The patched objects as manifests, because a component's chart is applied as it renders."""
         record = built.part.record
         if record is None:
-            alternative = ""
+            alternative = ", or run this with the permission to get the Secret in which Helm has recorded them"
         elif self._spreads_secrets(built, namespace, archive):
             alternative = ", because values from a Secret reach other objects than Secrets"
         elif not all(is_spent_hook(hook) or is_test_hook(hook) for hook in record.hooks):
@@ -172,16 +210,16 @@ class Builder:
             alternative = ", or add --push oci://HOST/PATH"
         else:
             note = (
-                "spec.postRenderers: the first release has the patched objects as manifests, without the chart's "
+                f"{_PATCHES}: the first release has the patched objects as manifests, without the chart's "
                 "hooks. For later ones, set the same through the chart's values, or patch its output in CI and "
                 "release that with --manifests"
             )
             return Built(built.part, _recorded_manifests(record), notes=[note])
-        note = (
-            "spec.postRenderers: the adoption will be refused, because the chart lacks these patches, "
-            f"and step 1 may not show that. Set the same through the chart's values first{alternative}"
+        msg = (
+            f"{built.part.name} cannot be adopted: the chart lacks the patches in {_PATCHES}. Set the same through "
+            f"the chart's values first, and remove them{alternative}"
         )
-        return replace(built, notes=[note])
+        raise CliError(msg)
 
     def _spreads_secrets(self, built: Built, namespace: str, archive: Path) -> bool:
         """Whether any object but a Secret depends on the secret values."""
@@ -210,9 +248,9 @@ class Builder:
     def _values_in(self, file: ValuesFile, archive: Path) -> Mapping[str, Any]:
         if isinstance(file.place, GitPath):
             name, path = file.place.path, self._checked_out(file.place)
-            content = _content(path) if path.is_file() else None
+            content = content_of(path) if path.is_file() else None
         else:
-            name, content = file.place, _file_in_chart(archive, file.place)
+            name, content = file.place, file_in_chart(archive, file.place)
         if content is None and not file.is_optional:
             msg = f"the values file {name} does not exist"
             raise CliError(msg)
@@ -254,7 +292,7 @@ def _entries(root: Path, folder: Path, selection: Folder) -> Iterator[Path]:
             if is_selected and entry.suffix == ".jsonnet":
                 msg = f"{name} is Jsonnet: run that in CI, and release its output with release create --take-over"
                 raise CliError(msg)
-            if is_selected and entry.suffix in SUFFIXES and b"apiVersion" in _content(entry).replace(b"\0", b""):
+            if is_selected and entry.suffix in SUFFIXES and b"apiVersion" in content_of(entry).replace(b"\0", b""):
                 yield entry
         elif selection.recurse and any((entry / each).is_file() for each in KUSTOMIZATIONS):
             yield entry
@@ -312,41 +350,6 @@ def _altered(value: Any) -> Any:
         case str():
             return f"{'y' if value.startswith('x') else 'x'}{value[::-1]}z"
     return value
-
-
-def _with_version(archive: Path, version: str) -> bytes:
-    """The same archive whenever the command is repeated."""
-    metadata, packed = write_values_file({**_chart_metadata(archive), "version": version}), io.BytesIO()
-    with (
-        tarfile.open(archive) as files,
-        gzip.GzipFile(fileobj=packed, mode="wb", mtime=0) as compressed,
-        tarfile.open(fileobj=compressed, mode="w") as copy,
-    ):
-        for member in files:
-            content = files.extractfile(member) if member.isfile() else None
-            if member.name.partition("/")[2] == "Chart.yaml":
-                content, member.size = io.BytesIO(metadata), len(metadata)
-            copy.addfile(member, content)
-    return packed.getvalue()
-
-
-def _chart_metadata(archive: Path) -> Mapping[str, Any]:
-    return values_from(_file_in_chart(archive, "Chart.yaml") or b"", "Chart.yaml")
-
-
-def _file_in_chart(archive: Path, path: str) -> bytes | None:
-    with tarfile.open(archive) as files:
-        member = next((each for each in files if each.name.partition("/")[2] == os.path.normpath(path)), None)
-        content = files.extractfile(member) if member else None
-        return _content(content, path) if content else None
-
-
-def _content(file: Path | IO[bytes], name: str | None = None) -> bytes:
-    try:
-        return bounded.read(file, 128 * MIB)
-    except OSError as error:
-        msg = f"{name or file}: {error.strerror}"
-        raise CliError(msg) from error
 
 
 def _has_commit(clone: Path, revision: str) -> bool:

@@ -257,7 +257,8 @@ def _draft(reader: Reader, origins: Sequence[Origin], goal: Goal, options: Optio
     registry = options.registry
     with TemporaryDirectory() as scratch:
         settings = (registry.helm, registry.plain_http, reader.template_options, options.clones)
-        draft = draft_components(origins, Builder(Path(scratch), *settings, can_push=bool(registry.url)), goal)
+        builder = Builder(Path(scratch), *settings, can_push=bool(registry.url), secrecy=goal.secrecy)
+        draft = draft_components(origins, builder if goal.cluster else replace(builder, read_live=reader.live), goal)
     if not goal.cluster:
         own = {(each.obj["kind"].lower(), options.namespace, each.obj["metadata"]["name"]) for each in origins}
         with suppress(ForbiddenError):

@@ -15,7 +15,7 @@ from lockflight.api.release import DEFAULT_COMPONENT
 from lockflight.cli.adoption.build import Builder, Built
 from lockflight.cli.adoption.helm_record import leaves
 from lockflight.cli.adoption.origin import Origin, check_adoptable, refusal, title
-from lockflight.cli.adoption.withheld import Secrecy, text_paths
+from lockflight.cli.adoption.withheld import Secrecy
 from lockflight.cli.commands import CliError
 from lockflight.cli.manifests.chart import GeneratedChart, generate_chart
 from lockflight.cli.manifests.checks import releasable
@@ -23,6 +23,7 @@ from lockflight.cli.manifests.sources import SourceObject
 from lockflight.cli.options import ROOT
 from lockflight.cli.releasespec import merged
 from lockflight.policy.live.facts import has_pods
+from lockflight.policy.plans.adoption import lost_hooks
 from lockflight.policy.plans.argo_hooks import argo_phases, as_helm_hook, with_helm_hooks
 from lockflight.policy.plans.cluster_scoped import group_of
 from lockflight.policy.plans.hooks import is_hook, name_of
@@ -108,9 +109,7 @@ def draft_components(origins: Sequence[Origin], builder: Builder, goal: Goal) ->
     components: list[DraftedComponent] = []
     losses = [f"{title(origin.obj)}: {loss}" for origin in origins for loss in origin.losses]
     for origin, built in sources:
-        check_adoptable(origin.obj, [(group_of(obj), obj["kind"], name_of(obj)) for obj in built.objects])
-        if built.chart is not None and (origin.namespace or "default") != target:
-            raise refusal(origin.obj, f"renders its chart for another namespace than {target}: correct that first")
+        _check_source(origin, built, target, goal.deployer)
         name = _unique_name(built.part.name if len(sources) > 1 else "", goal, [each.name for each in components])
         left_out = {id(obj): why for obj in built.objects if built.chart is None and (why := _stays_behind(obj))}
         losses += (f"{obj['kind']} {name_of(obj)} {left_out[id(obj)]}" for obj in built.objects if id(obj) in left_out)
@@ -136,6 +135,18 @@ def draft_components(origins: Sequence[Origin], builder: Builder, goal: Goal) ->
         raise CliError(msg)
     losses += _not_in_the_sources(origins, [obj for _, built in sources for obj in built.objects])
     return Draft(origins, target, components, losses, secret_values, kept_secrets)
+
+
+def _check_source(origin: Origin, built: Built, target: str, deployer: DeployerType) -> None:
+    """Raises CliError. Only a generated chart gets Helm's annotations on the hooks of Argo CD."""
+    check_adoptable(origin.obj, [(group_of(obj), obj["kind"], name_of(obj)) for obj in built.objects])
+    if built.chart is None:
+        return
+    if (origin.namespace or "default") != target:
+        raise refusal(origin.obj, f"renders its chart for another namespace than {target}: correct that first")
+    leaves_argo_cd = (origin.deployer, deployer) == (DeployerType.ARGO_CD, DeployerType.HELM)
+    if leaves_argo_cd and (problem := lost_hooks(built.objects)):
+        raise refusal(origin.obj, f"cannot be deployed with Helm as it is: {problem}")
 
 
 def secret_values_of(origins: Sequence[Origin]) -> Mapping[str, Any]:
@@ -218,8 +229,7 @@ def _component(name: str, built: Built, objects: Sequence[Manifest], goal: Goal)
     usual_name = f"{goal.application}-{name}"
     if built.chart is not None:
         part = built.part
-        secrecy = replace(goal.secrecy, secret=[*goal.secrecy.secret, *text_paths(part.secret_values)])
-        values, withheld = secrecy.withhold(merged([built.values, part.secret_values]), built.objects)
+        values, withheld = built.withhold(goal.secrecy)
         settings: dict[str, Any] = {"releaseName": part.helm_release, **({"values": values} if values else {})}
         return DraftedComponent(name, part.helm_release, built.chart, settings, objects, withheld=withheld)
     released = releasable([SourceObject(obj, Path(built.part.name)) for obj in objects], ())

@@ -37,7 +37,6 @@ _KUSTOMIZATION_LOSSES: Final = {
 }
 _HELM_LOSSES: Final = {
     "spec.dependsOn": _ORDER,
-    "spec.commonMetadata": "these labels and annotations are removed: set them through the chart's values first",
     "spec.driftDetection.ignore": "list the fields in drift.ignore of the Environment",
     "spec.test.enable": "add a verification with helmTest to the Environment",
     "spec.upgrade.disableHooks": "the chart's hooks run from now on: turn them off through its values",
@@ -103,7 +102,7 @@ def read_helm_release(obj: Manifest, lookup: Lookup) -> Origin:
         helm_release=deployed["name"],
         values=[*files, *layers],
         record=_record(deployed, storage, lookup),
-        is_post_rendered=bool(spec.get("postRenderers")),
+        is_post_rendered=bool(spec.get("postRenderers") or spec.get("commonMetadata")),
     )
     if part.record is None:
         losses = list(_losses_without_record(secrets, storage, target))

@@ -5,15 +5,17 @@ import binascii
 import gzip
 import json
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Final
 
 from lockflight.api.common import Manifest
 from lockflight.cli.commands import CliError
 from lockflight.policy.live.facts import normalize, pod_specs
+from lockflight.policy.plans.adoption import rendered_as
 from lockflight.policy.plans.hooks import is_hook, name_of
 from lockflight.policy.plans.manifests import read_manifest
-from lockflight.policy.tools.objects import at
+from lockflight.policy.terms.plan import PROMOTION_LABEL
+from lockflight.policy.tools.objects import at, text_at
 
 Values = Mapping[str, Any]
 
@@ -32,6 +34,17 @@ class HelmRecord:
     values: Values
     objects: Sequence[Manifest]
     hooks: Sequence[Manifest]
+    defaults: Values | None = None
+    """Those that were in force, which need not be the chart's own; None if unknown."""
+    templates: Mapping[str, str] = field(default_factory=dict)
+    """By path, without those of subcharts."""
+    description: str = ""
+
+    @property
+    def revisions(self) -> tuple[int, ...]:
+        """The numbers with which its objects may have been rendered."""
+        labels = at(self.secret, "metadata", "labels") or {}
+        return rendered_as(int(labels.get("version") or 1), self.description, is_adopted=PROMOTION_LABEL in labels)
 
 
 def read_record(secret: Manifest) -> HelmRecord:
@@ -46,6 +59,12 @@ def read_record(secret: Manifest) -> HelmRecord:
             values=release.get("config") or {},
             objects=read_manifest(release.get("manifest") or ""),
             hooks=[obj for hook in release.get("hooks") or () for obj in read_manifest(hook["manifest"])],
+            defaults=(release["chart"]["values"] or {}) if "values" in release["chart"] else None,
+            templates={
+                each["name"]: base64.b64decode(each["data"] or "").decode(errors="replace")
+                for each in release["chart"].get("templates") or ()
+            },
+            description=text_at(release, "info", "description"),
         )
     except (KeyError, TypeError, ValueError, OSError, EOFError, binascii.Error) as error:
         msg = f"Secret {secret['metadata']['name']} is not readable as a Helm release: {error!r}"

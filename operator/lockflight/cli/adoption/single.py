@@ -3,23 +3,28 @@
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any
 from urllib.parse import quote, urlencode
 
 from lockflight.api.address import namespace_in
 from lockflight.api.common import API_VERSION, Tier
 from lockflight.cli import output
+from lockflight.cli.adoption.build import Builder
+from lockflight.cli.adoption.comparison import Comparison, drafted_values
 from lockflight.cli.adoption.documents import component_name, highest_version, release_of
 from lockflight.cli.adoption.draft import images_by_tag, restart_warning
 from lockflight.cli.adoption.helm_record import HelmRecord, read_record
+from lockflight.cli.adoption.reader import Reader
 from lockflight.cli.adoption.stack import Stack, pattern_of
 from lockflight.cli.adoption.verdicts import UNKNOWN_SOURCE, chart_in
 from lockflight.cli.adoption.withheld import Secrecy
 from lockflight.cli.app import App
 from lockflight.cli.commands import CliError, ForbiddenError
+from lockflight.cli.local_chart import LocalChart
 from lockflight.cli.release import default_name
 from lockflight.policy.terms.plan import PROMOTION_LABEL
-from lockflight.policy.terms.status_text import join_names
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -34,6 +39,8 @@ class SingleOptions:
     source: str | None
     only: Sequence[str]
     secrecy: Secrecy
+    helm: str = "helm"
+    plain_http: bool = False
 
 
 def adopt_namespace(app: App, options: SingleOptions) -> None:
@@ -47,7 +54,7 @@ def adopt_namespace(app: App, options: SingleOptions) -> None:
     if (version := options.version or highest_version(*of_charts)) is None:
         msg = "no chart has a semantic version or appVersion: give --version"
         raise CliError(msg)
-    components = [_component(record, options) for record in records]
+    components = [_component(app, record, options) for record in records]
     spec = {"application": application, "version": version, "adopts": options.environment, "components": components}
     release = release_of(stack, spec, [default_name(application, version)])
     output.show_documents([release] if existing else [_environment(stack, options), release])
@@ -74,14 +81,24 @@ def _deployed(app: App, namespace: str, only: Sequence[str]) -> Sequence[HelmRec
     return [by_name[name] for name in only] if only else [by_name[name] for name in sorted(by_name)]
 
 
-def _component(record: HelmRecord, options: SingleOptions) -> dict[str, Any]:
-    values, secrets = options.secrecy.withhold(record.values, [*record.objects, *record.hooks])
-    if secrets:
-        output.note(f"withheld as secret from the values of {record.name}: {join_names(secrets, 8)}")
+def _component(app: App, record: HelmRecord, options: SingleOptions) -> dict[str, Any]:
+    """Raises CliError if its chart does not render what runs."""
+    chart, comparison = chart_in(options.source, record.chart["name"], record.chart["version"]), None
+    with TemporaryDirectory() as scratch:
+        try:
+            if options.source is not None:
+                archive, _ = Builder(Path(scratch), options.helm, options.plain_http).pull(chart)
+                local = LocalChart(options.helm, str(archive), Reader(app.api).template_options)
+                comparison = Comparison(local, record, options.namespace)
+        except CliError as error:
+            output.note(f"! {record.name} is not compared with its chart, so it may be refused: {error.message}")
+        values, notes = drafted_values(record, options.secrecy, comparison)
+    for note in notes:
+        output.note(f"{record.name}: {note}")
     return {
         "name": component_name(options.application, record.name),
         "releaseName": record.name,
-        "chart": chart_in(options.source, record.chart["name"], record.chart["version"]),
+        "chart": chart,
         **({"values": values} if values else {}),
     }
 

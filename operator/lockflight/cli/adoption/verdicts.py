@@ -1,17 +1,17 @@
 """Tells in advance what the operator would refuse of a service, and drafts its components on the way."""
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-import click
-
 from lockflight.api.common import Manifest, Tier
 from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.release import DEFAULT_COMPONENT
 from lockflight.cli.adoption.build import Builder
+from lockflight.cli.adoption.comparison import Comparison, drafted_values
 from lockflight.cli.adoption.documents import checked_spec, component_name, highest_version
 from lockflight.cli.adoption.draft import images_by_tag, restart_warning
 from lockflight.cli.adoption.helm_record import HelmRecord
@@ -36,14 +36,13 @@ from lockflight.policy.live.manifest_comparison import (
     possible_drift,
     runtime_differences,
 )
-from lockflight.policy.plans.adoption import difference_from_record
-from lockflight.policy.plans.approved_objects import ApprovedObjects
 from lockflight.policy.plans.images import images_of, with_planned_names
 from lockflight.policy.terms.digests import IgnoredFields, to_pointer
 from lockflight.policy.terms.status_text import join_names
 from lockflight.policy.tools.objects import at
 
 UNKNOWN_SOURCE: Final = "oci://registry.example/charts"
+_WHOLE_PORT: Final = re.compile(r"/ports/\d+$")
 
 
 def chart_in(source: str | None, name: str, version: str) -> dict[str, str]:
@@ -80,15 +79,15 @@ class Examiner:
         _compare_with_live(service, reader, rules)
         self._find_needs(service, rules)
         for record in records:
-            values, secrets = self.secrecy.withhold(record.values, [*record.objects, *record.hooks])
+            chart, values, notes = self._chart(record, place.namespace, reader)
             name = component_name(service.application, place.without_suffix(record.name))
             component = {
                 "name": DEFAULT_COMPONENT if has_one_component else name,
                 "releaseName": record.name,
-                "chart": self._chart(record, values, list(secrets), place.namespace, reader),
+                "chart": chart,
             }
             service.components.append({**component, "values": values} if values else component)
-            service.notes += [f"withheld as secret: {join_names(secrets, 8)}"] if secrets else []
+            service.notes += notes
         checked_spec(spec_of(service))
         if tagged := images_by_tag([obj for record in records for obj in record.objects], ()):
             service.notes.append(restart_warning(tagged))
@@ -115,28 +114,23 @@ class Examiner:
                 "--allow-add-ons, which changes the environment's rules"
             )
 
-    def _chart(
-        self, record: HelmRecord, values: Manifest, secrets: Sequence[str], namespace: str, reader: Reader
-    ) -> dict[str, str]:
-        """From the first source whose chart renders what Helm has recorded. Raises CliError."""
+    def _chart(self, record: HelmRecord, namespace: str, reader: Reader) -> tuple[dict[str, str], Manifest, list[str]]:
+        """From the first source whose chart renders what Helm has recorded, with values and notes. Raises CliError."""
         name, version = record.chart["name"], record.chart["version"]
         if not self.sources:
-            return chart_in(None, name, version)
-        failures, problem = [], ""
+            return chart_in(None, name, version), *drafted_values(record, self.secrecy)
+        failures, refusal = [], None
         for source in self.sources:
             if isinstance(pulled := self._pull(source, name, version), str):
                 failures.append(pulled)
                 continue
             local = LocalChart(self.builder.helm, str(pulled[0]), reader.template_options)
-            problem = _unlike_record(local, values, record, namespace)
-            if not problem:
-                return dict(pulled[1])
-        if problem:
-            public = f". If one of {join_names(secrets, 8)} is no secret, name it with --public" if secrets else ""
-            msg = f"chart {name} {version} does not render what runs ({problem}): deploy the published chart{public}"
-        else:
-            msg = f"chart {name} {version} was not found ({'; '.join(failures)}): push it, or add --charts or --repo"
-        raise CliError(msg)
+            try:
+                return dict(pulled[1]), *drafted_values(record, self.secrecy, Comparison(local, record, namespace))
+            except CliError as error:
+                refusal = error
+        msg = f"chart {name} {version} was not found ({'; '.join(failures)}): push it, or add --charts or --repo"
+        raise refusal or CliError(msg)
 
     def _pull(self, source: str, name: str, version: str) -> tuple[Path, Mapping[str, str]] | str:
         """The archive and the chart with its digest, or Helm's message."""
@@ -164,22 +158,6 @@ def _beyond_the_namespace(needs: Manifest) -> Iterator[str]:
         yield from (f"{resource} in {further['name']}" for resource in further["resources"])
     for entry in needs.get("access") or ():
         yield from (f"access for {subject['name']}" for subject in entry["subjects"])
-
-
-def _unlike_record(chart: LocalChart, values: Manifest, record: HelmRecord, namespace: str) -> str:
-    """Empty if the chart renders what Helm has recorded. A rollback can bring back what was rendered at first."""
-    revision, problems = int(at(record.secret, "metadata", "labels", "version") or 1), []
-    for is_upgrade in dict.fromkeys((revision > 1, False)):
-        try:
-            first, second = (chart.manifest(record.name, namespace, values, is_upgrade=is_upgrade) for _ in range(2))
-            problems.append(
-                difference_from_record([ApprovedObjects(first, second)], record.objects, namespace, revision)
-            )
-        except click.ClickException as error:
-            problems.append(error.message)
-        if problems[-1] is None:
-            return ""
-    return problems[0] or ""
 
 
 def _compare_with_live(service: Service, reader: Reader, rules: EnvironmentSpec) -> None:
@@ -215,6 +193,13 @@ def _compare_with_live(service: Service, reader: Reader, rules: EnvironmentSpec)
     if edits:
         advice = "undo that, or deploy the same with Helm"
         service.refusals.append(f"it was edited outside of Helm ({describe_differences(edits)}): {advice}")
+    elif ports := [each for each in unsure if _WHOLE_PORT.search(each.path)]:
+        apply = f"kubectl -n {namespace} apply --server-side --force-conflicts --field-manager=helm -f -"
+        commands = "; ".join(f"helm -n {namespace} get manifest {each.name} | {apply}" for each in service.records)
+        service.refusals.append(
+            f"Helm 3 loses a port that has the number of another one ({describe_differences(ports)}). Add it, which "
+            f"replaces the pods that lack it: {commands}"
+        )
     elif foreign := [each for each in in_pods if not each.additions]:
         advice = "let its rollout end, or allow what is injected (docs/drift.md)"
         service.refusals.append(f"its pods differ from their template ({describe_differences(foreign)}): {advice}")

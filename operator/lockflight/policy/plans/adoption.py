@@ -1,9 +1,11 @@
 """Compares the chart of an adopted release with what already runs. See docs/starting-point.md."""
 
 import glob
+import json
+import re
 from base64 import b64encode
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from typing import Any, Final
 
@@ -11,17 +13,46 @@ from lockflight.api import reasons
 from lockflight.api.common import Manifest
 from lockflight.api.release import WITHHELD, Release
 from lockflight.policy.plans.approved_objects import ApprovedObjects, identity_of
+from lockflight.policy.plans.argo_hooks import SKIP, argo_phases, as_helm_hook, with_helm_hooks
+from lockflight.policy.plans.definitions import is_definition
 from lockflight.policy.plans.difference import PlanDifference, VersionChange, VersionStep
-from lockflight.policy.plans.hooks import hook_events
+from lockflight.policy.plans.hooks import hook_events, is_hook, name_of
 from lockflight.policy.plans.stand_ins import scalars
 from lockflight.policy.terms.commands import create_release_command
 from lockflight.policy.terms.plan import PlanProblem
+from lockflight.policy.terms.status_text import join_names
 
 _WITHHELD_IN_BASE64: Final = tuple(b64encode(WITHHELD[start : start + 24].encode()).decode() for start in range(3))
 """Base64 encodes three bytes at a time, so a longer text with the placeholder contains one of these."""
 _FLUX_LABELS: Final = "helm.toolkit.fluxcd.io/"
 """Flux adds these to what a chart renders."""
 _DEPLOYMENT_EVENTS: Final = frozenset({"pre-install", "post-install", "pre-upgrade", "post-upgrade"})
+_AUTOSCALERS: Final = ("HorizontalPodAutoscaler", "ScaledObject")
+_ROLLBACK: Final = re.compile(r"Rollback to ([0-9]{1,9})")
+"""Only Helm's description says which revision a rollback has copied."""
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class Mismatch:
+    """How Helm's record differs from what a chart renders."""
+
+    summary: str
+    """It has no values."""
+    obj: Manifest | None = None
+    """The recorded object, if one of its fields differs."""
+    rendered: Any = None
+    running: Any = None
+
+    def __str__(self) -> str:
+        """With numbers and booleans only, because other values may be secret."""
+        values = (self.rendered, self.running)
+        if not all(isinstance(each, int | float) for each in values):
+            return self.summary
+        return self.with_values(*map(json.dumps, values))
+
+    def with_values(self, rendered: str, running: str) -> str:
+        """For a reader who may see them."""
+        return f"{self.summary}: the chart renders {rendered}, but {running} runs"
 
 
 def adopted_elsewhere(release: Release, environment: str) -> PlanProblem | None:
@@ -66,18 +97,43 @@ def nothing_changes(release: Release) -> PlanDifference:
     return PlanDifference(VersionChange("", release.spec.version, release.spec.version, VersionStep.SAME))
 
 
+def rendered_as(revision: int, description: str, *, is_adopted: bool) -> tuple[int, ...]:
+    """The numbers that ``.Release.Revision`` may have had for a revision. A rollback or an adoption is only a copy."""
+    if found := _ROLLBACK.fullmatch(description):
+        return (int(found[1]),)
+    return (revision - 1, revision) if is_adopted and revision > 1 else (revision,)
+
+
 def difference_from_record(
     renderings: Iterable[ApprovedObjects], recorded: Sequence[Manifest], namespace: str, revision: int
 ) -> str | None:
-    """How a revision in Helm's storage differs from the first rendering of a chart; None if it equals any of them."""
-    differences = [_difference(each, recorded, namespace, revision) for each in renderings]
-    return differences[0] if all(differences) else None
+    """``find_mismatch`` as text."""
+    mismatch = find_mismatch(renderings, recorded, namespace, [revision])
+    return None if mismatch is None else str(mismatch)
 
 
-def _difference(rendering: ApprovedObjects, recorded: Sequence[Manifest], namespace: str, revision: int) -> str | None:
+def find_mismatch(
+    renderings: Iterable[ApprovedObjects], recorded: Sequence[Manifest], namespace: str, revisions: Sequence[int]
+) -> Mismatch | None:
+    """How a revision in Helm's storage differs from the first rendering of a chart; None if it equals any of them.
+
+    Both have their hooks. ``revisions`` is the result of ``rendered_as``.
+    """
+    found = []
+    for rendering in renderings:
+        for revision in revisions:
+            if (mismatch := _mismatch(rendering, with_helm_hooks(recorded), namespace, revision)) is None:
+                return None
+            found.append(mismatch)
+    return found[0]
+
+
+def _mismatch(
+    rendering: ApprovedObjects, recorded: Sequence[Manifest], namespace: str, revision: int
+) -> Mismatch | None:
     by_identity = {identity_of(obj): obj for obj in recorded}
     planned, again = (
-        [_without_flux_labels(_filled(obj, obj, by_identity.get(identity_of(obj)))) for obj in objects]
+        [_without_flux_labels(_filled(obj, obj, by_identity.get(identity_of(obj)))) for obj in with_helm_hooks(objects)]
         for objects in (rendering.planned, rendering.planned_again)
     )
     if not any(map(is_spent_hook, planned)):
@@ -85,8 +141,52 @@ def _difference(rendering: ApprovedObjects, recorded: Sequence[Manifest], namesp
         recorded = [obj for obj in recorded if not is_spent_hook(obj)]
     known = set(map(identity_of, planned))
     # A release of plain manifests has no Secrets.
-    compared = (_without_flux_labels(obj) for obj in recorded if obj["kind"] != "Secret" or identity_of(obj) in known)
-    return replace(rendering, planned=planned, planned_again=again).find_difference(compared, namespace, revision)
+    compared = [_without_flux_labels(obj) for obj in recorded if obj["kind"] != "Secret" or identity_of(obj) in known]
+    approved = replace(rendering, planned=planned, planned_again=again)
+    if (difference := approved.find_difference(compared, namespace, revision)) is None:
+        return next(_other_replicas(planned, compared), None)
+    for obj, field, rendered, running in approved.differing_fields(compared, revision):
+        return Mismatch(f"{_title(obj)} differs in {field}", obj, rendered, running)
+    lasting = (obj for obj in planned if not is_hook(obj) and not is_definition(obj))
+    on_one_side = {
+        "the chart does not render": [_title(obj) for obj in compared if identity_of(obj) not in known],
+        "only the chart has": [_title(obj) for obj in lasting if identity_of(obj) not in by_identity],
+    }
+    summary = ", and ".join(f"{side} {join_names(names, 3)}" for side, names in on_one_side.items() if names)
+    return Mismatch(summary or difference)
+
+
+def _other_replicas(planned: Sequence[Manifest], recorded: Sequence[Manifest]) -> Iterator[Mismatch]:
+    """An upgrade may keep the number that runs. Without an autoscaler, the next release would change it."""
+    if any(obj["kind"] in _AUTOSCALERS for obj in recorded):
+        return
+    workloads = (obj for obj in planned if obj["kind"] in ("Deployment", "StatefulSet"))
+    counts = {_place(obj): (obj.get("spec") or {}).get("replicas") for obj in workloads}
+    for obj in (obj for obj in recorded if _place(obj) in counts):
+        if (rendered := counts[_place(obj)]) != (running := (obj.get("spec") or {}).get("replicas")):
+            yield Mismatch(f"{_title(obj)} differs in spec.replicas", obj, rendered, running)
+
+
+def _place(obj: Manifest) -> tuple[str, ...]:
+    return (*identity_of(obj), str(obj["metadata"].get("namespace") or ""))
+
+
+def _title(obj: Manifest) -> str:
+    return f"{obj['kind']} {name_of(obj)}"
+
+
+def lost_hooks(objects: Iterable[Manifest]) -> str | None:
+    """Why Helm cannot follow Argo CD as the deployer of a chart with these objects; None if it can."""
+    hooks = [obj for obj in objects if not is_hook(obj) and set(argo_phases(obj)) - {SKIP}]
+    if not hooks:
+        return None
+    first = as_helm_hook(hooks[0])["metadata"]["annotations"]
+    lacking = ", ".join(f'{key}: "{value}"' for key, value in first.items() if key.startswith("helm.sh/hook"))
+    remedy = f"add the annotations {lacking} to {_title(hooks[0])}" if lacking else f"remove {_title(hooks[0])}"
+    return (
+        f"only Argo CD runs {join_names(map(_title, hooks), 5)} as a hook, and Helm would apply that with all other "
+        f"objects: {remedy} in the chart, sync it, and run lockflight adopt again. Or keep Argo CD as the deployer"
+    )
 
 
 def is_spent_hook(obj: Manifest) -> bool:
@@ -115,7 +215,9 @@ def _filled(planned: Any, again: Any, actual: Any, key: str = "") -> Any:
         return planned
     is_unknown = planned != again or key.startswith("checksum/") or any(each in planned for each in _WITHHELD_IN_BASE64)
     differs_only_in_secrets = WITHHELD in planned and fnmatchcase(actual, glob.escape(planned).replace(WITHHELD, "*"))
-    return actual if is_unknown or differs_only_in_secrets else planned
+    # Helm 3 trims each document, and with it a block of text at its end.
+    is_trimmed = planned.rstrip() == actual.rstrip() and "\n" in planned
+    return actual if is_unknown or differs_only_in_secrets or is_trimmed else planned
 
 
 def _without_flux_labels(obj: Manifest) -> Manifest:

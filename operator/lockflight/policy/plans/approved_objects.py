@@ -96,6 +96,16 @@ class ApprovedObjects:
         lost = ", so Helm would delete it if it created it" if revision > 1 else ""
         return f"{_describe(required)} is in the plan, but the chart no longer renders it{lost}"
 
+    def differing_fields(self, applied: Iterable[Manifest], revision: int) -> Iterator[tuple[Manifest, str, Any, Any]]:
+        """Each object that differs from the planned one of its name, its first such field, and the value in both."""
+        approved = _pairs(self.planned, self.planned_again)
+        for obj in applied:
+            pairs = approved.get(identity_of(obj), ())[:_MOST_SAME]
+            paths = [_Comparison(revision, str(obj.get("kind"))).find(*pair, obj) for pair in pairs]
+            if paths and all(paths):
+                field = str(paths[0]).strip(".")
+                yield obj, field, dict(_fields(pairs[0][0])).get(field), dict(_fields(obj)).get(field)
+
     def locate(self, difference: str) -> str:
         """The object and the field of a difference, as far as these objects have them; empty if they do not.
 
@@ -105,7 +115,7 @@ class ApprovedObjects:
         if obj is None:
             return ""
         field = difference.partition(_DIFFERS_IN)[2].partition(": ")[0]
-        known = (path for path in _fields(obj) if f"{field}.".startswith((f"{path}.", f"{path}[")))
+        known = (path for path, _ in _fields(obj) if f"{field}.".startswith((f"{path}.", f"{path}[")))
         return f"{_describe(obj)} {max(known, key=len, default='')}".strip()
 
     def _differs(self, pairs: Sequence[Pair], obj: Manifest, revision: int) -> str | None:
@@ -297,15 +307,15 @@ def _is_empty(value: Any) -> bool:
     return value is None or value in ("", [], {})
 
 
-def _fields(value: Any, path: str = "") -> Iterator[str]:
-    """The paths of all fields, in the form of messages."""
+def _fields(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:
+    """All fields, with their paths in the form of messages."""
     members: Iterable[tuple[str, Any]] = ()
     if isinstance(value, Mapping):
         members = ((f"{path}.{key}".strip("."), member) for key, member in value.items())
     elif isinstance(value, list):
         members = ((f"{path}[{index}]", member) for index, member in enumerate(value))
     for field, member in members:
-        yield field
+        yield field, member
         yield from _fields(member, field)
 
 

@@ -13,7 +13,7 @@ from lockflight.policy.environments.revisions import newest_revision
 from lockflight.policy.live.facts import HELM, is_temporary, ref_of
 from lockflight.policy.live.manifest_comparison import Difference, affects_pods, describe_differences, missing_object
 from lockflight.policy.live.ownership import metadata_to_take_over, owner_of
-from lockflight.policy.plans.adoption import difference_from_record, with_live_secrets
+from lockflight.policy.plans.adoption import find_mismatch, lost_hooks, rendered_as, with_live_secrets
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.helm_history import settled_revision
 from lockflight.policy.terms.plan import PlannedComponent, PlanProblem, Ref, Revision
@@ -96,15 +96,13 @@ async def _from_helm(
         command = f"helm history {name} --namespace {namespace_in(namespace)}"
         msg = f"Helm release {name} is missing or unreadable, or its last action has not succeeded: see {command}"
         raise _MismatchError(msg)
-    # A rollback can bring back what was rendered for the installation.
-    renderings = (planned.approved[component.name].of(number) for number in dict.fromkeys((running.revision, 1)))
-    difference = await asyncio.to_thread(
-        difference_from_record, renderings, recorded.objects, namespace_in(namespace), running.revision
-    )
-    if difference is not None:
+    numbers = rendered_as(running.revision, recorded.description, is_adopted=bool(running.promotion_uid))
+    renderings = (planned.approved[component.name].of(number) for number in dict.fromkeys((numbers[0], 1)))
+    mismatch = await asyncio.to_thread(find_mismatch, renderings, recorded.objects, namespace_in(namespace), numbers)
+    if mismatch is not None:
         msg = (
-            f"in revision {running.revision} of Helm release {name}, {difference}: draft the release again from what "
-            "runs now (docs/adopt.md)"
+            f"in revision {running.revision} of Helm release {name}, {mismatch}. Run lockflight adopt with Helm 4 and "
+            "access to the chart: it drafts what runs now, or names the cause (docs/adopt.md)"
         )
         raise _MismatchError(msg)
     return AdoptedComponent(
@@ -124,6 +122,8 @@ async def _from_live_objects(deps: Deps, planned: Planned, component: PlannedCom
     lasting = (obj for obj in rendering.planned if not is_temporary(obj) and obj not in chart.definitions)
     by_ref, again = ({ref_of(obj, namespace): obj for obj in each} for each in (lasting, rendering.planned_again))
     live = (await deps.target.live(namespace, tuple(by_ref), pods=False)).objects
+    if any(map(_is_from_argo_cd, live.values())) and (problem := lost_hooks(rendering.planned)):
+        raise _MismatchError(problem)
     return AdoptedComponent(
         namespace=namespace,
         helm_release=component.helm_release,
@@ -132,6 +132,10 @@ async def _from_live_objects(deps: Deps, planned: Planned, component: PlannedCom
         objects=[with_live_secrets(obj, again.get(ref, obj), live.get(ref, {})) for ref, obj in by_ref.items()],
         is_from_helm=False,
     )
+
+
+def _is_from_argo_cd(live: Manifest) -> bool:
+    return any(str(each.get("manager")).startswith("argocd-") for each in live["metadata"].get("managedFields") or ())
 
 
 async def _compare_with_live(deps: Deps, effective: EffectiveEnvironment, component: AdoptedComponent) -> None:
@@ -149,8 +153,8 @@ async def _compare_with_live(deps: Deps, effective: EffectiveEnvironment, compon
         drift += await compare_object(deps, namespace, component.helm_release, expected, found, effective.spec)
     if drift:
         msg = (
-            f"{describe_differences(drift)}: undo that, or deploy it in the old way and draft the release again "
-            "(docs/adopt.md)"
+            f"{describe_differences(drift)}: undo that, or deploy it in the old way and run lockflight adopt again. If "
+            "others set that field, list it in spec.drift.ignore of the environment (docs/adopt.md)"
         )
         raise _MismatchError(msg)
     if in_pods := workload_differences(deps, [*filter(affects_pods, lasting.values())], live, effective, namespace):
