@@ -69,6 +69,9 @@ class RealRepository:
     def merged(self, ours, theirs):
         return self.git("merge-tree", "--write-tree", ours, theirs).strip()
 
+    def bases(self, one, other):
+        return self.read("merge-base", "--all", self.branches[one], self.branches[other]).split()
+
     def move(self, branch, sha, by):
         push = Push(branch=branch, before=self.branches.get(branch), after=sha, account=by, at=self._tick())
         self.pushes.insert(0, push)

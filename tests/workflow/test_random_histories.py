@@ -26,7 +26,7 @@ class Work:
 
     def play(self, ways):
         acts = [lambda way=way: self.pull_request(way) for way in ways]
-        acts += [self.direct_push, self.detour, self.between_branches, self.between_branches]
+        acts += [self.direct_push, self.detour, self.between_branches, self.between_branches, self.crossing]
         self.random.shuffle(acts)
         for act in acts:
             act()
@@ -71,6 +71,24 @@ class Work:
         self.pull_request("approved", scratch)
         self.unreviewed.update(repository.added(start, repository.branches[scratch]))
         repository.push_merge(base, scratch, "dana")
+
+    def crossing(self):
+        """A release branch and hotfixes each go into both branches. Then develop rewrites a line of the release."""
+        repository, line = self.repository, next(self._lines)
+        branches = [next(self._names) for _ in range(self.random.choice((2, 3)))]
+        repository.push(branches[0], "dana", start="develop", line=line, text="released")
+        for hotfix in branches[1:]:
+            self._push(hotfix, "dana", "main")
+        for branch, base in itertools.product(branches, ("develop", "main")):
+            self._approved(branch, base)
+        repository.push(feature := next(self._names), "dana", start="develop", line=line, text="next")
+        self._approved(feature, "develop")
+        assert len(repository.bases("main", "develop")) >= len(branches)
+        self.between_branches("develop", "main")
+
+    def _approved(self, branch, base):
+        self.repository.review(pull := self.repository.open(branch, "dana", base), "outsider")
+        self.repository.merge(pull)
 
     def between_branches(self, source=None, target=None):
         """Whoever approves it, that changes nothing about the commits that it carries."""

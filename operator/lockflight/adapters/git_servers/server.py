@@ -2,10 +2,11 @@
 
 import re
 from abc import ABC, abstractmethod
-from collections.abc import AsyncIterator, Awaitable, Callable, Container, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import partial
+from itertools import count
 from typing import ClassVar, Final
 
 from lockflight.adapters.git_servers.contents import Contents, Entry, Folder, NotComparableError
@@ -31,6 +32,7 @@ LOG_DELAY: Final = timedelta(minutes=5)
 """How long a server may take to log a push."""
 _MAX_CACHES: Final = 50
 _MAX_PUSHED_FILES: Final = 16
+_MAX_MERGES_OF_BASES: Final = 32
 _PATH: Final = re.compile(r"[\w.+-]+(/[\w.+-]+)+", re.ASCII)
 _NOT_IN_REFS: Final = re.compile(r"[\x00-\x20\x7f~^:?*\[\\]|\.\.|@\{|//|(^|/)\.|^/|/$|^$")
 
@@ -142,12 +144,8 @@ class Server(ABC):
     async def merge_bases(self, repository: Repository, one: str, other: str) -> Sequence[str]:
         """See GitServer."""
         commits = await self.between(repository, one, other)
-        bases: list[str] = []
         with self._http.parsing():
-            for end in _ends(commits, other):
-                if not any([await self._is_ancestor(repository, end, base) for base in bases]):
-                    bases = [*[base for base in bases if not await self._is_ancestor(repository, base, end)], end]
-        return bases
+            return await self._latest(repository, _ends(commits, other))
 
     async def first_parents(self, repository: Repository, base: str, head: str) -> Sequence[Commit] | None:
         """See GitServer."""
@@ -184,7 +182,8 @@ class Server(ABC):
             return False
         with self._http.parsing():
             ours, theirs = commit.parents
-            return await self._has_changes_of(repository, ours, theirs, ours, commit.sha)
+            # Nobody has read a diff of it. The commits that it brings are judged one by one.
+            return await self._has_changes_of(repository, ours, theirs, ours, commit.sha, is_reviewed=False)
 
     async def keeps_changes(self, repository: Repository, base: str, head: str, result: str) -> bool:
         """See GitServer."""
@@ -255,18 +254,46 @@ class Server(ABC):
     def _contents(self, repository: Repository) -> Contents:
         return Contents(partial(self._folder, repository), partial(self._file, repository))
 
-    async def _has_changes_of(self, repository: Repository, base: str, head: str, onto: str, result: str) -> bool:
-        """Whether ``result`` is ``onto`` with what ``git diff BASE...HEAD`` shows, and with nothing else."""
+    async def _latest(self, repository: Repository, commits: Iterable[str]) -> list[str]:
+        """Those that none of the others contains."""
+        latest: list[str] = []
+        for commit in commits:
+            if not any([await self._is_ancestor(repository, commit, each) for each in latest]):
+                latest = [*[each for each in latest if not await self._is_ancestor(repository, each, commit)], commit]
+        return latest
+
+    async def _has_changes_of(
+        self, repository: Repository, base: str, head: str, onto: str, result: str, *, is_reviewed: bool = True
+    ) -> bool:
+        """Whether ``result`` is ``onto`` with the changes that ``head`` brings to ``base``, and with nothing else.
+
+        ``is_reviewed``: the diff has to show them, from whichever merge base the server has taken it. From one base, it
+        does not show that ``head`` undoes the changes of another.
+        """
         contents = self._contents(repository)
         try:
-            # Among several merge bases, any one alone could bring back what the other side has removed.
-            verdicts = [
-                await contents.is_merge(each, onto, head, result)
-                for each in await self.merge_bases(repository, base, head)
-            ]
+            bases = await self.merge_bases(repository, base, head)
+            merged = await self._one_base(repository, contents, bases, count(1))
+            if merged is None or not await contents.is_merge(merged, onto, head, result):
+                return False
+            return not is_reviewed or all([await contents.shows_merge(each, merged, onto, head) for each in bases])
         except (NotComparableError, TooLargeError, GoneError):
             return False
-        return bool(verdicts) and all(verdicts)
+
+    async def _one_base(
+        self, repository: Repository, contents: Contents, bases: Sequence[str], merges: Iterator[int]
+    ) -> str | None:
+        """The merge of all bases, from which Git merges. ``merges`` counts those that this takes."""
+        if not bases:
+            return None
+        merged = bases[0]
+        for position, base in enumerate(bases[1:], 1):
+            if next(merges) > _MAX_MERGES_OF_BASES:
+                raise NotComparableError
+            shared = [each for other in bases[:position] for each in await self.merge_bases(repository, other, base)]
+            older = await self._one_base(repository, contents, await self._latest(repository, shared), merges)
+            merged = await contents.merge_of_bases(older, merged, base)
+        return merged
 
     async def _facts(
         self, repository: Repository, proposal: Proposal, merge_commit: str, merged: Merged | None
