@@ -165,9 +165,14 @@ class Transfer(threading.Thread):
                 self.problem = self._fetch(patience)
                 self.verified = not self.problem
             except (OSError, http.client.HTTPException, ValueError) as error:
-                # An error status is an answer, too.
-                self.answered = self.answered or isinstance(error, urllib.error.HTTPError)
-                self.problem = f"{self._url} could not be downloaded ({error}). Trying another source, or building it."
+                cause = error.reason if type(error) is urllib.error.URLError else error
+                # An error status is an answer, too, and so is a certificate that is refused.
+                self.answered = self.answered or isinstance(
+                    cause, urllib.error.HTTPError | ssl.SSLCertVerificationError
+                )
+                self.problem = (
+                    f"{self._url} could not be downloaded ({_explain(cause)}). Trying another source, or building it."
+                )
                 if attempt + 1 < _attempts_after(error) and not self.unwanted:
                     continue
             break
@@ -203,6 +208,13 @@ class Transfer(threading.Thread):
         return ""
 
 
+def _explain(cause: object) -> str:
+    if not isinstance(cause, ssl.SSLCertVerificationError):
+        return str(cause)
+    advice = "; if your company has its own CA, name a file with it in SSL_CERT_FILE"
+    return f"its certificate is refused: {cause.verify_message.rstrip('.')}{advice}"
+
+
 def _attempts_after(error: Exception) -> int:
     """How many attempts a download gets in all if it fails like this."""
     if isinstance(error, urllib.error.HTTPError):
@@ -215,6 +227,8 @@ def _attempts_after(error: Exception) -> int:
 def _trusted() -> ssl.SSLContext:
     """The certificate authorities of the machine, or those of pip: on a Mac, a Python from python.org knows none."""
     context = ssl.create_default_context()
+    # As like_go in lockflight/adapters/network.py, which is not installed yet: many company CAs lack key identifiers.
+    context.verify_flags = context.verify_flags & ~ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN
     if sys.platform == "darwin" and not context.get_ca_certs():
         try:
             import certifi  # An installed Lockflight has it, but may have no pip.

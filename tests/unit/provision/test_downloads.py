@@ -4,6 +4,7 @@ import hashlib
 import io
 import re
 import socket
+import ssl
 import tarfile
 import threading
 import zipfile
@@ -18,6 +19,7 @@ from provision.downloads import download, pinned_archives, this_platform
 from provision.golang import required_modules
 from provision.programs import download_program
 
+from tests.company_network import OldAuthority, Server
 from tests.documents import ROOT
 from tests.unit.provision.conftest import Checkout
 
@@ -292,6 +294,26 @@ def test_a_machine_without_a_network_tries_only_once(
     monkeypatch.setattr(socket, "create_connection", connect)
     assert not _download_scheduler(pinned, mirror.url)
     assert connect.call_count == attempts
+
+
+@pytest.mark.parametrize("is_trusted", [True, False])
+def test_a_company_ca_without_key_identifiers_works_and_an_unknown_one_is_named(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], is_trusted: bool
+) -> None:
+    company, other = OldAuthority(tmp_path, "company"), OldAuthority(tmp_path, "other")
+    as_in_python_3_13 = ssl.create_default_context(cafile=(company if is_trusted else other).file)
+    as_in_python_3_13.verify_flags |= ssl.VERIFY_X509_STRICT
+    monkeypatch.setattr(ssl, "create_default_context", lambda: as_in_python_3_13)
+    with Server(company.server()).running() as server:
+        server.response, take = (200, HELM, "application/octet-stream"), Mock()
+        archive = downloads.Archive(f"{server.direct_url}/helm", ("helm",), "sha256", hashlib.sha256(HELM).hexdigest())
+        download([archive], tmp_path / "downloads", "", take)
+    said = "".join(capsys.readouterr())
+    assert (take.called, "its certificate is refused" in said, "no answer" in said) == (
+        is_trusted,
+        not is_trusted,
+        False,
+    )
 
 
 def test_a_single_program_is_downloaded_once_and_not_if_downloads_are_off(pinned: Checkout, mirror: Mirror) -> None:
