@@ -64,3 +64,27 @@ def test_what_gates_rely_on_reads_no_facts_by_hand():
     # It only tells the history, on which no gate relies.
     exempt = {"policy/changes/past.py"}
     assert {name for name in _files_with("facts", picks_a_fact) if name.startswith(deciding)} <= exempt
+
+
+def test_what_people_write_has_one_reader():
+    """That is policy/plans/typed_file.py. The others read what programs have written, or only look for positions."""
+
+    def parses(node: ast.AST) -> bool:
+        if isinstance(node, ast.ImportFrom):
+            is_ours = node.module == "lockflight.policy.plans.yaml"
+            return node.module == "yaml" or (is_ours and any(each.name.startswith("read_") for each in node.names))
+        is_of_library = isinstance(node, ast.Attribute) and ast.unparse(node.value) == "yaml"
+        return is_of_library and any(word in node.attr for word in ("load", "compose", "parse", "scan"))
+
+    parsing = {name for name in _files_with("yaml", parses) if not name.startswith(("demo/", "devcluster/"))}
+    assert parsing <= {
+        *("policy/plans/yaml.py", "policy/plans/typed_file.py"),
+        # The output of Helm and Kustomize, and published charts.
+        *("policy/plans/manifests.py", "policy/plans/stand_ins.py", "adapters/post_renderer.py"),
+        *("adapters/chart_archive.py", "adapters/chart_index.py", "cli/adoption/build.py", "cli/manifests/sources.py"),
+        # Lockflight's own charts and templates.
+        *("admission/shipped.py", "cli/stack_values.py", "cli/process_sources.py", "cli/process_template.py"),
+        # The settings of Argo CD, and the Secret of a cluster, which no message may quote.
+        *("policy/tools/settings/installation.py", "policy/access/kubeconfig.py"),
+        "cli/adoption/yaml_edit.py",
+    }

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from lockflight.memory import files as bounded
+from lockflight.policy.plans.typed_file import describe_mistake
 from lockflight.policy.plans.values_file import NotAMappingError, read_values_file
 from lockflight.policy.plans.yaml import YamlError
 
@@ -96,8 +97,7 @@ def _read(path: Path) -> Mapping[str, Any]:
         msg = f"{path} is not a kubeconfig: it has no clusters, users, and contexts"
         raise KubeconfigFileError(msg) from None
     except YamlError as error:
-        msg = f"{path} is not valid YAML{f', line {error.line}' if error.line else ''}: {error}"
-        raise KubeconfigFileError(msg) from None
+        raise KubeconfigFileError(describe_mistake(str(path), error)) from None
 
 
 def _entries(content: Mapping[str, Any], section: str, path: Path) -> Iterator[tuple[str, dict[str, Any]]]:

@@ -207,7 +207,7 @@ def check(app: App, *, paths: Sequence[str], offline: bool, helm: str) -> None:
         raise NotFoundError(msg)
     root = _root(app, cluster)
     namespace = app.chosen_namespace or (root if cluster is None else app.api.namespace)
-    report = _check(app, read_files(paths, root, helm, namespace), cluster, root)
+    report = _check(app, read_files(paths, root, helm, namespace, warns=False), cluster, root)
     if app.as_data:
         output.show_data(app, _data(report))
     else:
@@ -245,7 +245,7 @@ def _check(app: App, sources: Sequence[Source], cluster: Source | None, root: st
     holders = Roles([*filter(None, [cluster]), *sources]).holders if knows_people else None
     findings = [*contradictions(sources), *find_conflicts(rules, holders)]
     for source in sources:
-        findings += source.findings
+        findings += [*source.findings, *(Finding(source.name, each) for each in source.repeated_keys)]
         if source.assumed_namespace:
             message = f"objects without a namespace are checked in {source.assumed_namespace}: name another with -n"
             findings.append(Finding(source.name, message, is_conflict=False))

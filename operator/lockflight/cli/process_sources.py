@@ -1,6 +1,5 @@
 """Reads the rules of a process, and who has which role, from files and from the cluster."""
 
-import json
 import re
 import shlex
 import shutil
@@ -23,10 +22,10 @@ from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.in_force import as_written
 from lockflight.api.kinds import BY_NAME
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.api.schema import MOST_LEVELS, is_nested_deeper
 from lockflight.api.standardchange import StandardChange
 from lockflight.assets import asset
 from lockflight.cli.app import App
+from lockflight.cli.notes import warn_of_file
 from lockflight.cli.objects import first_problem, list_all
 from lockflight.cli.process_schema import validate
 from lockflight.cli.rights import RBAC, subjects_with_right
@@ -36,20 +35,20 @@ from lockflight.insight.process.rules import RULE_MODELS, Rule, RuleKey, key_of,
 from lockflight.memory import files
 from lockflight.operations.errors import USAGE, CliError, ForbiddenError, NotFoundError
 from lockflight.policy.changes.ticket_roles import how_to_name_members, unprovable_roles
-from lockflight.policy.plans.values_file import decode_text
+from lockflight.policy.plans.typed_file import Document, describe_mistake, describe_repeated_keys, read_json, read_yaml
 from lockflight.policy.plans.yaml import YamlError, read_document, read_documents
 
 STANDARD_INPUT: Final = "-"
 _MAX_BYTES: Final = 16 * 1024 * 1024
 _SUFFIXES: Final = (".json", ".yaml", ".yml")
 _MANIFEST_KEY: Final = re.compile(rb"""\b(apiVersion|kind)["']?\s*:""")
-_NOT_SPACE: Final = re.compile(r"\S")
 _API_VERSION: Final = f"{GROUP}/{VERSION}"
 _RULE_KINDS: Final = {model.__name__: model for model in RULE_MODELS}
 _ROLE_KINDS: Final = ("ClusterRole", "Role")
 _BINDING_KINDS: Final = ("ClusterRoleBinding", "RoleBinding")
 _BOARDS: Final = {"cab": "lockflight-cab", "emergencyCab": "lockflight-emergency-cab"}
 """The ClusterRoles behind ``people`` and ``roles`` in the values of the chart lockflight."""
+_OUTLINE: Final = {"kind": (str, "Environment"), "metadata": (dict, "{name: uat}"), "stack": (str, "payments")}
 _RELEASERS: Final = "lockflight-release-manager"
 
 helm_option = click.option(
@@ -80,6 +79,8 @@ class Source:
     """The rules of the CRDs that its objects break."""
     assumed_namespace: str | None = None
     """Set if an object names no namespace."""
+    repeated_keys: Sequence[str] = ()
+    """A sentence about each."""
 
     def apply_command(self, root: str) -> str:
         """The command that applies the file."""
@@ -104,9 +105,16 @@ def _subjects(binding: Manifest) -> set[tuple[str, str]]:
 # Files
 
 
-def read_files(paths: Sequence[str], root: str, helm: str | None, namespace: str | None) -> list[Source]:
-    """What these files and folders contain. Raises InvalidFileError, also if that is nothing."""
+def read_files(
+    paths: Sequence[str], root: str, helm: str | None, namespace: str | None, *, warns: bool = True
+) -> list[Source]:
+    """What these files and folders contain. Raises InvalidFileError, also if that is nothing.
+
+    ``warns`` is False if the caller reports repeated keys itself.
+    """
     sources = [parse_source(name, text, root, helm, namespace) for name, text in read_texts(paths).items()]
+    for source in sources if warns else ():
+        warn_of_file(source.name, source.repeated_keys)
     if paths and not any(source.rules or source.rbac or source.change_systems for source in sources):
         msg = f"{', '.join(paths)} has no rules: name the folder that lockflight process init FOLDER --team NAME wrote"
         raise InvalidFileError(msg)
@@ -160,31 +168,43 @@ def parse_source(name: str, content: bytes, root: str, helm: str | None, namespa
     """
     source = Source(name)
     try:
-        text = decode_text(content)
-        for document in _json_documents(text) or read_documents(text):
-            for manifest in _manifests(source, document, root, helm):
-                _add(source, _place(source, manifest, namespace))
+        documents = _documents(content)
     except YamlError as error:
-        language = "JSON" if name.endswith(".json") else "YAML"
-        msg = f"{name} is not valid {language}{f', line {error.line}' if error.line else ''}: {error}"
-        raise InvalidFileError(msg) from error
-    except (AttributeError, KeyError, TypeError) as error:
-        msg = f"{name} has an object with a missing field, or one of the wrong type: {error}"
-        raise InvalidFileError(msg) from error
+        raise InvalidFileError(describe_mistake(name, error)) from error
+    for document in documents:
+        _check_outline(name, document)
+        try:
+            for manifest in _manifests(source, document.value, root, helm):
+                _add(source, _place(source, manifest, namespace))
+        except (AttributeError, KeyError, TypeError, YamlError) as error:
+            problem = f"lacks the field {error}" if isinstance(error, KeyError) else f"has a wrong value: {error}"
+            msg = f"{document.place(name)}: the object that begins here {problem}"
+            raise InvalidFileError(msg) from error
+    if source.can_be_applied or source.rbac:
+        source.repeated_keys = describe_repeated_keys(documents)
     source.can_be_applied &= name != STANDARD_INPUT
     return source
 
 
-def _json_documents(text: str) -> list[Any]:
-    """The values in JSON, where kubectl takes one after the other. Empty if the text has to be read as YAML."""
-    documents, position, decoder = [], 0, json.JSONDecoder()
-    try:
-        while start := _NOT_SPACE.search(text, position):
-            document, position = decoder.raw_decode(text, start.start())
-            documents.append(document)
-    except (RecursionError, ValueError):
-        return []
-    return [] if is_nested_deeper(documents, MOST_LEVELS) else documents
+def _documents(content: bytes) -> list[Document]:
+    """Like kubectl, whatever the name of the file is."""
+    with suppress(YamlError):
+        return read_json(content)
+    return read_yaml(content)
+
+
+def _check_outline(name: str, document: Document) -> None:
+    """The fields that tell what a document is. Raises InvalidFileError."""
+    value = document.value if isinstance(document.value, dict) else {}
+    fields = ["stack"] if "stack" in value or "environments" in value else []
+    if "kind" in value or "apiVersion" in value:
+        fields = ["kind", "metadata"] if value.get("metadata") else ["kind"]
+    for key in fields:
+        expected, example = _OUTLINE[key]
+        if not isinstance(value.get(key), expected):
+            state = "is missing" if key not in value else "is empty" if value[key] is None else "has the wrong type"
+            msg = f"{document.place(name, key)}: {key} {state}: write it as in {key}: {example}"
+            raise InvalidFileError(msg)
 
 
 def _items(document: Manifest) -> list[Manifest]:

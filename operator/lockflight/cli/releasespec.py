@@ -30,8 +30,10 @@ from lockflight.cli.from_git import MAX_TITLE as MAX_TITLE
 from lockflight.cli.from_git import read_scope as read_scope
 from lockflight.cli.from_git import read_source as read_source
 from lockflight.cli.from_git import without_credentials as without_credentials
+from lockflight.cli.notes import warn_of_file
 from lockflight.memory import files
-from lockflight.policy.plans.values_file import NotAMappingError, merge_values, read_values_file
+from lockflight.policy.plans.typed_file import describe_mistake, describe_repeated_keys, read_yaml
+from lockflight.policy.plans.values_file import NotAMappingError, merge_values, values_in
 from lockflight.policy.plans.yaml import YamlError
 from lockflight.policy.terms.versions import is_same_chart_version
 
@@ -90,23 +92,23 @@ def read_values(path: str | Path | IO[bytes], option: str) -> dict[str, Any]:
     except OSError as error:
         msg = f"{source}: {error.strerror}"
         raise click.UsageError(msg) from error
-    return values_from(data, source)
+    return values_from(data, source, warns=True)
 
 
-def values_from(data: bytes, source: str) -> dict[str, Any]:
-    """Helm values from the content of a file. Raises click.UsageError."""
+def values_from(data: bytes, source: str, *, warns: bool = False) -> dict[str, Any]:
+    """Helm values from the content of a file. ``warns``: name its repeated keys. Raises click.UsageError."""
     if len(data) > MAX_BYTES:
         msg = f"{source}: more than {MAX_BYTES} bytes"
         raise click.UsageError(msg)
     try:
-        return read_values_file(data)
+        documents = read_yaml(data, any_tag=True)
+        warn_of_file(source, describe_repeated_keys(documents) if warns else ())
+        return values_in(documents)
     except NotAMappingError as error:
         msg = f"{source}: {error}"
         raise click.UsageError(msg) from error
     except YamlError as error:
-        line = f", line {error.line}" if error.line else ""
-        msg = f"{source} is not valid YAML{line}: {error}"
-        raise click.UsageError(msg) from error
+        raise click.UsageError(describe_mistake(source, error)) from error
 
 
 def merged(layers: Sequence[Mapping[str, Any]]) -> dict[str, Any]:

@@ -16,6 +16,7 @@ from click.testing import Result
 from lockflight.cli.manifests.chart import generate_chart
 from lockflight.cli.manifests.checks import releasable
 from lockflight.cli.manifests.sources import read_objects
+from lockflight.cli.releasespec import read_values
 from tests.unit.cli.fakes import DIGEST, STACK, FakeApi, environment, run
 
 CREATE = ("release", "create", "--application", "payments", "--version", "2.4.0")
@@ -156,12 +157,22 @@ BAD = {
     "bad.yaml has no objects": "# later\n---\n",
     "bad.yaml: there are only namespaces": "{apiVersion: v1, kind: Namespace, metadata: {name: payments-uat}}",
     "bad.yaml: a document is not a Kubernetes object: it has no kind": "replicas: 2",
-    "bad.yaml, line 2: ": "kind: Pod\n\tmetadata: {}",
-    "bad.yaml, line 1: it is not text in UTF-8": "# für".encode("latin-1"),
+    "bad.yaml is not valid YAML, line 2: it is indented with a tab": "kind: Pod\n\tmetadata: {}",
+    "bad.yaml is not valid YAML, line 1: it is not text in UTF-8": "# für".encode("latin-1"),
     "the limit is 921 KiB: split": _object(
         "ConfigMap", f"data: {{a: {base64.b64encode(hashlib.shake_128().digest(750_000)).decode()}}}"
     ),
 }
+
+
+def test_a_repeated_key_in_manifests_or_values_is_accepted_with_a_warning(capsys: pytest.CaptureFixture[str]) -> None:
+    _write("twice.yaml", "apiVersion: v1\nkind: Pod\nkind: ConfigMap\nmetadata: {name: x}")
+    assert read_objects(Path("twice.yaml"))[0].content == read_values("twice.yaml", "--values")
+    said = "twice.yaml: the key kind is repeated in lines 2 and 3"
+    assert [line.partition(",")[0] for line in capsys.readouterr().err.splitlines()] == [
+        f"! {said}",
+        f"! --values {said}",
+    ]
 
 
 @pytest.mark.parametrize("words", BAD)

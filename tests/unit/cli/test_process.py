@@ -345,7 +345,9 @@ def test_two_files_that_define_one_rule_differently(written: Path) -> None:
         ("count: 2", 'count: "2"', "it has to be a whole number, without quotes"),
         ("tiers: [Production]", "tiers: [UAT, UAT]", '"UAT" is listed more than once'),
         ("lockflight.dev/v1", "lockflight.io/v1", "apiVersion: it has to be lockflight.dev/v1alpha1"),
-        ("metadata: {name: uat, namespace: lockflight-system}", "metadata: uat", "rules.yaml"),
+        ("metadata: {name: uat, namespace: lockflight-system}", "metadata: uat", "metadata has the wrong type"),
+        ("kind: StandardChange", "kind:", ": kind is empty"),
+        ("  timeZone:", "\ttimeZone:", "it is indented with a tab"),
     ],
 )
 def test_an_invalid_file_is_named(written: Path, old: str, new: str, message: str) -> None:
@@ -353,6 +355,30 @@ def test_an_invalid_file_is_named(written: Path, old: str, new: str, message: st
     result = check()
     assert (result.exit_code, message in result.stderr) == (2, True), result.output
     assert result.stderr.startswith("error: ")
+
+
+def test_an_empty_stack_is_named_with_its_line(written: Path) -> None:
+    (written / "teams/cards.yaml").write_text("environments: []\nstack:\n")
+    assert "teams/cards.yaml, line 2: stack is empty" in check().stderr
+
+
+def test_a_repeated_key_is_a_conflict_and_a_warning_elsewhere(written: Path) -> None:
+    edit(written / "rules.yaml", "\n---\n", "\n  criticalDates: []\n---\n")
+    lines = [
+        n for n, line in enumerate((written / "rules.yaml").read_text().split("\n"), 1) if "criticalDates:" in line
+    ]
+    said = f"process/rules.yaml: the key criticalDates is repeated in lines {lines[0]} and {lines[1]}"
+    result = check()
+    assert (result.exit_code, result.output.count(said), f"conflict: {said}" in result.stdout) == (1, 1, True)
+    result = run(NoCluster(), "process", "rehearse", "process", "--offline")
+    assert (result.exit_code, f"! {said}" in result.stderr) == (0, True), result.output
+
+
+@pytest.mark.parametrize(("country", "is_noted"), [("GB", True), ("GB-ENG", False), ("DK", False)])
+def test_holidays_of_regions_that_do_not_count_are_noted(country: str, is_noted: bool) -> None:
+    result = init(*BASICS, "--country", country)
+    assert result.exit_code == 0, result.output
+    assert ("set holidays.subdivision" in result.stdout, "in ENG, " in result.stdout) == (is_noted, is_noted)
 
 
 LONG_FREEZE = {"reason": "Audit", "timeZone": "UTC", "start": "2027-01-01T00:00:00", "end": "2037-01-01T00:00:00"}

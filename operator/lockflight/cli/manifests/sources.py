@@ -2,7 +2,6 @@
 
 import json
 import os
-import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
@@ -13,10 +12,17 @@ from typing import Any, Final
 from lockflight.cli import output
 from lockflight.cli.commands import CliError
 from lockflight.cli.manifests.programs import kustomize
+from lockflight.cli.notes import warn_of_file
 from lockflight.memory import MIB, files
 from lockflight.policy.plans.manifests import ManifestError, objects_in
-from lockflight.policy.plans.values_file import decode_text
-from lockflight.policy.plans.yaml import YamlError, read_document, read_documents
+from lockflight.policy.plans.typed_file import (
+    decode_text,
+    describe_mistake,
+    describe_repeated_keys,
+    read_json,
+    read_yaml,
+)
+from lockflight.policy.plans.yaml import YamlError, read_document
 
 MAX_BYTES: Final = 16 * MIB
 """The limit of a rendered chart."""
@@ -24,7 +30,6 @@ MAX_BYTES: Final = 16 * MIB
 KUSTOMIZATIONS: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 SUFFIXES: Final = (".yaml", ".yml", ".json")
 _ORIGIN: Final = "config.kubernetes.io/origin"
-_SPACE: Final = re.compile(r"\s*")
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,25 +137,14 @@ def _parse(data: bytes, path: Path) -> list[SourceObject]:
     try:
         # Files that were joined keep their byte order marks.
         text = decode_text(data).replace("\n\ufeff", "\n")
-        documents = _json_documents(text) if path.suffix.lower() == ".json" and path.is_file() else read_documents(text)
-        return [SourceObject(obj, path) for document in documents for obj in objects_in(document)]
+        documents = read_json(text) if path.suffix.lower() == ".json" and path.is_file() else read_yaml(text)
+        warn_of_file(str(path), describe_repeated_keys(documents))
+        return [SourceObject(obj, path) for document in documents for obj in objects_in(document.value)]
     except YamlError as error:
-        msg = f"{path}{f', line {error.line}' if error.line else ''}: {error}"
-    except json.JSONDecodeError as error:
-        msg = f"{path}, line {error.lineno}: it is not valid JSON: {error.msg}"
-    except RecursionError:
-        msg = f"{path}: it is nested too deeply"
+        msg = describe_mistake(str(path), error)
     except ManifestError as error:
         msg = f"{path}: {error}"
     raise CliError(msg)
-
-
-def _json_documents(text: str) -> Iterator[Any]:
-    """One or several, as jq prints them. A YAML parser would refuse the escapes that JSON has for emoji."""
-    decoder, position = json.JSONDecoder(), 0
-    while (space := _SPACE.match(text, position)) and space.end() < len(text):
-        document, position = decoder.raw_decode(text, space.end())
-        yield document
 
 
 def _file_in_overlay(obj: SourceObject) -> str | None:

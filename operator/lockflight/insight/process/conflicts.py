@@ -25,7 +25,7 @@ from lockflight.policy.calendar.freezes import (
 )
 from lockflight.policy.calendar.meetings import next_meeting
 from lockflight.policy.calendar.recurrence import Span
-from lockflight.policy.calendar.times import InvalidTime, add_time_span
+from lockflight.policy.calendar.times import InvalidTime, add_time_span, regions_with_more_holidays
 from lockflight.policy.calendar.trains import Train, trains
 from lockflight.policy.calendar.windows import (
     Target,
@@ -88,6 +88,8 @@ def _of_rule(process: Process, rule: Rule) -> Iterator[Finding]:
         yield Finding(name, f"it expired after {rule.spec.valid_until}: extend spec.validUntil, or delete it")
     for end in rule_ends(rule, process.now):
         yield Finding(name, f"it {end.what}: {end.fix}", is_conflict=False)
+    if isinstance(rule, ReleaseCalendar) and (missing := _missing_holidays(rule, process.now)):
+        yield Finding(name, missing, is_conflict=False)
     if isinstance(rule, FreezeWindow) and not is_lifted(rule):
         try:
             freeze_occurrences(rule)
@@ -99,6 +101,19 @@ def _of_rule(process: Process, rule: Rule) -> Iterator[Finding]:
         if oldest is not None and oldest is not rule:
             baseline = f"{oldest.metadata.name} is the baseline of tier {rule.spec.tier}"
             yield Finding(name, f"it has no effect, because {baseline}: keep only one of them")
+
+
+def _missing_holidays(calendar: ReleaseCalendar, now: datetime) -> str | None:
+    rule = calendar.spec.holidays
+    if rule is None or rule.country is None or rule.subdivision is not None:
+        return None
+    regions = regions_with_more_holidays(rule.country, now.year)
+    if not regions:
+        return None
+    return (
+        f"only the holidays of all of {rule.country} count, and there are more in {listed(regions, 120)}: to count "
+        "those, set holidays.subdivision, or add the days to holidays.dates"
+    )
 
 
 def _of_environment(process: Process, stage: Stage) -> Iterator[Finding]:

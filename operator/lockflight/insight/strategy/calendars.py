@@ -37,7 +37,8 @@ def _days(spec: api.ReleaseCalendarSpec) -> Sentences:
     yield "Days and times", f"All times are in {spec.time_zone}."
     holidays = spec.holidays or api.HolidayRule()
     region = "-".join(filter(None, (holidays.country, holidays.subdivision)))
-    days_off = [f"the weekends and public holidays of {region}" if region else "Saturdays and Sundays"]
+    kind = "public" if holidays.subdivision else "nationwide public"
+    days_off = [f"the weekends and {kind} holidays of {region}" if region else "Saturdays and Sundays"]
     days_off += map(written_time, holidays.dates)
     yield "Days and times", f"Business days are all except {'; '.join(days_off)}."
 

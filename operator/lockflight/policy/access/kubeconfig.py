@@ -62,9 +62,10 @@ def read_kubeconfig(text: bytes) -> ClusterAccess:
         raise KubeconfigError(msg)
     try:
         config = yaml.safe_load(text)
-    except (yaml.YAMLError, ValueError, RecursionError):
+    except (yaml.YAMLError, ValueError, RecursionError) as error:
         # The parser's message can quote credentials.
-        msg = "it is not valid YAML"
+        mark = getattr(error, "problem_mark", None)
+        msg = f"it is not valid YAML, line {mark.line + 1}" if mark else "it is not valid YAML"
         raise KubeconfigError(msg) from None
     if not isinstance(config, dict):
         msg = "it is not a kubeconfig, but a single value"

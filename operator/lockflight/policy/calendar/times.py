@@ -180,6 +180,24 @@ def _of_country(country: str, subdivision: str | None, field: str) -> "HolidayBa
         return InvalidTime(f"{field}.subdivision is {subdivision!r}: {country} has {parts}")
 
 
+@lru_cache(maxsize=64)
+def regions_with_more_holidays(country: str, year: int) -> tuple[str, ...]:
+    """The subdivisions of a country that have days off which the country alone lacks."""
+    from holidays import country_holidays
+
+    if isinstance(_of_country(country, None, ""), InvalidTime):
+        return ()
+    shared = country_holidays(country, years=year)
+    return tuple(
+        region
+        for region in shared.subdivisions
+        if any(
+            day not in shared and day.weekday() not in shared.weekend
+            for day in country_holidays(country, subdiv=region, years=year)
+        )
+    )
+
+
 BusinessDay = Callable[[date], bool]
 """Whether people work on that day."""
 

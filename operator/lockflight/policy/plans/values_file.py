@@ -1,24 +1,17 @@
 """Reads values files like Helm, and writes values so that Helm reads them unchanged."""
 
-import codecs
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
-from lockflight.policy.plans.yaml import Budget, YamlError, read_documents
+from lockflight.policy.plans.typed_file import Document, read_yaml
+from lockflight.policy.plans.typed_file import InvisibleCauseError as InvisibleCauseError
+from lockflight.policy.plans.typed_file import decode_text as decode_text
+from lockflight.policy.plans.yaml import Budget, YamlError
 
-_ENCODINGS: Final = (
-    (codecs.BOM_UTF8, "utf-8-sig"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
 _SPECIAL_IN_YAML: Final = re.compile("[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]")
 """JSON allows these characters in a string. YAML refuses them, or takes them for line breaks."""
-_INVISIBLE: Final = (
-    (re.compile(r"^ *\t"), "it is indented with a tab: use spaces"),
-    (re.compile("^[ -]*\xa0|^[^:#]*:\xa0"), "it has a no-break space, as in text from a web page: use a normal space"),
-)
 _MAX_SIMPLE_KEY: Final = 1000
 """YAML looks for the colon after a key within 1024 characters, unless a question mark announces the key."""
 
@@ -27,49 +20,21 @@ class NotAMappingError(YamlError):
     """A document of a values file is a list or a single value."""
 
 
-class InvisibleCauseError(YamlError):
-    """The cause cannot be seen in an editor. The message quotes nothing."""
-
-
 def read_values_file(content: str | bytes, budget: Budget | None = None) -> dict[str, Any]:
     """The values of all documents, merged in order. An empty file has none. Raises YamlError."""
-    text = decode_text(content)
-    try:
-        documents = list(read_documents(text, budget, any_tag=True))
-    except YamlError as error:
-        raise _invisible_cause(text, error) or error from None
+    return values_in(read_yaml(content, budget, any_tag=True))
+
+
+def values_in(documents: Iterable[Document]) -> dict[str, Any]:
+    """The same for a file that was read already. Raises NotAMappingError."""
     values: dict[str, Any] = {}
     for document in documents:
-        if isinstance(document, dict):
-            values = merge_values(values, document)
-        elif document is not None:
-            msg = f"values must be a mapping, not {type(document).__name__}"
+        if isinstance(document.value, dict):
+            values = merge_values(values, document.value)
+        elif document.value is not None:
+            msg = f"values must be a mapping, not {type(document.value).__name__}"
             raise NotAMappingError(msg)
     return values
-
-
-def _invisible_cause(text: str, error: YamlError) -> InvisibleCauseError | None:
-    """Looks at the line of the error and the one before, because the parser may notice it late."""
-    if error.line is None or error.limit:
-        return None
-    lines = text.split("\n")[: error.line]
-    for number, line in list(enumerate(lines, 1))[-2:]:
-        for pattern, message in _INVISIBLE:
-            if pattern.search(line):
-                return InvisibleCauseError(message, number)
-    return None
-
-
-def decode_text(content: str | bytes) -> str:
-    """A file in UTF-8 or UTF-16 as text. It ends with a line break, which Helm adds, too. Raises YamlError."""
-    if isinstance(content, bytes):
-        encoding = next((name for mark, name in _ENCODINGS if content.startswith(mark)), "utf-8")
-        try:
-            content = content.decode(encoding)
-        except UnicodeDecodeError as error:
-            msg = "it is not text in UTF-8 or UTF-16: save it as UTF-8"
-            raise InvisibleCauseError(msg, error.object.count(b"\n", 0, error.start) + 1) from None
-    return content.removeprefix("\ufeff").removesuffix("\n") + "\n"
 
 
 def merge_values(low: Mapping[str, Any], high: Mapping[str, Any]) -> dict[str, Any]:

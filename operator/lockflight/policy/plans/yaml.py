@@ -12,8 +12,8 @@ import base64
 import math
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from typing import Any, Final
+from dataclasses import dataclass, field
+from typing import Any, Final, NamedTuple
 
 import yaml
 
@@ -51,12 +51,35 @@ class Budget:
             raise YamlError(msg, line, limit=True)
 
 
+class RepeatedKey(NamedTuple):
+    """A key whose value in line ``dropped`` is replaced by the one in line ``kept``."""
+
+    key: str
+    dropped: int
+    kept: int
+
+
+@dataclass(slots=True)
+class KeyLines:
+    """Where the keys of a document stand. Reading fills it in."""
+
+    top: dict[Any, int] = field(default_factory=dict)
+    """The keys of the outermost object."""
+    repeated: list[RepeatedKey] = field(default_factory=list)
+
+
 def read_documents(text: str, budget: Budget | None = None, *, any_tag: bool = False) -> Iterator[Any]:
     """All documents, separated like in Kubernetes programs; empty ones are None. Raises YamlError.
 
     ``any_tag``: decode ``!!binary`` and ignore unknown tags. Only for text that nobody else reads afterwards.
     """
     budget = budget or Budget()
+    for part, line in split_documents(text):
+        yield read_document(part, budget, line, any_tag=any_tag)
+
+
+def split_documents(text: str) -> Iterator[tuple[str, int]]:
+    """The text of each document, with the number of lines before it. Raises YamlError."""
     line, start = 0, 0
     for separator in _SEPARATOR.finditer(text):
         remaining = separator[1].strip()
@@ -65,18 +88,25 @@ def read_documents(text: str, budget: Budget | None = None, *, any_tag: bool = F
             msg = "a line that begins with --- separates documents, and nothing but a comment may follow in it"
             raise YamlError(msg, line_number + 1)
         if separator.start() > start:
-            yield read_document(text[start : separator.start()], budget, line, any_tag=any_tag)
+            yield text[start : separator.start()], line
         line, start = line_number, separator.end()
-    yield read_document(text[start:], budget, line, any_tag=any_tag)
+    yield text[start:], line
 
 
 _SEPARATOR: Final = re.compile(r"^---([^\n]*)", re.MULTILINE)
 
 
-def read_document(text: str | bytes, budget: Budget | None = None, line: int = 0, *, any_tag: bool = False) -> Any:
+def read_document(
+    text: str | bytes,
+    budget: Budget | None = None,
+    line: int = 0,
+    *,
+    any_tag: bool = False,
+    keys: KeyLines | None = None,
+) -> Any:
     """The only document in ``text``, which begins after ``line`` other lines. Raises YamlError."""
     try:
-        return _Reader(budget or Budget(), line, any_tag=any_tag).read(text)
+        return _Reader(budget or Budget(), line, keys, any_tag=any_tag).read(text)
     except yaml.YAMLError as problem:
         position = getattr(problem, "problem_mark", None)
         message = getattr(problem, "problem", None) or getattr(problem, "reason", None) or "it is not YAML"
@@ -111,12 +141,14 @@ class _OpenCollection:
     size: int = 1
     levels: int = 1
     odd_keys: bool = False
+    key_lines: dict[Any, int] | None = None
 
 
 class _Reader:
     """Builds the document from parser events, without recursion, so that its size is known before it is too late."""
 
-    def __init__(self, budget: Budget, line: int, *, any_tag: bool) -> None:
+    def __init__(self, budget: Budget, line: int, keys: KeyLines | None, *, any_tag: bool) -> None:
+        self._keys = keys
         self._any_tag = any_tag
         self._budget = budget
         self._line = line
@@ -171,6 +203,8 @@ class _Reader:
             raise YamlError(_TOO_DEEP, line, limit=True)
         self._budget.take(1, line)
         opened = _OpenCollection({} if isinstance(event, yaml.MappingStartEvent) else [], line)
+        if self._keys is not None:
+            opened.key_lines = {} if self._open else self._keys.top
         self._open.append(opened)
         if event.anchor is not None:
             self._anchors[event.anchor] = opened
@@ -214,15 +248,27 @@ class _Reader:
         elif parent.merges:
             for source in _merged(value, line):
                 parent.value.update(source)
+                # Unlike in the YAML standard, a merge also replaces what stands above it.
+                for key in [each for each in parent.key_lines or () if each in source]:
+                    self._note_key(parent, key, line)
             parent.merges, parent.key = False, _NO_KEY
         elif parent.key is _NO_KEY:
             if not isinstance(value, str):
                 parent.odd_keys = True
                 value = value if isinstance(value, _NonTextKey) else _NonTextKey(type(value), value)
             parent.key = value
+            self._note_key(parent, value, line)
         else:
             parent.value[parent.key] = value
             parent.key = _NO_KEY
+
+    def _note_key(self, parent: _OpenCollection, key: Any, line: int) -> None:
+        if self._keys is None or parent.key_lines is None:
+            return
+        if key in parent.key_lines:
+            name = key if isinstance(key, str) else _key_text(key.value, line)
+            self._keys.repeated.append(RepeatedKey(name, parent.key_lines[key], line))
+        parent.key_lines[key] = line
 
 
 @dataclass(frozen=True, slots=True)
