@@ -32,5 +32,10 @@ def test_a_release_is_approved_in_a_ticket_that_survives_a_restart(system, tmp_p
     finally:
         subprocess.run(["lockflight", "dev", "down", "--purge"], cwd=tmp_path, env=env, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
-    for words in ("orders-1.0.0 runs in orders-production and is verified", "-plan.txt", "-record.html", "FINDINGS"):
+    for words in (
+        "orders-1.0.0 was deployed to orders-production and verified",
+        "-plan.txt",
+        "-record.html",
+        "FINDINGS",
+    ):
         assert words in done.stdout, done.stdout

@@ -144,6 +144,7 @@ async def test_only_a_decision_of_the_role_for_this_pause_resumes_it(canary: Can
     canary.status = at_step(3)
     await canary.begin()
     assert f"lockflight -n payments canary resume {canary.promotion}" in (await canary.shown())["waitsFor"]
+    assert '{"role":"canary","canary":"Rollout/web","pause":"step-4",' in (await canary.shown())["howToAttest"]
     canary.fake.cluster.leavers.add("lee")
     await canary.decide(pause="step-2")
     await canary.decide(pause="step-4", role="other")

@@ -56,7 +56,9 @@ async def test_components_after_an_external_step_wait_for_it(fake: FakeWorld) ->
     assert await fake.running("integration") == {"one": "1.0.0"}
     assert await steps(fake, promotion) == {"step": "Authorized"}
     assert "lockflight -n payments attest" in (await fake.status("Promotion", promotion))["waitsFor"]
+    assert '{"role":"ledger-team","step":"step",' in (await fake.status("Promotion", promotion))["howToAttest"]
     await attest(fake, promotion)
+    assert "howToAttest" not in await fake.status("Promotion", promotion)
     assert await fake.phase(promotion) == "Succeeded"
     assert await fake.running("integration") == {"one": "1.0.0", "two": "1.0.0"}
     assert (await steps(fake, promotion), await authorized(fake, promotion)) == ({"step": "Done"}, "False")

@@ -68,7 +68,7 @@ async def test_one_approval_takes_a_release_to_one_cluster_after_the_other(fake:
     assert await fake.phase(promotion) == "Succeeded", await fake.succeeded_message(promotion)
     assert versions(fake) == {"eu": "1.0.0", "us": "1.0.0"}
     assert await waves(fake, promotion) == {"eu": "Deployed", "us": "Deployed"}
-    assert "payments-1.0.0 runs in eu, us" in await fake.succeeded_message(promotion)
+    assert "payments-1.0.0 was deployed to eu, us" in await fake.succeeded_message(promotion)
     rows = (await fake.status("Environment", "production"))["targets"]
     assert [(row["namespace"], row["version"]) for row in rows] == [
         ("eu/payments-production", "1.0.0"),
@@ -109,7 +109,7 @@ async def test_a_failure_leaves_the_clusters_before_and_does_not_start_those_aft
     assert versions(fake) == {"eu": "1.1.0", "us": "1.0.0"}
     assert await waves(fake, promotion) == {"eu": "Deployed", "us": "RolledBack"}
     said = await fake.succeeded_message(promotion)
-    assert "payments-1.1.0 runs in eu, but not in us (rolled back)" in said
+    assert "payments-1.1.0 was deployed to eu, but not to us (rolled back)" in said
     assert "lockflight -n payments promote payments-1.1.0 --env production" in said
     rows = (await fake.status("Environment", "production"))["targets"]
     assert [(row["namespace"][:2], row["version"]) for row in rows] == [("eu", "1.1.0"), ("us", "1.0.0")]
@@ -192,7 +192,7 @@ async def test_an_abort_in_the_pause_leaves_what_is_deployed(fake: FakeWorld) ->
     await fake.edit("Promotion", promotion, abort=True)
     await fake.settle()
     assert await fake.phase(promotion) == "Aborted"
-    assert "runs in eu, but not in us (not started)" in await fake.succeeded_message(promotion)
+    assert "was deployed to eu, but not to us (not started)" in await fake.succeeded_message(promotion)
     assert await waves(fake, promotion) == {"eu": "Deployed", "us": "NotStarted"}
     await fake.advance(hours=3)
     assert versions(fake) == {"eu": "1.0.0"}

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 from enum import StrEnum
-from typing import Annotated
+from typing import Annotated, Final
 
 from pydantic import Field
 
@@ -80,10 +80,14 @@ class FindingStatus(Schema):
     settled_at: Time | None = Field(None, description="When it was found resolved.")
 
 
+REQUESTER: Final = "requester"
+"""The role in which the charts let people submit a change."""
+
+
 class Submission(Schema):
     """A person submits a change that automation created, or answers a deferral. The API server stamps ``by``."""
 
-    role: Label = Field(description="Role in which the person submits the change.")
+    role: Label = Field(description="Role in which the person submits the change. The charts grant the role requester.")
     comment: Comment | None = Field(None, description="Optional comment.")
     by: ObjectName | None = Field(None, description="User who submitted it. Stamped by the API server.")
     groups: Groups = Field((), description="Groups of the user at that time. Stamped by the API server.")

@@ -671,6 +671,10 @@ class ChangeRequestStatus(Schema):
     how_to_approve: Annotated[str, Field(max_length=2048)] | None = Field(
         None, description="The command that approves this change."
     )
+    how_to_submit: Annotated[str, Field(max_length=2048)] | None = Field(
+        None,
+        description="The command that submits this change, or answers its deferrals. Replace the words in capitals.",
+    )
     submissions: Annotated[tuple[Submission, ...], Field(max_length=32, json_schema_extra={"default": []})] = ()
     approvals: Annotated[tuple[Approval, ...], Field(max_length=32, json_schema_extra={"default": []})] = ()
     observed: Annotated[tuple[Observed, ...], Field(max_length=32)] = ()

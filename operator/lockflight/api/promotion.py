@@ -207,6 +207,9 @@ class WaitingFor(Schema):
 
     who: Annotated[str, Field(max_length=128)] = Field(description="A role, a person or a component.")
     what: Annotated[str, Field(max_length=1024)] = Field(description="What is missing.")
+    command: Annotated[str, Field(max_length=2048)] | None = Field(
+        None, description="For evidence and waivers: the command that adds it. Replace the words in capitals."
+    )
 
 
 class Forecast(Schema):
@@ -397,6 +400,11 @@ class WaveStatus(Schema):
     components: Annotated[tuple[ComponentStatus, ...], Field(max_length=32)] = Field(
         (), description="The Helm releases there, once it is done."
     )
+    how_to_attest: Annotated[str, Field(max_length=2048)] | None = Field(
+        None,
+        description="The command that reports Passed for the first open step or verification, or resumes a paused "
+        "canary. Replace the words in capitals.",
+    )
     verification: Annotated[tuple[VerificationStatus, ...], Field(max_length=16)] = Field(
         (), description="The verifications there, once it is done, without their logs."
     )
@@ -499,6 +507,11 @@ class PromotionStatus(Schema):
         None, description="The Rollouts of Argo Rollouts and the Canaries of Flagger in the release."
     )
     attestations: Annotated[tuple[Attestation, ...], Field(max_length=32, json_schema_extra={"default": []})] = ()
+    how_to_attest: Annotated[str, Field(max_length=2048)] | None = Field(
+        None,
+        description="The command that reports Passed for the first open step or verification, or resumes a paused "
+        "canary. Replace the words in capitals.",
+    )
     verification: Annotated[tuple[VerificationStatus, ...], Field(max_length=16)] = ()
     watch: WatchStatus | None = None
     soak: Analyses | None = Field(

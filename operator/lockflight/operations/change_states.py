@@ -1,11 +1,9 @@
 """What the author of a change may still do with it. Pages ask that without loading the gates."""
 
-from typing import Final
-
+from lockflight.api.change_records import REQUESTER as REQUESTER
 from lockflight.api.changerequest import BEGUN, ENDED, ChangePhase, ChangeRequest
 from lockflight.policy.changes.answers import standing_deferrals
 
-REQUESTER: Final = "requester"
 """The role in which authors submit a change, and answer its deferrals."""
 
 

@@ -168,7 +168,7 @@ def test_a_failure_says_which_cluster_is_in_which_state_and_how_to_go_on() -> No
     ended = end_waves((*FAILED, wave("ap", "Pending")), taken_back=True)
     assert [w.state for w in ended] == ["Deployed", "RolledBack", "NotStarted"]
     said = describe_waves(promotion(), ended)
-    assert said.startswith("payments-2.4.0 runs in eu, but not in us (rolled back), ap (not started): ")
+    assert said.startswith("payments-2.4.0 was deployed to eu, but not to us (rolled back), ap (not started): ")
     assert describe_waves(promotion(), end_waves(FAILED[1:], taken_back=True)) == ""
 
 

@@ -1678,6 +1678,11 @@ spec:
                   in capitals.
                 maxLength: 2048
                 type: string
+              howToSubmit:
+                description: The command that submits this change, or answers its
+                  deferrals. Replace the words in capitals.
+                maxLength: 2048
+                type: string
               inUse:
                 description: True in phases Implement and Review. The change cannot
                   be deleted then.
@@ -2812,7 +2817,8 @@ spec:
                       maxItems: 2048
                       type: array
                     role:
-                      description: Role in which the person submits the change.
+                      description: Role in which the person submits the change. The
+                        charts grant the role requester.
                       maxLength: 40
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$

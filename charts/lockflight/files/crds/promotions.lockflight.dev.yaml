@@ -1349,6 +1349,11 @@ spec:
                     items:
                       description: Who or what the promotion is waiting for.
                       properties:
+                        command:
+                          description: 'For evidence and waivers: the command that
+                            adds it. Replace the words in capitals.'
+                          maxLength: 2048
+                          type: string
                         what:
                           description: What is missing.
                           maxLength: 1024
@@ -1473,6 +1478,12 @@ spec:
                   type: object
                 maxItems: 32
                 type: array
+              howToAttest:
+                description: The command that reports Passed for the first open step
+                  or verification, or resumes a paused canary. Replace the words in
+                  capitals.
+                maxLength: 2048
+                type: string
               howToSignOff:
                 description: The command that signs off in the first role of missingSignOffs.
                 maxLength: 2048
@@ -3203,6 +3214,12 @@ spec:
                       description: When Helm had deployed all components.
                       format: date-time
                       pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                    howToAttest:
+                      description: The command that reports Passed for the first open
+                        step or verification, or resumes a paused canary. Replace
+                        the words in capitals.
+                      maxLength: 2048
                       type: string
                     planDigest:
                       description: Digest of the plan for this cluster. status.plan.digest

@@ -4,13 +4,13 @@ A confirmation is an approval with ``confirms``, so all policies for approvals a
 without standing behind it. A condition stays a comment, because a field would leave those of older commands unenforced.
 """
 
-import json
 from collections.abc import Iterable, Mapping
 from typing import Final
 
 from lockflight.api.approval_conditions import ApprovalCondition
 from lockflight.api.changerequest import Approval, ChangeRequest
 from lockflight.api.common import ChangeType
+from lockflight.policy.terms.kubectl import append_command
 
 CONDITION: Final = "Condition: "
 """Begins the comment of an approval with a condition."""
@@ -65,7 +65,5 @@ def list_conditions(conditions: Iterable[ApprovalCondition]) -> str:
 
 def how_to_confirm(change: ChangeRequest, condition: ApprovalCondition) -> str:
     """A kubectl command that confirms the condition for exactly the current plan."""
-    meta, digest = change.metadata, change.status.plan_digest
-    value = {"role": condition.role, "decision": "Approved", "confirms": [condition.index], "planDigest": digest}
-    patch = json.dumps([{"op": "add", "path": "/status/approvals/-", "value": value}], separators=(",", ":"))
-    return f"kubectl patch lfchg {meta.name} -n {meta.namespace} --subresource=status --type=json -p '{patch}'"
+    value = {"role": condition.role, "decision": "Approved", "confirms": [condition.index]}
+    return append_command(change, "approvals", {**value, "planDigest": change.status.plan_digest})

@@ -3,7 +3,6 @@
 All ballots are counted the same way: see ``ballot``.
 """
 
-import json
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Final
@@ -17,7 +16,6 @@ from lockflight.api.common import INDEPENDENCE_LABEL, RiskLevel, RoleCount, pars
 from lockflight.api.delegation import Delegation
 from lockflight.api.environment import ChangeControl, Environment, Independence
 from lockflight.api.in_force import as_approved
-from lockflight.api.kinds import BY_NAME
 from lockflight.api.promotion import Action, Attestation, Phase, Promotion, SignOff
 from lockflight.api.release import Release
 from lockflight.api.standardchange import StandardChange
@@ -44,6 +42,7 @@ from lockflight.policy.approvals.train_window import DEFAULT_VALID_FOR as DEFAUL
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.former_digests import digest_before_upgrade
+from lockflight.policy.terms.kubectl import append_command
 from lockflight.policy.terms.rights import ATTEST, EVIDENCE_TYPES, SIGN_OFF, Question
 
 RISK_ROSE: Final = "approved at a lower risk level, and the running release has changed since"
@@ -394,28 +393,20 @@ def separation_unenforced(effective: EffectiveEnvironment, labels: Mapping[str, 
 
 def how_to_approve(obj: ChangeRequest | StandardChange | RuleObject, role: str, digest: str | None) -> str:
     """A kubectl command that approves the object at exactly this digest."""
-    return _append_command(obj, "approvals", {"role": role, "decision": "Approved", "planDigest": digest})
+    return append_command(obj, "approvals", {"role": role, "decision": "Approved", "planDigest": digest})
 
 
 def how_to_sign_off(promotion: Promotion, role: str) -> str:
     """A kubectl command that signs off exactly what the promotion has deployed."""
     plan = {"planDigest": promotion.status.plan.digest} if promotion.status.plan else {}
-    return _append_command(promotion, "signOffs", {"role": role, "decision": "Approved", **plan})
+    return append_command(promotion, "signOffs", {"role": role, "decision": "Approved", **plan})
 
 
 def how_to_review(change: ChangeRequest, role: str, outcome: str, *, with_security_impact: bool) -> str:
     """A kubectl command that reviews this generation of a change. The reviewer replaces the words in capitals."""
     security = {"securityImpact": "IMPACT"} if with_security_impact else {}
     review = {"role": role, "outcome": outcome, "summary": "SUMMARY", **security}
-    return _append_command(change, "review", {**review, "generation": change.metadata.generation})
-
-
-def _append_command(
-    obj: ChangeRequest | Promotion | StandardChange | RuleObject, entries: str, value: Mapping[str, object]
-) -> str:
-    patch = json.dumps([{"op": "add", "path": f"/status/{entries}/-", "value": value}], separators=(",", ":"))
-    name, namespace, short = obj.metadata.name, obj.metadata.namespace, BY_NAME[obj.kind].short
-    return f"kubectl patch {short} {name} -n {namespace} --subresource=status --type=json -p '{patch}'"
+    return append_command(change, "review", {**review, "generation": change.metadata.generation})
 
 
 def _risk_rose_since(observation: Observed, risk: RiskLevel, base: str | None) -> bool:

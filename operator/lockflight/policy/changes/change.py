@@ -13,7 +13,7 @@ from lockflight.api.ballots import (
     UncountedDecision,
     UncountedReason,
 )
-from lockflight.api.change_records import first_seen
+from lockflight.api.change_records import REQUESTER, first_seen
 from lockflight.api.changerequest import (
     BEGUN,
     ENDED,
@@ -36,10 +36,11 @@ from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.approvals.ballot import Ballot
 from lockflight.policy.approvals.conditions import how_to_confirm, is_enforced_when_seen
 from lockflight.policy.approvals.decisions import change_approvals, how_to_approve, how_to_review
-from lockflight.policy.approvals.required import Count, merge_role_counts
+from lockflight.policy.approvals.required import Count, lacks_submission, merge_role_counts
 from lockflight.policy.approvals.train_window import TrainWindow
 from lockflight.policy.calendar.meetings import end_of_lead_time
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone, local_and_utc, local_or_utc
+from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.back_out import uses_with_setbacks
 from lockflight.policy.changes.emergency import (
     Ratification,
@@ -59,6 +60,8 @@ from lockflight.policy.changes.strategies import Reversal
 from lockflight.policy.environments.absence import why_change_has_ended
 from lockflight.policy.environments.effective import normal_change_approvals
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.kubectl import append_command
+from lockflight.policy.terms.persons import Persons
 from lockflight.policy.terms.rights import Rights
 from lockflight.policy.terms.services import service_of
 from lockflight.policy.terms.verdicts import Verdict
@@ -177,6 +180,7 @@ def change_status(  # noqa: PLR0913
             uncounted_approvals=uncounted,
             unmet_conditions=unmet or None,
             how_to_review=_how_to_review(change, effective_environments) if verdict.reason in _NEEDS_REVIEW else None,
+            how_to_submit=_how_to_submit(change, rights.persons) if may_start else None,
             how_to_confirm=how_to_confirm(change, unmet[0]) if unmet else None,
             counted_approvals=count.counted if _is_planned_activity(change) else change.status.counted_approvals,
             missing_statements=statements or None,
@@ -186,6 +190,14 @@ def change_status(  # noqa: PLR0913
         ),
         min(filter(None, (verdict.retry_at, count.next_expiry if missing or unmet else None)), default=None),
     )
+
+
+def _how_to_submit(change: ChangeRequest, persons: Persons) -> str | None:
+    """A kubectl command that submits this generation of a change, or answers its deferrals; None if neither is due."""
+    entry: dict[str, object] = {"role": REQUESTER, "generation": change.metadata.generation}
+    if unanswered := [deferral.index for deferral in standing_deferrals(change) if not deferral.answers]:
+        entry |= {"answers": unanswered, "comment": "ANSWER"}
+    return append_command(change, "submissions", entry) if unanswered or lacks_submission(change, persons) else None
 
 
 def _how_to_review(change: ChangeRequest, effective_environments: Mapping[str, EffectiveEnvironment]) -> str:

@@ -522,8 +522,9 @@ def describe_waves(promotion: Promotion, waves: Collection[WaveStatus]) -> str:
             f"{release} --env {environment}"
         )
     return (
-        f"{release} runs in {', '.join(done)}, but not in {left}: to continue there, run {command} promote {release} "
-        f"--env {environment}; to go back everywhere, run {command} rollback {application} --env {environment}"
+        f"{release} was deployed to {', '.join(done)}, but not to {left}: to continue there, run {command} promote "
+        f"{release} --env {environment}; to go back everywhere, run {command} rollback {application} "
+        f"--env {environment}"
     )
 
 

@@ -7,6 +7,7 @@ from lockflight.api import reasons
 from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.evidence import PULL_REQUEST
 from lockflight.api.promotion import WaitingFor
+from lockflight.api.release import Release
 from lockflight.policy.approvals.evidence import (
     EvidenceStatus,
     comes_from_git_server,
@@ -18,6 +19,7 @@ from lockflight.policy.approvals.replaced import describe_replacement
 from lockflight.policy.gates.reviews import with_reviews
 from lockflight.policy.gates.scans import with_scans
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
+from lockflight.policy.terms.kubectl import append_command
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, not_applicable, passed, waiting
 
 
@@ -41,24 +43,31 @@ def _evaluate_types(inputs: GateInput, now: datetime) -> Verdict:
     results = [evidence_status(release, inputs.effective.spec, kind, s.rights, s.signatures, now) for kind in required]
     failed = [row for row in results if row.failed_by]
     if failed:
-        return _failed(failed, s.stack, release.metadata.name, inputs.effective.spec)
+        return _failed(failed, release, inputs.effective.spec)
     results = [row for row in results if not comes_from_git_server(inputs.effective.spec, row.kind)]
     missing = [row for row in results if not row.given]
     if missing:
         kinds = tuple(row.kind for row in [row for row in missing if row.unsigned] or missing)
-        return replace(_missing(missing, s.stack, inputs.release.metadata.name, now), evidence=kinds)
+        return replace(_missing(missing, release, now), evidence=kinds)
     return passed(
         "; ".join((*(row.providers for row in results), *replaced)),
         retry_at=min((row.until for row in results if row.until), default=None),
     )
 
 
-def _failed(rows: list[EvidenceStatus], stack: str, release: str, spec: EnvironmentSpec) -> Verdict:
+def _how_to_pass(release: Release, kind: str, **more: str) -> str:
+    reviewers = {"reviewers": ["NAME"]} if kind == PULL_REQUEST else {}
+    return append_command(release, "evidence", {"type": kind, "result": "Passed", **reviewers, **more})
+
+
+def _failed(rows: list[EvidenceStatus], attested: Release, spec: EnvironmentSpec) -> Verdict:
+    stack, release = attested.metadata.namespace, attested.metadata.name
     failures = ", ".join(f"{row.kind} failed according to {row.failed_by}" for row in rows)
     if any(row.final for row in rows):
         return denied(reasons.EVIDENCE_FAILED, f"{failures}: fix the problem and build a new version")
     kind = rows[0].kind
-    if spec.entry is not None and kind in (spec.entry.signed or ()):
+    signed = (spec.entry.signed or ()) if spec.entry else ()
+    if kind in signed:
         command = f"lockflight -n {stack} attest {release} --type {kind} --attestation FILE --reason WHY"
     else:
         command = f"lockflight -n {stack} attest {release} --type {kind} --result Passed --reason WHY"
@@ -67,11 +76,19 @@ def _failed(rows: list[EvidenceStatus], stack: str, release: str, spec: Environm
         reasons.EVIDENCE_FAILED,
         f"{failures}: fix the problem and build a new version; if the test was wrong, the same account runs "
         f"{command}{reviewer}",
-        waiting_for=[WaitingFor(who=row.failed_by[:128], what=f"failed {row.kind} of {release}") for row in rows],
+        waiting_for=[
+            WaitingFor(
+                who=row.failed_by[:128],
+                what=f"failed {row.kind} of {release}",
+                command=None if row.kind in signed else _how_to_pass(attested, row.kind, reason="WHY"),
+            )
+            for row in rows
+        ],
     )
 
 
-def _missing(rows: list[EvidenceStatus], stack: str, release: str, now: datetime) -> Verdict:
+def _missing(rows: list[EvidenceStatus], attested: Release, now: datetime) -> Verdict:
+    stack, release = attested.metadata.namespace, attested.metadata.name
     ignored = "; ".join(f"{row.kind}: {text}" for row in rows for text in row.ignored)
     kinds = ", ".join(row.kind for row in rows)
     if any(row.unverified for row in rows):
@@ -103,7 +120,11 @@ def _missing(rows: list[EvidenceStatus], stack: str, release: str, now: datetime
         ),  # No event announces that somebody has gained the right to give evidence.
         retry_at=now + RECHECK_INTERVAL if ignored else None,
         waiting_for=[
-            WaitingFor(who=f"attest on evidencetypes/{row.kind}", what=f"evidence {row.kind} of {release}")
+            WaitingFor(
+                who=f"attest on evidencetypes/{row.kind}",
+                what=f"evidence {row.kind} of {release}",
+                command=_how_to_pass(attested, row.kind),
+            )
             for row in rows
         ],
     )

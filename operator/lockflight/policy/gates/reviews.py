@@ -12,6 +12,7 @@ from lockflight.policy.snapshot import GateInput
 from lockflight.policy.source.claims import refuse_claims
 from lockflight.policy.source.judgment import reviews_of
 from lockflight.policy.source.messages import describe_exceptions, describe_gap, describe_range, describe_unread
+from lockflight.policy.terms.kubectl import append_command
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, passed, waiting
 
 
@@ -75,15 +76,18 @@ def _also_unreviewed(judged: ReviewedRange) -> str:
     return f"; also, {describe_exceptions(judged.unreviewed)}" if judged.unreviewed else ""
 
 
-def _commits_option(judged: ReviewedRange) -> str:
-    """One commit stands for its pull request. Waived ones are named again, since a waiver replaces its giver's last."""
+def _commits_to_waive(judged: ReviewedRange) -> list[str] | None:
+    """One commit stands for its pull request; None if they are too many to name.
+
+    Waived ones are named again, since a waiver replaces its giver's last.
+    """
     commits = [
         commit[:12]
         for each in judged.exceptions
         if each.state is not ReviewState.EXEMPT
         for commit in (each.commits if each.pull_request is None else each.commits[:1])
     ]
-    return "" if len(commits) > MAX_WAIVED_COMMITS else f" --commits {','.join(commits) or 'none'}"
+    return None if len(commits) > MAX_WAIVED_COMMITS else commits
 
 
 def _waivable(closed: Verdict, inputs: GateInput, judged: ReviewedRange, now: datetime) -> Verdict:
@@ -92,12 +96,18 @@ def _waivable(closed: Verdict, inputs: GateInput, judged: ReviewedRange, now: da
     is_waivable = spec.entry is not None and PULL_REQUEST in (spec.entry.waivable or ())
     condition = "" if is_waivable else f"once the platform team has added {PULL_REQUEST} to entry.waivable, "
     ignored = "; ".join(ignored_waivers(inputs.release, spec, PULL_REQUEST, s.rights))
+    commits = _commits_to_waive(judged)
+    option = "" if commits is None else f" --commits {','.join(commits) or 'none'}"
+    waiver = {"type": PULL_REQUEST, "result": "NotApplicable", "role": "ROLE", "reason": "WHY", "since": judged.since}
+    command = append_command(inputs.release, "evidence", waiver if commits is None else {**waiver, "commits": commits})
     return waiting(
         closed.reason,
         f"{closed.message}; {condition}somebody who is no author can waive it: lockflight -n {s.stack} attest "
-        f"{release} --type {PULL_REQUEST} --result NotApplicable --since {judged.since}{_commits_option(judged)} "
+        f"{release} --type {PULL_REQUEST} --result NotApplicable --since {judged.since}{option} "
         "--role ROLE --reason WHY" + (f"; not counted: {ignored}" if ignored else ""),
         # No event announces that somebody has gained the right to waive.
         retry_at=now + RECHECK_INTERVAL if ignored else None,
-        waiting_for=[WaitingFor(who="somebody who may waive", what=f"a waiver of {PULL_REQUEST} for {release}")],
+        waiting_for=[
+            WaitingFor(who="somebody who may waive", what=f"a waiver of {PULL_REQUEST} for {release}", command=command)
+        ],
     )

@@ -7,12 +7,14 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.common import listed, parse_duration
 from lockflight.api.promotion import Outcome, WaitingFor
+from lockflight.api.release import Release
 from lockflight.api.scans import IMAGE_SCAN, MAX_NAMED_FINDINGS, ScanRule
 from lockflight.policy.audit.facts import UPGRADE_ADVICE
 from lockflight.policy.scans.findings import describe_findings
 from lockflight.policy.scans.judgment import Judgment, ScannedImage, judge, scan_rule, started_at
 from lockflight.policy.scans.summary import describe_waiver
 from lockflight.policy.snapshot import GateInput
+from lockflight.policy.terms.kubectl import append_command
 from lockflight.policy.terms.plan import Plan
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, format_utc, passed, waiting
 
@@ -57,7 +59,7 @@ def _evaluate(rule: ScanRule, inputs: GateInput, now: datetime) -> Verdict:
     judgment = judge(rule, images, release, s.releases_by_name, s.rights, now, started_at(s.promotion))
     command = f"lockflight -n {s.stack} attest {release.metadata.name}"
     if judgment.blocking:
-        return _blocked(judgment, command, now)
+        return _blocked(judgment, release, command, now)
     if judgment.unscanned:
         return _unscanned(judgment, command, now)
     ends = [image.scanned_at + parse_duration(rule.max_age) for image in judgment.images if image.scanned_at]
@@ -69,7 +71,7 @@ def _evaluate(rule: ScanRule, inputs: GateInput, now: datetime) -> Verdict:
     )
 
 
-def _blocked(judgment: Judgment, command: str, now: datetime) -> Verdict:
+def _blocked(judgment: Judgment, release: Release, command: str, now: datetime) -> Verdict:
     rule, blocking = judgment.rule, judgment.blocking
     waived = {name for waiver in judgment.waivers for name in waiver.findings}
     affected = [image for image in judgment.images if image.findings.at_least(rule.fail_on).without(waived)]
@@ -90,12 +92,20 @@ def _blocked(judgment: Judgment, command: str, now: datetime) -> Verdict:
             f"{command} --waive ID --until DATE --role ROLE --reason WHY"
         )
     ignored = f"; not counted: {'; '.join(judgment.ignored_waivers)}" if judgment.ignored_waivers else ""
+    waiver = {"type": IMAGE_SCAN, "result": "NotApplicable", "role": "ROLE", "reason": "WHY"}
+    waive = append_command(release, "evidence", {**waiver, "findings": ["ID"], "until": "YYYY-MM-DDT00:00:00Z"})
     return waiting(
         reasons.FINDINGS_NOT_WAIVED,
         f"entry.scan.failOn is {rule.fail_on}, but there are {describe_findings(blocking.listed(MAX_NAMED_FINDINGS))} "
         f"in {listed([image.name for image in affected], _WIDTH)}{source}: {advice}{ignored}",
         retry_at=now + RECHECK_INTERVAL if ignored else None,
-        waiting_for=[WaitingFor(who="waive on approvalroles", what="a waiver of the findings, or a fixed version")],
+        waiting_for=[
+            WaitingFor(
+                who="waive on approvalroles",
+                what="a waiver of the findings, or a fixed version",
+                command=None if blocking.unlisted else waive,
+            )
+        ],
     )
 
 

@@ -156,7 +156,9 @@ def sign_offs(promotion: Promotion, effective: EffectiveEnvironment, release: Re
     """Return whether enough people have signed off the deployment. A single rejection is final."""
     count = decisions.sign_offs(promotion, effective, release).count(rights)
     if count.rejected_by:
-        message = f"sign-off rejected by {count.rejected_by}: the release stays here but cannot be promoted further"
+        message = (
+            f"sign-off rejected by {count.rejected_by}: the release was left deployed, but cannot be promoted further"
+        )
         return SignOffs(complete=False, rejected=True, message=message)
     if not count.needs:
         return SignOffs(complete=True, rejected=False, message="no sign-off is required")

@@ -1,6 +1,5 @@
 """What a release would undo, in words: for gates, commands, pages, and messages."""
 
-import json
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
@@ -8,6 +7,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.fixes import UndoneFix
 from lockflight.api.release import Release
 from lockflight.policy.terms.commands import create_release_command
+from lockflight.policy.terms.kubectl import append_command
 
 _MAX_NAMED: Final = 3
 """How many losses one message describes. Its command names all of them."""
@@ -47,7 +47,7 @@ def _options(undone: Iterable[UndoneFix]) -> str:
 
 def how_to_accept(change: ChangeRequest, undone: Sequence[UndoneFix]) -> str | None:
     """A kubectl command that accepts the losses that wait for it, for exactly the current plan."""
-    meta, digest, waiting = change.metadata, change.status.plan_digest, [each for each in undone if each.roles]
+    digest, waiting = change.status.plan_digest, [each for each in undone if each.roles]
     if not waiting or digest is None:
         return None
     role = next(role for each in waiting for role in each.roles or ())
@@ -57,8 +57,7 @@ def how_to_accept(change: ChangeRequest, undone: Sequence[UndoneFix]) -> str | N
         "acceptsLossOf": _fix_names(waiting)[:_MAX_IN_PATCH],
         "planDigest": digest,
     }
-    patch = json.dumps([{"op": "add", "path": "/status/approvals/-", "value": value}], separators=(",", ":"))
-    return f"kubectl patch lfchg {meta.name} -n {meta.namespace} --subresource=status --type=json -p '{patch}'"
+    return append_command(change, "approvals", value)
 
 
 def describe_blocking(release: Release, undone: Sequence[UndoneFix], change: ChangeRequest | None) -> str:

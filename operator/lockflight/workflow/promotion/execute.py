@@ -571,8 +571,10 @@ async def _complete(run: Run, s: Snapshot, release: Release, effective: Effectiv
         message = "; ".join(filter(None, ("applied and verified; waiting for sign-off", kept)))
     else:
         where = ", ".join(wave.cluster for wave in run.status.waves) or run.namespace
-        how = "as it was adopted" if release.spec.adopts else "and is verified"
-        result = f"{release.metadata.name} runs in {where} {how}"
+        # The message stays when another release has long taken its place.
+        is_adopted = release.spec.adopts and run.promotion.spec.action is Action.DEPLOY
+        how = f"was adopted in {where}" if is_adopted else f"was deployed to {where}"
+        result = f"{release.metadata.name} {how} {'as it ran' if release.spec.adopts else 'and verified'}"
         if status.returning_values is not None:
             result += f", with its earlier values of {status.returning_values}"
         message = "; ".join(filter(None, (result, kept, describe_kept_fields(status))))

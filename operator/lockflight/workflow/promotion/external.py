@@ -351,7 +351,7 @@ def aborted_or_superseded(s: Snapshot, waited_for: str) -> Finish | None:
     ``waited_for`` says in the message what it was waiting for.
     """
     if s.promotion.spec.abort:
-        message = f"aborted while waiting for {waited_for}; the release stays deployed"
+        message = f"aborted while waiting for {waited_for}; the release was left deployed"
         return Finish(Phase.ABORTED, reasons.ABORTED, message)
     newer = next((p for p in s.other_promotions if deployed_after(p, s.promotion)), None)
     if newer is None:

@@ -196,7 +196,7 @@ async def _leave_deployed(
 ) -> datetime:
     """End without a result. Nothing says that the release is bad, so it is not rolled back."""
     stack, spec, reason = promotion.metadata.namespace, promotion.spec, phase.value
-    message = f"{cause}; the release stays deployed, but is not verified"
+    message = f"{cause}; the release was left deployed, but is not verified"
     if phase is Phase.FAILED and status.execution is not None:
         servers = ", ".join(sorted({each.analysis.server for each in status.verification if each.analysis}))
         failure = truncate(f"It could not be verified, because metrics server {servers} gave no usable value", 512)

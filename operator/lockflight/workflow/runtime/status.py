@@ -5,6 +5,8 @@ from typing import Any, TypeVar, cast
 
 from lockflight.api.common import Schema
 from lockflight.api.kinds import Living, Rule
+from lockflight.api.promotion import Promotion, PromotionStatus
+from lockflight.policy.promotion.attesting import how_to_attest
 from lockflight.workflow.runtime.deps import Deps
 
 T = TypeVar("T", bound=Living)
@@ -33,6 +35,9 @@ async def write_status(deps: Deps, obj: T, status: object, *, guarded: bool = Fa
     With ``guarded``, the write fails if the object was modified since it was read. Use that for intents and decisions.
     Raises PortError; after a ConflictError, gather and decide again.
     """
+    if isinstance(obj, Promotion) and isinstance(status, PromotionStatus):
+        # Here, so that no way through a promotion leaves an outdated command.
+        status = status.with_fields(how_to_attest=how_to_attest(obj.with_fields(status=status)))
     if status == obj.status:
         return obj
     old, new = obj.status, obj.with_fields(status=status).status

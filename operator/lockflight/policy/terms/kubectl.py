@@ -1,0 +1,14 @@
+"""The kubectl command with which a person adds an entry to a status."""
+
+import json
+import shlex
+from collections.abc import Mapping
+
+from lockflight.api.kinds import BY_NAME, Living
+
+
+def append_command(obj: Living, entries: str, value: Mapping[str, object]) -> str:
+    """``entries`` is the list in the status of ``obj``."""
+    patch = json.dumps([{"op": "add", "path": f"/status/{entries}/-", "value": value}], separators=(",", ":"))
+    name, namespace, short = obj.metadata.name, obj.metadata.namespace, BY_NAME[obj.kind].short
+    return f"kubectl patch {short} {name} -n {namespace} --subresource=status --type=json -p {shlex.quote(patch)}"
