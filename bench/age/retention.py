@@ -7,12 +7,14 @@ from datetime import datetime, timedelta
 
 from bench.age.copies import Build, Copier
 from bench.age.hub import RETENTION, SERVICES, STACKS
+from bench.age.originals import RUNNING
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import BY_NAME, AnyObject
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.release_record import PrunedEntry
+from lockflight.policy.approvals.coverage import contributions_to_keep, deciding_environments
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.retention.archived import pruned_record
@@ -21,6 +23,7 @@ from lockflight.policy.retention.plan import Periods, plan_retention
 from lockflight.policy.retention.reasons import Stack
 from lockflight.policy.terms.baselines import baseline_for_tier
 from lockflight.policy.terms.digests import canonical_digest
+from lockflight.workflow.audit.archive import Retention
 
 _OBJECT_DAYS = 90
 """The chart's default."""
@@ -51,14 +54,15 @@ def retain(copier: Copier, builds: Sequence[Build], *, removes_releases: bool) -
     gone, pruned = set[str](), dict[datetime, str]()
 
     def stack_at(now: datetime) -> Stack:
-        existing = (obj for build in builds if build.created <= now for obj in made[build])
+        existing = (obj for build in builds if build.created <= now or build.version == RUNNING for obj in made[build])
         return _stack(copier, [obj for obj in existing if obj.metadata.uid not in gone])
 
     if removes_releases:
         periods = Periods.in_days(
             builds=RETENTION["buildDays"], releases=RETENTION["releaseDays"], finished=_OBJECT_DAYS
         )
-        for days in range((copier.now - builds[0].created).days, -1, -1):
+        # The first round takes the backlog. The records of earlier ones would have left the cluster.
+        for days in range(Retention().cluster.days + 2, -1, -1):
             now = copier.now - timedelta(days=days)
             if leaving := plan_retention(stack_at(now), periods, now).leaving:
                 gone |= {obj.metadata.uid for each in leaving for obj in each.objects.objects}
@@ -74,14 +78,20 @@ def retain(copier: Copier, builds: Sequence[Build], *, removes_releases: bool) -
 def _stack(copier: Copier, objects: Sequence[AnyObject]) -> Stack:
     environments = list(map(Environment.model_validate, copier.environments(STACKS[0], SERVICES[:1])))
     baselines = list(map(Environment.model_validate, copier.baselines))
+    effective = {
+        each.metadata.name: merge_baseline(each, baseline_for_tier(baselines, each.spec.tier), environments)
+        for each in environments
+    }
+    releases = {obj.metadata.name: obj for obj in objects if isinstance(obj, Release)}
+    # A release stays until the one in production has noted its authors.
+    running, deciding = releases[f"{SERVICES[0]}-{RUNNING}"], deciding_environments(effective.values())
+    noted = contributions_to_keep(running, releases, runs=True, is_in_production=True, is_furthest=True, deciding=deciding)
+    releases[running.metadata.name] = running.with_fields(status=running.status.with_fields(contributions=noted))
     return Stack(
-        releases={obj.metadata.name: obj for obj in objects if isinstance(obj, Release)},
+        releases=releases,
         promotions=[obj for obj in objects if isinstance(obj, Promotion)],
         changes=[obj for obj in objects if isinstance(obj, ChangeRequest)],
         environments=environments,
-        effective={
-            each.metadata.name: merge_baseline(each, baseline_for_tier(baselines, each.spec.tier), environments)
-            for each in environments
-        },
+        effective=effective,
         revisions=10,
     )

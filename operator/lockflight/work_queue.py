@@ -173,14 +173,14 @@ class WorkQueue(Generic[K]):
         """Number of keys being processed."""
         return len(self._running)
 
-    def add(self, key: K) -> None:
-        """Process ``key`` soon. If it is being processed, process it once more afterwards."""
+    def add(self, key: K, rank: int | None = None) -> None:
+        """Process ``key`` soon; if it is being processed, once more afterwards. ``rank`` replaces ``order``."""
         if self._stopping:
             return
         if key in self._running:
             self._again.add(key)
             return
-        rank, previous_rank = self._order(key), self._ranks.get(key)
+        rank, previous_rank = self._order(key) if rank is None else rank, self._ranks.get(key)
         if previous_rank is not None and previous_rank <= rank:
             return
         if previous_rank is not None:

@@ -76,7 +76,7 @@ class Process:
         self.store.listen(self._enqueuer.changed, self._enqueuer.namespace_changed)
         self._enqueuer.everything()
 
-    def add(self, key: Key) -> None:
+    def add(self, key: Key, _rank: int | None = None) -> None:
         """Add a key, like the work queue."""
         self._ready[key] = None
 

@@ -6,8 +6,9 @@ import tracemalloc
 import pytest
 
 from lockflight.api.kinds import BY_NAME
+from lockflight.api.release import Release
 from lockflight.handlers.controller import RESYNC_TURNS
-from lockflight.handlers.priority import RESTING, rank, stacks_in_order
+from lockflight.handlers.priority import RESTING, rank, rank_at_start, stacks_in_order
 from lockflight.workflow.runtime.keys import Key
 from lockflight.workflow.runtime.store import Store
 from tests.workflow.test_many_stacks import _resyncs_with
@@ -51,6 +52,8 @@ async def test_a_start_reconciles_a_release_at_rest_last_and_completes_its_statu
     ranks = {key: rank(aged.process.deps, key) for key in aged.process.take()}
 
     assert ranks.pop(Key("Release", aged.stack, OLD)) == RESTING > max(ranks.values())
+    deps = aged.process.deps
+    assert [rank_at_start(deps, each) for each in deps.store.list(Release)] == [RESTING, None]
 
     aged.process.add_everything()
     await aged.settle()

@@ -22,7 +22,7 @@ from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
-from lockflight.handlers.priority import rests
+from lockflight.handlers.priority import rank_at_start, rests
 from lockflight.handlers.priority import urgency as urgency  # Released versions defined it here.
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.analysis.watch import is_monitored
@@ -186,7 +186,9 @@ class Enqueuer:
 
     def everything(self) -> None:
         """Add all unfinished objects, at startup."""
-        self._add_with_namespaces(unfinished(self._deps))
+        for obj in unfinished(self._deps):
+            self._queue.add(key_of(obj), rank_at_start(self._deps, obj))
+        self._add_namespaces()
         for key in (*self._deps.store.unreadable_objects, *self._soaks(self._deps.store.list(Release))):
             self._queue.add(key)
 
@@ -196,16 +198,13 @@ class Enqueuer:
         Those that wait for something else are added less often, because each costs several requests.
         """
         self._resyncs += 1
-        self._add_with_namespaces(
-            obj
-            for obj in unfinished(self._deps)
-            if (crc32(obj.metadata.uid.encode()) + self._resyncs) % RESYNC_TURNS == 0
-            or not (_waits_for_event(obj) or rests(self._deps, obj))
-        )
+        for obj in unfinished(self._deps):
+            has_its_turn = (crc32(obj.metadata.uid.encode()) + self._resyncs) % RESYNC_TURNS == 0
+            if has_its_turn or not (_waits_for_event(obj) or rests(self._deps, obj)):
+                self._queue.add(key_of(obj))
+        self._add_namespaces()
 
-    def _add_with_namespaces(self, objects: Iterable[AnyObject]) -> None:
-        for obj in objects:
-            self._queue.add(key_of(obj))
+    def _add_namespaces(self) -> None:
         for namespace in self._deps.store.namespaces.values():
             if STACK_LABEL in namespace.labels:
                 self._queue.add(Key(NAMESPACE, "", namespace.name))

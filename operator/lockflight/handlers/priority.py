@@ -11,7 +11,7 @@ from lockflight.api.kinds import AnyObject
 from lockflight.api.promotion import Outcome, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.back_out import asks_for_back_out
-from lockflight.policy.changes.rest import is_at_rest
+from lockflight.policy.changes.rest import is_at_rest, seems_at_rest
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.terms.internal_errors import internal_error_of
 from lockflight.workflow.gather.passages import application_history
@@ -41,6 +41,18 @@ def rank(deps: Deps, key: Key) -> int:
         if _is_urgent(deps, obj):
             return _FIRST
     return RESTING if rests(deps, obj) else urgency(deps.store, key)
+
+
+def rank_at_start(deps: Deps, obj: AnyObject) -> int | None:
+    """RESTING for a release that seems to rest, or else None. To be sure of all would delay the start by seconds.
+
+    The first resync adds the few that do not rest again, with their true rank.
+    """
+    if not isinstance(obj, Release):
+        return None
+    stack, name = obj.metadata.namespace, obj.metadata.name
+    promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, name)
+    return RESTING if seems_at_rest(obj, promotions, _changes_of(deps, stack, name), deps.clock.now()) else None
 
 
 def urgency(store: Store, key: Key) -> int:
@@ -76,7 +88,11 @@ def rests(deps: Deps, obj: AnyObject | None) -> bool:
     store, stack = deps.store, obj.metadata.namespace
     try:
         with store.without_tracking():
-            environments = {e.metadata.name: effective_environment(deps, e) for e in store.list(Environment, stack)}
+            environments = store.cached(
+                ("rules for rest", stack),
+                [(Environment, stack), (Environment, deps.options.root_namespace)],
+                lambda: {e.metadata.name: effective_environment(deps, e) for e in store.list(Environment, stack)},
+            )
             changes = _changes_of(deps, stack, obj.metadata.name)
             return is_at_rest(obj, environments, application_history(deps, obj), changes, deps.clock.now())
     except Exception:

@@ -31,11 +31,9 @@ def is_at_rest(
 
     ``changes`` are those that name it.
     """
-    if not is_settled(release) or waits_for_train(release, environments, now):
-        return False
     promotions = history.promotions_for(release)
     own = (each for each in promotions if each.spec.release_ref.name == release.metadata.name)
-    if is_moving(release, own, now) or any(not (each.status.phase and each.status.phase.ended) for each in changes):
+    if not seems_at_rest(release, own, changes, now) or waits_for_train(release, environments, now):
         return False
     # If the open promotion of a higher version fails, this release may go instead, and no event tells it so.
     ended, highest = [each for each in promotions if _has_ended(each)], history.highest_releases
@@ -44,6 +42,14 @@ def is_at_rest(
         any(automatic_promotions(release, environments, uids, ended, highest))
         or any(environments_to_draft_for(release, environments, uids, ended, highest, changes))
     )
+
+
+def seems_at_rest(
+    release: Release, promotions: Iterable[Promotion], changes: Sequence[ChangeRequest], now: datetime
+) -> bool:
+    """The part of ``is_at_rest`` that takes no more than the release, and its own promotions and changes."""
+    have_ended = all(each.status.phase and each.status.phase.ended for each in changes)
+    return is_settled(release) and have_ended and not is_moving(release, promotions, now)
 
 
 def is_moving(release: Release, promotions: Iterable[Promotion], now: datetime) -> bool:
