@@ -85,7 +85,9 @@ def _stack(copier: Copier, objects: Sequence[AnyObject]) -> Stack:
     releases = {obj.metadata.name: obj for obj in objects if isinstance(obj, Release)}
     # A release stays until the one in production has noted its authors.
     running, deciding = releases[f"{SERVICES[0]}-{RUNNING}"], deciding_environments(effective.values())
-    noted = contributions_to_keep(running, releases, runs=True, is_in_production=True, is_furthest=True, deciding=deciding)
+    noted = contributions_to_keep(
+        running, releases, runs=True, is_in_production=True, is_furthest=True, deciding=deciding
+    )
     releases[running.metadata.name] = running.with_fields(status=running.status.with_fields(contributions=noted))
     return Stack(
         releases=releases,

@@ -48,7 +48,7 @@ from lockflight.handlers import kopf_runtime, watch
 from lockflight.handlers.controller import Enqueuer, reconcile
 from lockflight.handlers.health import Http, Vitals
 from lockflight.handlers.kopf_runtime import Watches
-from lockflight.handlers.priority import RESTING, rank, stacks_in_order
+from lockflight.handlers.priority import RESTING, rank
 from lockflight.handlers.watch import Intake, Resync
 from lockflight.policy.analysis.servers import DEFAULT_DELAY, describe_servers
 from lockflight.policy.backup.format import DIGEST_KEY
@@ -265,7 +265,7 @@ async def operator(
             # Such a stack would only occupy workers.
             is_blocked=lambda stack: trail.is_being_read(str(stack)),
         )
-        trail.needed_first, trail.on_read = partial(stacks_in_order, deps), queue.look_again
+        trail.on_read = queue.look_again
         deps.free_worker = queue.free_worker
         stack.push_async_callback(deps.lookups.close)
         intake = Intake(store, partial(_report_unreadable, deps))

@@ -24,6 +24,7 @@ from lockflight.ports.errors import ConflictError, GoneError, PortError
 from lockflight.ports.kubernetes import JobResult, Live, RefusedUpdate
 from lockflight.ports.operator import Clock
 from tests.fakes.clock import FakeClock
+from tests.fakes.labels import is_selected
 
 _Key = tuple[str, str, str]
 _SCALARS = frozenset({str, int, bool})
@@ -153,10 +154,8 @@ class FakeCluster:
 
     async def stream(self, kind: str, namespace: str | None = None, selector: str = "") -> AsyncIterator[AnyObject]:
         self._check_request("list", kind, namespace or "", "")
-        key, is_negated, values = selector.removesuffix(")").partition(" notin (")
-        key, _, values = (key, "", values) if is_negated else selector.partition("=")
         for (_, where, _), raw in sorted(item for item in self._objects.items() if item[0][0] == kind):
-            if selector and ((raw["metadata"].get("labels") or {}).get(key) in values.split(",")) == bool(is_negated):
+            if not is_selected(raw, selector):
                 continue
             if namespace in (None, where):
                 try:

@@ -9,11 +9,12 @@ from typing import Any
 
 import pytest
 
-from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditSubject
+from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditSubject, record_name
 from lockflight.api.kinds import AnyObject
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.backup.format import Backup, ChainRange, Serialized, pack, unpack
 from lockflight.policy.backup.proof import divide
+from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.audit import archive
 from lockflight.workflow.audit.helm_comparison import RecordComparer
 from tests.fakes.manifests import FakeKey
@@ -69,33 +70,35 @@ async def test_the_start_continues_chains_whose_names_interleave(long: LongTrail
     assert 0 < long.most_held <= FEW
 
 
-async def test_the_chain_that_is_needed_first_is_continued_while_the_others_are_read(
+async def test_a_chain_is_continued_while_later_ones_are_read_and_after_that_has_failed(
     long: LongTrail, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    subject = AuditSubject(kind="Promotion", namespace="urgent", name="p", uid="uid-p")
-    await long.trail.seal("urgent", AuditEntry(AuditAction.APPLIED, subject))
-    stream, goes_on, listed = long.world.cluster.stream, asyncio.Event(), list[str]()
+    subject = AuditSubject(kind="Promotion", namespace="early", name="p", uid="uid-p")
+    await long.trail.seal("early", AuditEntry(AuditAction.APPLIED, subject))
+    stream, fails = long.world.cluster.stream, asyncio.Event()
 
-    async def slow(*args: Any) -> AsyncIterator[AnyObject]:
+    async def failing(*args: Any) -> AsyncIterator[AnyObject]:
         async for record in stream(*args):
-            if record.metadata.name.startswith(STACK):
-                await goes_on.wait()
-            listed.append(record.metadata.name)
+            if record.metadata.name == record_name(STACK, 5):
+                await fails.wait()
+                raise UnreachableError("no answer")
             yield record
 
-    monkeypatch.setattr(long.world.cluster, "stream", slow)
+    monkeypatch.setattr(long.world.cluster, "stream", failing)
     long.restart()
-    long.trail.needed_first = lambda: ["urgent"]
     spans = asyncio.create_task(long.trail.spans())
 
     async with asyncio.timeout(MAX_WAIT):
-        await asyncio.create_task(long.trail.seal("urgent", AuditEntry(AuditAction.FINISHED, subject)))
+        await asyncio.create_task(long.trail.seal("early", AuditEntry(AuditAction.FINISHED, subject)))
 
-    assert (long.trail.is_being_read("urgent"), long.trail.is_being_read(STACK)) == (False, True)
-    goes_on.set()
-    assert {stack: span.head.sequence for stack, span in (await spans).items()} == {"urgent": 2, STACK: 2 * PROMOTIONS}
-    assert len(listed) == 1 + 2 * PROMOTIONS
-    assert not long.trail.is_being_read("a new stack")
+    assert (long.trail.is_being_read("early"), long.trail.is_being_read(STACK)) == (False, True)
+    fails.set()
+    with pytest.raises(UnreachableError):
+        await spans
+    assert not long.trail.is_being_read(STACK)
+    monkeypatch.setattr(long.world.cluster, "stream", stream)
+    heads = {stack: span.head.sequence for stack, span in (await long.trail.spans()).items()}
+    assert heads == {"early": 2, STACK: 2 * PROMOTIONS}
 
 
 async def test_a_comparison_forgets_the_records_of_finished_promotions(long: LongTrail) -> None:

@@ -8,11 +8,11 @@ import pytest
 from lockflight.api.kinds import BY_NAME
 from lockflight.api.release import Release
 from lockflight.handlers.controller import RESYNC_TURNS
-from lockflight.handlers.priority import RESTING, rank, rank_at_start, stacks_in_order
+from lockflight.handlers.priority import RESTING, rank, rank_at_start
 from lockflight.workflow.runtime.keys import Key
 from lockflight.workflow.runtime.store import Store
 from tests.workflow.test_many_stacks import _resyncs_with
-from tests.workflow.world import INTEGRATION, PRODUCTION, ROOT, FakeWorld
+from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld
 
 OLD, RUNNING = "payments-1.0.0", "payments-2.0.0"
 AUTOMATIC = {**INTEGRATION, "autoPromote": True}
@@ -80,13 +80,6 @@ async def test_a_release_that_would_go_instead_of_a_higher_one_does_not_rest(age
     assert f"{OLD}-uat" not in {each.metadata.name for each in await aged.objects()}
 
     assert await _resyncs_with(aged, OLD, "Release") == RESYNC_TURNS
-
-
-async def test_a_start_first_reads_the_audit_trail_of_a_stack_with_a_new_release(aged: FakeWorld) -> None:
-    assert stacks_in_order(aged.process.deps) == [ROOT]
-    await aged.release("3.0.0")
-    await start_again(aged)
-    assert stacks_in_order(aged.process.deps) == [ROOT, aged.stack]
 
 
 async def test_an_emergency_goes_first_right_after_a_start(aged: FakeWorld) -> None:

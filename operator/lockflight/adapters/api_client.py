@@ -36,6 +36,8 @@ MERGE_PATCH = "application/merge-patch+json"
 _APPLY: Final = "application/apply-patch+yaml"
 _JSON = "application/json"
 _PAGE = "500"
+_SCAN_SECONDS = 60.0
+"""As long as the API server allows: to fill one page by a label, it may have to decode all audit records."""
 _ITEMS_PER_TURN = 20
 """Otherwise, each request of a deployment would wait until a whole page has been processed."""
 _CHUNK = 16_384
@@ -437,7 +439,8 @@ class KubeClient:
     async def _answer(
         self, method: str, target: str, headers: Mapping[str, str], body: Mapping[str, Any] | Sequence[Any] | None
     ) -> AsyncIterator[tuple[int, Mapping[str, str], bytes]]:
-        api = self._api
+        api, scans_trail = self._api, "/auditrecords?" in target and "labelSelector=" in target
+        seconds = max(self._timeout, _SCAN_SECONDS) if scans_trail else self._timeout
         try:
             # The body is plain JSON already, so the library does not have to convert it.
             verb, url, sent, _, _ = await api.param_serialize(
@@ -449,11 +452,11 @@ class KubeClient:
                 # would encode the bytes again.
                 payload, sent["Content-Type"] = write_values_file(body), f"{_APPLY}; charset=utf-8"
             response = await api.call_api(
-                verb, url, sent, payload, _request_timeout=aiohttp.ClientTimeout(total=self._timeout)
+                verb, url, sent, payload, _request_timeout=aiohttp.ClientTimeout(total=seconds)
             )
             text = await self._read(response.response)
         except TimeoutError as problem:
-            msg = f"{self._server} did not answer {method} {target} within {self._timeout:g} s"
+            msg = f"{self._server} did not answer {method} {target} within {seconds:g} s"
             raise UnreachableError(msg) from problem
         except (aiohttp.ClientError, OSError) as problem:
             raise self._cannot_connect(problem) from problem

@@ -17,7 +17,7 @@ from lockflight.policy.terms.internal_errors import internal_error_of
 from lockflight.workflow.gather.passages import application_history
 from lockflight.workflow.gather.snapshot import effective_environment
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.keys import NAMESPACE, Index, Key, key_of
+from lockflight.workflow.runtime.keys import NAMESPACE, Index, Key
 from lockflight.workflow.runtime.store import Store, is_open
 
 log = structlog.get_logger()
@@ -66,19 +66,6 @@ def urgency(store: Store, key: Key) -> int:
         return _FIRST
     is_approved = any(gate.name == reasons.CHANGE_CONTROL and gate.outcome in _OPEN for gate in obj.status.gates)
     return _APPROVED if is_approved else _USUAL
-
-
-def stacks_in_order(deps: Deps) -> list[str]:
-    """The operator's namespace, and the stacks in which something is urgent, approved, or new since the last start."""
-    store = deps.store
-    with store.without_tracking():
-        changes = (each for each in store.list(ChangeRequest) if _is_pending_emergency(each))
-        promotions = (each for each in store.list(Promotion) if is_open(each))
-        releases = (each for each in store.list(Release) if each.status.digest is None)
-        candidates: list[ChangeRequest | Promotion | Release] = [*changes, *promotions, *releases]
-    due = ((rank(deps, key_of(o)), o.status.observed_generation > 0, o.metadata.namespace) for o in candidates)
-    ordered = (stack for number, is_known, stack in sorted(due) if number < _USUAL or not is_known)
-    return list(dict.fromkeys((deps.options.root_namespace, *ordered)))
 
 
 def rests(deps: Deps, obj: AnyObject | None) -> bool:

@@ -11,10 +11,10 @@ without a lock. Records of different stacks are ordered only by their time.
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any, Final
+from typing import Any
 
 from lockflight.api.auditrecord import (
     ACTION_LABEL,
@@ -79,9 +79,6 @@ from lockflight.workflow.audit.reading import stream_records
 from lockflight.workflow.audit.release_record import seal_adverse_events, seal_events_of_promotion
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Key, key_of
-
-_MAX_READ_ALONE: Final = 4
-"""For each chain that is read before the others, the API server goes through the records of all."""
 
 
 @dataclass(slots=True)
@@ -164,7 +161,7 @@ class AuditTrail:
     ones are known, so nothing is recorded twice. The heads and the identities of all entries are read once and
     kept in memory (about 100 bytes per record).
 
-    Reading years of records takes a while, so the chains of ``needed_first`` can be used before the others are read.
+    Reading years of records takes a while, so each chain can be used as soon as the list has passed it.
     """
 
     def __init__(
@@ -176,18 +173,18 @@ class AuditTrail:
         self._hub = hub
         self._clock = clock
         self._root = root
-        self.needed_first: Callable[[], Iterable[str]] = tuple
         self.on_read: Callable[[], None] = lambda: None
         """Called when the answer of ``is_being_read`` may have changed."""
         self._chains: dict[str, _Chain] = {}
+        self._passed = ""
+        """All records before this name have been read."""
         self._is_complete = False
-        self._readers = 0
-        self._reading, self._has_read = asyncio.Lock(), asyncio.Event()
+        self._reading, self._progress = asyncio.Lock(), asyncio.Event()
         self._writing: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
 
     def is_being_read(self, stack: str) -> bool:
         """Whether any use of this chain would now wait for records to be read."""
-        return self._readers > 0 and not self._is_read(stack)
+        return self._reading.locked() and not self._is_read(stack)
 
     async def seal(self, stack: str, entry: AuditEntry) -> None:
         """Add ``entry`` to the chain of ``stack`` unless it is there already. Raises PortError."""
@@ -329,50 +326,39 @@ class AuditTrail:
         return self._chains[stack]
 
     def _is_read(self, stack: str | None) -> bool:
-        """None stands for all stacks."""
-        return self._is_complete or stack in self._chains
+        """None stands for all stacks. A colon sorts after the number in the name of any record."""
+        return self._is_complete or (stack is not None and f"{stack}-:" < self._passed)
 
     async def _read_until(self, stack: str | None) -> None:
-        if self._is_read(stack):
-            return
-        self._readers += 1
-        try:
-            while not self._is_read(stack):
-                if self._reading.locked():
-                    # Waiting for the lock would mean waiting for its next holder, too.
-                    await self._has_read.wait()
-                else:
-                    await self._read_next()
-        finally:
-            self._readers -= 1
-            self.on_read()
+        while not self._is_read(stack):
+            if self._reading.locked():
+                await self._progress.wait()
+                continue
+            try:
+                async with self._reading:
+                    await self._read()
+            finally:
+                self._tell_progress()
 
-    async def _read_next(self) -> None:
-        """Read the chain that is needed first, or else all that are left."""
-        try:
-            async with self._reading:
-                needed = self.needed_first() if len(self._chains) < _MAX_READ_ALONE else ()
-                if stack := next((each for each in needed if each not in self._chains), None):
-                    read = await self._read(f"{STACK_LABEL}={stack}")
-                    self._chains[stack] = read.get(stack) or _Chain(genesis(stack))
-                else:
-                    others = f"{STACK_LABEL} notin ({','.join(self._chains)})" if self._chains else ""
-                    self._chains = await self._read(others) | self._chains
-                    self._is_complete = True
-        finally:
-            self._has_read.set()
-            self._has_read.clear()
-            self.on_read()
+    async def _read(self) -> None:
+        """Read all chains that an earlier attempt has not. See ADR 0346 for why none is asked for by its label."""
+        unfinished: dict[str, _Chain] = {}
+        async for record in stream_records(self._hub, self._root):
+            spec, self._passed = record.spec, max(self._passed, record.metadata.name)
+            if finished := list(filter(self._is_read, unfinished)):
+                self._chains |= {stack: unfinished.pop(stack) for stack in finished}
+                self._tell_progress()
+            if not self._is_read(spec.stack):
+                chain = unfinished.get(spec.stack) or unfinished.setdefault(spec.stack, _Chain(genesis(spec.stack)))
+                await self._note_unreadable_before(spec, chain)
+                chain.add(spec)
+        self._chains |= unfinished
+        self._is_complete = True
 
-    async def _read(self, selector: str) -> dict[str, _Chain]:
-        chains: dict[str, _Chain] = {}
-        async for record in stream_records(self._hub, self._root, selector):
-            spec = record.spec
-            if spec.stack not in chains:
-                chains[spec.stack] = _Chain(genesis(spec.stack))
-            await self._note_unreadable_before(spec, chains[spec.stack])
-            chains[spec.stack].add(spec)
-        return chains
+    def _tell_progress(self) -> None:
+        self._progress.set()
+        self._progress.clear()
+        self.on_read()
 
     async def _note_unreadable_before(self, spec: AuditRecordSpec, chain: _Chain) -> None:
         """A list leaves out what it cannot parse. Records that were archived are missing, too, but do not exist."""
