@@ -40,7 +40,7 @@ def measure(kept: Sequence[int], retained: Sequence[int], state: Path | None, *,
         if kept:
             with _hub(folder / "released", _RELEASED, pods=pods) as hub:
                 young = _day_at(hub, Age(_YOUNG), pods=pods)
-                for age in map(Age, sorted(kept)):
+                for age in (Age(builds, is_labeled=not pods) for builds in sorted(kept)):
                     yield from _rows(age, _day_at(hub, age, pods=pods), young)
                 yield day.catch_up(hub, pods=pods)
         if retained:

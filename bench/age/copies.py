@@ -43,7 +43,8 @@ class Copier:
         self.now = began.replace(microsecond=0) - timedelta(hours=2)
         self._templates = {version: _Template(originals, version) for version in VERSIONS}
         (calendar,) = (obj for obj in originals.rules if obj["kind"] == "ReleaseCalendar")
-        self._trains = trains(ReleaseCalendar.model_validate(calendar))
+        self.calendar = ReleaseCalendar.model_validate(calendar)
+        self._trains = trains(self.calendar)
         environments = [obj for obj in originals.rules if obj["kind"] == "Environment"]
         self.baselines = [obj for obj in environments if obj["metadata"]["namespace"] not in STACKS]
         self._environments = {(obj["metadata"]["namespace"], obj["metadata"]["name"]): obj for obj in environments}

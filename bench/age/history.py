@@ -20,6 +20,7 @@ from lockflight.devcluster.operator import NAMESPACE
 from lockflight.policy.audit.archive import ChainSummary, archived_entry, record_line, record_path, records_to_archive
 from lockflight.policy.audit.chain import AuditEntry, genesis, hash_of, head_of, next_record
 from lockflight.policy.terms.digests import canonical_digest
+from lockflight.policy.terms.past_labels import PAST_LABEL, PAST_OF_LABEL, Past
 from lockflight.workflow.audit.archive import Retention
 from lockflight.workflow.audit.trail import record_manifest
 
@@ -37,6 +38,8 @@ class Age:
     """For each service and working day."""
     retains: bool = False
     """Whether releases are removed, too."""
+    is_labeled: bool = True
+    """Whether the operator has labeled the past builds, as it does after an upgrade."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,10 +91,19 @@ def _objects(originals: Originals, age: Age, archive: Path) -> Iterator[Object]:
             for build in builds:
                 if numbers := retained.left[build]:
                     objects = copier.objects(build, stack, service)
-                    yield from (objects[number] for number in numbers)
+                    past = retained.past.get(build.version) if age.is_labeled else None
+                    yield from (_labeled(objects[number], past, service) for number in numbers)
         rules = [obj for obj in originals.rules if obj["spec"].get("stack") == stack]
         records = [*_records(copier, builds, stack, age), *rules]
         yield from _Chain(stack, archive, rules[0]).of(records, retained.records(stack), copier.now)
+
+
+def _labeled(obj: Object, past: Past | None, service: str) -> Object:
+    labels = obj["metadata"].pop("labels", {})
+    labels = {key: value for key, value in labels.items() if key not in (PAST_LABEL, PAST_OF_LABEL)}
+    if past is not None and obj["kind"] != "ChangeRequest":
+        labels |= {PAST_LABEL: past.value, PAST_OF_LABEL: service}
+    return obj | {"metadata": obj["metadata"] | {"labels": labels}} if labels else obj
 
 
 def _records(copier: Copier, builds: Sequence[Build], stack: str, age: Age) -> list[Object]:

@@ -16,6 +16,7 @@ from lockflight.api.release import Release
 from lockflight.api.release_record import PrunedEntry
 from lockflight.policy.approvals.coverage import contributions_to_keep, deciding_environments
 from lockflight.policy.audit.chain import AuditEntry
+from lockflight.policy.changes.past_builds import StackPast
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.retention.archived import pruned_record
 from lockflight.policy.retention.finished import FinishedObjects
@@ -23,6 +24,7 @@ from lockflight.policy.retention.plan import Periods, plan_retention
 from lockflight.policy.retention.reasons import Stack
 from lockflight.policy.terms.baselines import baseline_for_tier
 from lockflight.policy.terms.digests import canonical_digest
+from lockflight.policy.terms.past_labels import Past
 from lockflight.workflow.audit.archive import Retention
 
 _OBJECT_DAYS = 90
@@ -35,6 +37,8 @@ class Retained:
 
     left: dict[Build, list[int]]
     """The places of the objects that stay, among those of their build."""
+    past: dict[str, Past]
+    """By version: how the operator labels these objects."""
     pruned: dict[datetime, str]
     """What was moved to the archive on each day: entries, as JSON."""
 
@@ -72,7 +76,17 @@ def retain(copier: Copier, builds: Sequence[Build], *, removes_releases: bool) -
         finished = FinishedObjects(stack.promotions, stack.changes, stack.releases)
         gone = {obj.metadata.uid for obj in finished.prunable(copier.now - timedelta(days=_OBJECT_DAYS))}
     left = {build: [n for n, obj in enumerate(own) if obj.metadata.uid not in gone] for build, own in made.items()}
-    return Retained(left, pruned)
+    stack = stack_at(copier.now)
+    labeler = StackPast(
+        name=STACKS[0],
+        environments=stack.environments,
+        changes=stack.changes,
+        calendars=[copier.calendar],
+        freezes=(),
+        now=copier.now,
+    )
+    past = labeler.past_builds(stack.releases, stack.promotions)
+    return Retained(left, {name.partition("-")[2]: each for name, each in past.items()}, pruned)
 
 
 def _stack(copier: Copier, objects: Sequence[AnyObject]) -> Stack:
