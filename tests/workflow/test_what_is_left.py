@@ -11,7 +11,9 @@ from lockflight.ports.errors import UnreachableError
 from lockflight.ports.helm import HelmJob, Rendered
 from tests.fakes.helm import rendering
 from tests.fakes.tools import merged
+from tests.workflow.test_deployers import ARGO_CD, ToolWorld
 from tests.workflow.test_removing import removal, targets
+from tests.workflow.test_waves import regions
 from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld
 
 TARGET = "payments-integration"
@@ -76,10 +78,14 @@ async def test_a_removal_deletes_hooks_without_data_and_names_the_rest(world: Fa
         "ServiceAccount/migrate": "Stays",
         "StatefulSet/queue": "Kept",
     }
-    assert (await world.succeeded_message(done)).endswith(
-        f"; to delete that, run kubectl -n {TARGET} delete deployment.apps/worker persistentvolumeclaim/data-queue-0 "
-        "persistentvolumeclaim/files secret/login serviceaccount/migrate"
+    left = (
+        "deployment.apps worker",
+        "persistentvolumeclaim data-queue-0 files",
+        "secret login",
+        "serviceaccount migrate",
     )
+    commands = " && ".join(f"kubectl -n {TARGET} delete {each}" for each in left)
+    assert (await world.succeeded_message(done)).endswith(f"; to delete that, run {commands}")
 
 
 async def test_hooks_are_deleted_even_if_helms_record_has_gone_before(
@@ -114,12 +120,13 @@ async def _in_production(world: FakeWorld, *objects: dict[str, Any]) -> str:
 
 async def test_approvers_do_not_read_removed_for_what_stays(fake: FakeWorld) -> None:
     release = await _in_production(fake, DATABASE, VOLUME, WORKER)
-    _make_live(fake, DATABASE, namespace="payments-production")
+    _make_live(fake, DATABASE, VOLUME, namespace="payments-production")
     await fake.change("chg-2", release, action="Remove", rollbackPlan=BY_PEOPLE)
     await fake.settle()
     (plan,) = (await fake.status("ChangeRequest", "chg-2"))["plans"]
     assert [each["object"] for each in plan["changes"]] == ["Deployment database", "Deployment payments-app"]
     assert "also emergencies and rollbacks" in plan["summary"]
+    assert "PersistentVolumeClaim files left behind" in "; ".join(plan["riskReasons"])
 
 
 async def test_what_went_with_its_namespace_is_removed_under_a_change_of_its_own(fake: FakeWorld) -> None:
@@ -135,6 +142,7 @@ async def test_what_went_with_its_namespace_is_removed_under_a_change_of_its_own
     status = await fake.status("ChangeRequest", "chg-2")
     assert (await fake.phase(done), status["planDigest"] == before) == ("Waiting", False)
     assert "it deletes nothing" in status["plans"][0]["summary"]
+    assert "first deployment" not in "; ".join(status["plans"][0]["riskReasons"])
     await fake.approve("chg-2")
     await fake.settle()
     assert "the namespace no longer exists" in await fake.succeeded_message(done)
@@ -179,3 +187,36 @@ async def test_the_promotion_that_a_removal_ends_reports_no_drift(fake: FakeWorl
     await fake.settle()
     assert await fake.phase(waiting) == "Rejected"
     assert await fake.gate(waiting, "Drift") != "DriftDetected"
+
+
+async def test_a_removal_that_fails_after_helms_record_has_gone_names_the_hooks(world: FakeWorld) -> None:
+    await _deploy(world, "1.0.0", DATABASE)
+    _make_live(world, DATABASE)
+    world.helm.fail("payments-app", "post-delete hooks failed", at="wait")
+    done = await removal(world, "payments-1.0.0")
+    assert "post-delete hooks failed; not deleted: Deployment database" in await world.succeeded_message(done)
+
+
+async def test_the_tool_does_not_bring_back_what_was_removed_as_gone() -> None:
+    world = ToolWorld()
+    await world.environment("integration", {**INTEGRATION, "deployer": ARGO_CD})
+    await world.deploy("1.0.0")
+    await world.helm.uninstall(TARGET, "payments-app", None)
+    assert world.tools.pinned_in(TARGET)
+    assert await world.phase(await removal(world, "payments-1.0.0")) == "Succeeded"
+    assert not world.tools.pinned_in(TARGET)
+
+
+@pytest.mark.parametrize(("gone", "removals"), [(["eu"], ["first", "second"]), (["eu", "us"], ["first"])])
+async def test_clusters_in_which_it_is_gone_come_last(fake: FakeWorld, gone: list[str], removals: list[str]) -> None:
+    await regions(fake, INTEGRATION)
+    await fake.promote(await fake.release("1.0.0"), "production")
+    await fake.advance(seconds=1)
+    await fake.advance(hours=2)
+    for cluster in gone:
+        await fake.helm.uninstall(f"{cluster}/payments-production", "payments-app", None)
+    for name in removals:
+        await removal(fake, "payments-1.0.0", "production", name)
+        await fake.advance(seconds=1)
+        assert await fake.phase(name) == "Succeeded", await fake.succeeded_message(name)
+    assert await targets(fake, "production") == []

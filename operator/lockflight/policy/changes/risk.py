@@ -19,6 +19,7 @@ from lockflight.policy.changes.removals import deleted_data
 from lockflight.policy.environments.handovers import describe_takeovers
 from lockflight.policy.plans.adoption import nothing_changes
 from lockflight.policy.plans.difference import PlanDifference, VersionStep, compare_with_plan, running_version
+from lockflight.policy.plans.removals import with_staying
 from lockflight.policy.snapshot import (
     DEPLOYED_PHASES,
     FAILED_PHASES,
@@ -92,7 +93,7 @@ def compute_risk(facts: Facts) -> Risk:
     """Add up the points: 3 are Medium, 6 are High. What is irreversible or was unhealthy here is High."""
     if isinstance(facts.delta, str):
         return Risk(RiskLevel.HIGH, (f"it is not known what would change: {facts.delta}",))
-    difference = facts.delta
+    difference = with_staying(facts.delta, facts.removals)
     if facts.digest_version == VERSION_1:
         facts = replace(facts, immutable=())
         difference = replace(difference, workloads=(), images=(), host_access=())

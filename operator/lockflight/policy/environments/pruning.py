@@ -174,12 +174,12 @@ def describe_staying(refs: Iterable[Ref], target: str, *, is_guarded: bool) -> s
     left = sorted(set(refs), key=str)
     if not left:
         return ""
-    by_namespace: dict[str, list[str]] = {}
+    groups: dict[tuple[str, str], list[str]] = {}
     for ref in left[:_MAX_STAYING]:
         kind = ".".join(filter(None, (ref.kind.lower(), ref.api_version.rpartition("/")[0])))
-        by_namespace.setdefault(ref.namespace or namespace_in(target), []).append(f"{kind}/{ref.name}")
+        groups.setdefault((ref.namespace or namespace_in(target), kind), []).append(ref.name)
     commands = " && ".join(
-        f"kubectl -n {namespace} delete {' '.join(names)}" for namespace, names in by_namespace.items()
+        f"kubectl -n {namespace} delete {kind} {' '.join(names)}" for (namespace, kind), names in groups.items()
     )
     place = f" in cluster {cluster_of(target)}" if cluster_of(target) else ""
     opening = f"open the guard of {namespace_in(target)} for planned work, and " if is_guarded else ""

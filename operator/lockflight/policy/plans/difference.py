@@ -212,7 +212,7 @@ def compare_with_plan(
         wildcard_roles=_reach(old, new, lambda part: part.wildcard_roles),
         # To remove a role takes rights away, but to remove an object from kube-system can break the cluster.
         further_objects=_reach(old, new, lambda part: part.further_objects, with_removed=True),
-        first=not running and not plan.hands_over,
+        first=not running and not plan.removes,
         steps=tuple(f"step {step.name}, taken by others ({step.role}): {step.description}" for step in plan.steps),
     )
 

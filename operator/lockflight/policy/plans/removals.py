@@ -4,7 +4,7 @@ First the manifests are compared, which gives the objects to look at. Then the l
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Final
 
@@ -25,6 +25,7 @@ from lockflight.policy.plans.data_objects import (
     object_name,
 )
 from lockflight.policy.plans.definitions import is_definition
+from lockflight.policy.plans.difference import PlanDifference
 from lockflight.policy.plans.generated import Generated, Keys, secrets_in, values_of
 from lockflight.policy.plans.hooks import hook_events, is_hook
 from lockflight.policy.terms.plan import Ref
@@ -323,6 +324,18 @@ def staying_objects(removals: Iterable[Removal]) -> set[str]:
         for each in removals
         if each.effect is Effect.STAYS or (each.effect is Effect.KEPT and not each.object.startswith("StatefulSet/"))
     }
+
+
+def with_staying(difference: PlanDifference, removals: Iterable[Removal]) -> PlanDifference:
+    """The difference for people to read, in which nothing is called removed that stays."""
+    staying = staying_objects(removals)
+    objects = (
+        replace(each, action="left behind")
+        if each.action == "removed" and f"{each.kind}/{each.name}" in staying
+        else each
+        for each in difference.objects
+    )
+    return replace(difference, objects=tuple(objects))
 
 
 def owning_stateful_sets(claims: Objects) -> tuple[Ref, ...]:

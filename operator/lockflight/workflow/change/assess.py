@@ -52,7 +52,7 @@ from lockflight.policy.plans.difference import (
     running_version,
     whole_changes,
 )
-from lockflight.policy.plans.removals import staying_objects, worst_first
+from lockflight.policy.plans.removals import staying_objects, with_staying, worst_first
 from lockflight.policy.plans.stand_ins import restore_secrets, scalars
 from lockflight.policy.plans.whole_difference import WholeChange, pack, room_for_plan, shortened
 from lockflight.policy.promotion.change_decision import ACTIVITY_RECHECK_INTERVAL, check_activity
@@ -337,10 +337,11 @@ async def _assess_target(  # noqa: PLR0913
         )
         earlier_revisions = reversal.way.revisions.values() if action is Action.DEPLOY else ()
         reversal = replace(reversal, cannot_return=await check_revisions(deps, namespace, earlier_revisions))
+    shown = difference if isinstance(difference, str) else with_staying(difference, removals)
     summary = (
         _removal_summary(planned.plan, removal or UNINSTALL)
         if removes
-        else _summary(deps, release, environment, planned.plan, _with_staying(difference, removals), running_revisions)
+        else _summary(deps, release, environment, planned.plan, shown, running_revisions)
     )
     return Assessment(
         environment=environment.metadata.name,
@@ -350,7 +351,7 @@ async def _assess_target(  # noqa: PLR0913
         risk=compute_risk(facts),
         base=running_digest(running_revisions),
         summary=_joined(summary),
-        first=not running_revisions,
+        first=not running_revisions and not removes,
         release=release,
         planned=planned,
         revisions=running_revisions,
@@ -455,20 +456,6 @@ async def _compare_with_running(
         takeovers=describe_takeovers(environment, release),
         absence=service_of(environment, release).absence,
     )
-
-
-def _with_staying(difference: PlanDifference | str, removals: Sequence[Removal]) -> PlanDifference | str:
-    """The difference for people to read, in which nothing is called removed that stays."""
-    if isinstance(difference, str):
-        return difference
-    staying = staying_objects(removals)
-    objects = (
-        replace(each, action="left behind")
-        if each.action == "removed" and f"{each.kind}/{each.name}" in staying
-        else each
-        for each in difference.objects
-    )
-    return replace(difference, objects=tuple(objects))
 
 
 def _joined(parts: Iterator[str]) -> str:

@@ -577,6 +577,7 @@ def _as_last_read(s: Snapshot, last: Snapshot) -> Snapshot:
         data_labels=last.data_labels,
         immutable=last.immutable,
         removals=last.removals,
+        claimed_objects=last.claimed_objects,
         cannot_return=last.cannot_return,
         returning_values=last.returning_values,
         running_releases=last.running_releases,

@@ -52,10 +52,15 @@ async def find_remains(run: Run, helm_release: str) -> Remains:
     return Remains(tuple(deleted), (*staying, *refs[MAX_HARMLESS:]))
 
 
+def ref_of_hook(hook: HookObject) -> Ref:
+    """It is in the target namespace."""
+    return Ref(hook.api_version, hook.kind, hook.name)
+
+
 async def delete_hooks(run: Run, hooks: Sequence[HookObject]) -> list[Ref]:
     """Returns those that must not be deleted after all."""
     namespace, staying = namespace_in(run.namespace), []
-    for ref in (Ref(hook.api_version, hook.kind, hook.name) for hook in hooks):
+    for ref in map(ref_of_hook, hooks):
         try:
             live = (await run.deps.target.live(run.namespace, [ref], pods=False)).objects.get(ref)
             if live is None or not is_hook(live):

@@ -18,7 +18,14 @@ from lockflight.workflow.gather.gatherer import Gathered
 from lockflight.workflow.helm.deployers import pin_again, pinned_tools, stop_tools
 from lockflight.workflow.helm.interrupted import record_repeated_hooks
 from lockflight.workflow.helm.pruning import settle, uninstall_component
-from lockflight.workflow.helm.remains import Remains, delete_hooks, describe_remains, find_orphans, find_remains
+from lockflight.workflow.helm.remains import (
+    Remains,
+    delete_hooks,
+    describe_remains,
+    find_orphans,
+    find_remains,
+    ref_of_hook,
+)
 from lockflight.workflow.helm.run import Failure, Run, seal_intent, succeeded, with_causes
 from lockflight.workflow.helm.start_problems import Awaited
 from lockflight.workflow.promotion.phases import finished_status, permission_revoked
@@ -151,14 +158,17 @@ async def _remove_component(run: Run, row: ComponentStatus, planned: RemovedStat
     aborted = run.running.aborted.is_set()
     run.note(row.name, "Aborted" if aborted else "Failed", revision=0, message=result.message)
     # Lost rights may be why it has failed.
-    run.revisions = ()
+    run.revisions, left = (), ""
     with suppress(RefusedError):
         run.revisions = await run.history()
-        if _is_intact(run, name):
+        if not revisions_in_effect(run.revisions, name):
+            # After a failed post-delete hook, Helm has no record from which a second attempt could know them.
+            left = describe_remains(run, (*remains.staying, *map(ref_of_hook, remains.hooks)))
+        elif _is_intact(run, name):
             await settle(run, deletes=False)
             await pin_again(run.deps, run.component(name), run.timeout, pinned)
     problem = f"{run.running.abort_message} while removing" if aborted else "could not remove"
-    return Failure(f"{problem} {name}: {result.message}", aborted=aborted)
+    return Failure("; ".join(filter(None, (f"{problem} {name}: {result.message}", left))), aborted=aborted)
 
 
 async def _note_remains(run: Run, row: ComponentStatus) -> Remains:
