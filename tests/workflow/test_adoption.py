@@ -9,6 +9,7 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.release import WITHHELD
 from lockflight.policy.plans.adoption import difference_from_record
 from lockflight.policy.plans.approved_objects import ApprovedObjects
+from lockflight.policy.terms.plan import HelmStatus, Revision
 from lockflight.workflow.live.compare import compare_targets
 from tests.workflow.faults import Killed, Strike
 from tests.workflow.test_deployers import ARGO_CD, ToolWorld
@@ -84,6 +85,16 @@ async def test_an_outdated_one_does_not_supersede_the_right_one(fake):
     await fake.advance(minutes=1)
 
     assert [await fake.phase(each) for each in (outdated, right)] == ["Rejected", "Succeeded"]
+
+
+async def test_after_a_failed_upgrade_it_names_the_rollback(fake):
+    await fake.environment("integration", INTEGRATION)
+    await fake.install_by_hand(TARGET, "payments-app", {})
+    fake.helm.put(TARGET, Revision("payments-app", 2, HelmStatus.FAILED))
+    promotion = await adoption(fake)
+    await fake.settle()
+
+    assert f"helm -n {TARGET} rollback payments-app 1" in str((await fake.raw("Promotion", promotion))["status"])
 
 
 async def test_tier_local_adopts_nothing_that_lockflight_has_deployed(fake):

@@ -70,6 +70,11 @@ def test_what_the_operator_would_refuse_is_refused_before_flux_is_paused(tmp_pat
         build(part("1.0.0", "other"), tmp_path)
 
 
+def test_a_number_from_a_secret_has_to_be_quoted_there(tmp_path: Path) -> None:
+    with pytest.raises(CliError, match="the number in key differently: put it in quotes"):
+        build(replace(part("1.0.0", "12345678"), secret_values={"key": 12345678}), tmp_path)
+
+
 def test_a_parameter_of_argo_cd_is_printed_as_it_runs(tmp_path: Path) -> None:
     (live,) = part("1.0.0", "20261230").record.objects
     source = replace(part("1.0.0"), record=None, values=[Parameter("key", "20261230", False)])

@@ -18,7 +18,7 @@ from lockflight.api.common import Manifest
 from lockflight.cli.adoption.archive import chart_metadata, content_of, file_in_chart, with_version
 from lockflight.cli.adoption.comparison import Comparison
 from lockflight.cli.adoption.fitting import Fit, fitted
-from lockflight.cli.adoption.helm_record import HelmRecord, restarted_workloads
+from lockflight.cli.adoption.helm_record import HelmRecord, leaves, restarted_workloads
 from lockflight.cli.adoption.origin import Folder, GitPath, Parameter, Part, ValuesFile
 from lockflight.cli.adoption.texts import substitute, with_parameter
 from lockflight.cli.adoption.withheld import Secrecy, text_paths
@@ -175,6 +175,10 @@ class Builder:
         """With the values that render what Helm has recorded, and why the operator would refuse them."""
         comparison = Comparison(LocalChart(self.helm, str(archive), self.template_options), record, namespace)
         fit = comparison.fit(merged([built.values, built.part.secret_values]))
+        secrets = dict(leaves(built.part.secret_values))
+        if edited := [path for path, value in leaves(fit.values) if secrets.get(path, value) != value]:
+            advice = "put it in quotes in its Secret, and let Flux deploy that"
+            return built, f"the next release would print the number in {join_names(edited, 5)} differently: {advice}"
         built = self._with_fit(built, fit, namespace, archive)
         return built, comparison.problem(fit.values, *built.withhold(self.secrecy))
 

@@ -68,7 +68,7 @@ class Comparison:
         return [*self.record.objects, *self.record.hooks]
 
     def _render(self, values: Values, *, as_installation: bool = False) -> Sequence[Manifest]:
-        is_upgrade = self.record.revisions[0] > 1 and not as_installation
+        is_upgrade = self.record.rendered_as > 1 and not as_installation
         try:
             return self.chart.manifest(self.record.name, self.namespace, values, is_upgrade=is_upgrade, hooks=True)
         except click.ClickException:
@@ -82,10 +82,10 @@ class Comparison:
             first, again = (self._render(values, as_installation=as_installation) for _ in range(2))
             return ApprovedObjects(first, again)
 
-        ways = dict.fromkeys((self.record.revisions[0] == 1, True))
+        ways = dict.fromkeys((self.record.rendered_as == 1, True))
         renderings = (rendered_twice(as_installation=each) for each in ways)
         try:
-            return find_mismatch(renderings, self._recorded, self.namespace, self.record.revisions)
+            return find_mismatch(renderings, self._recorded, self.namespace, self.record.rendered_as)
         except click.ClickException as error:
             return Mismatch(error.message)
 

@@ -14,7 +14,6 @@ from lockflight.policy.live.facts import normalize, pod_specs
 from lockflight.policy.plans.adoption import rendered_as
 from lockflight.policy.plans.hooks import is_hook, name_of
 from lockflight.policy.plans.manifests import read_manifest
-from lockflight.policy.terms.plan import PROMOTION_LABEL
 from lockflight.policy.tools.objects import at, text_at
 
 Values = Mapping[str, Any]
@@ -41,10 +40,9 @@ class HelmRecord:
     description: str = ""
 
     @property
-    def revisions(self) -> tuple[int, ...]:
-        """The numbers with which its objects may have been rendered."""
-        labels = at(self.secret, "metadata", "labels") or {}
-        return rendered_as(int(labels.get("version") or 1), self.description, is_adopted=PROMOTION_LABEL in labels)
+    def rendered_as(self) -> int:
+        """The number with which its objects were rendered."""
+        return rendered_as(int(at(self.secret, "metadata", "labels", "version") or 1), self.description)
 
 
 def read_record(secret: Manifest) -> HelmRecord:

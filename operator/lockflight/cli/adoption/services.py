@@ -153,8 +153,10 @@ def _running(reader: Reader, namespace: str, history: Sequence[Manifest]) -> Hel
         good = [each["labels"].get("version") for each in history if each["labels"].get("status") == "deployed"]
         way_back = f", or run helm -n {namespace} rollback {name} {good[-1]}" if good else ""
         return f"revision {number} of Helm release {name} is {status}: complete an upgrade{way_back}"
+    # An unfinished adoption has copied that revision without its chart.
+    original = next((each for each in reversed(history) if not at(each, "labels", PROMOTION_LABEL)), history[-1])
     try:
-        return read_record(reader.api.config("Secret", namespace, history[-1]["name"]))
+        return read_record(reader.api.config("Secret", namespace, original["name"]))
     except click.ClickException as error:
         return error.message
 

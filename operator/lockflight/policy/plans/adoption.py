@@ -97,34 +97,32 @@ def nothing_changes(release: Release) -> PlanDifference:
     return PlanDifference(VersionChange("", release.spec.version, release.spec.version, VersionStep.SAME))
 
 
-def rendered_as(revision: int, description: str, *, is_adopted: bool) -> tuple[int, ...]:
-    """The numbers that ``.Release.Revision`` may have had for a revision. A rollback or an adoption is only a copy."""
-    if found := _ROLLBACK.fullmatch(description):
-        return (int(found[1]),)
-    return (revision - 1, revision) if is_adopted and revision > 1 else (revision,)
+def rendered_as(revision: int, description: str) -> int:
+    """What ``.Release.Revision`` was for the objects of a revision. A rollback only copies them."""
+    found = _ROLLBACK.fullmatch(description)
+    return int(found[1]) if found else revision
 
 
 def difference_from_record(
     renderings: Iterable[ApprovedObjects], recorded: Sequence[Manifest], namespace: str, revision: int
 ) -> str | None:
     """``find_mismatch`` as text."""
-    mismatch = find_mismatch(renderings, recorded, namespace, [revision])
+    mismatch = find_mismatch(renderings, recorded, namespace, revision)
     return None if mismatch is None else str(mismatch)
 
 
 def find_mismatch(
-    renderings: Iterable[ApprovedObjects], recorded: Sequence[Manifest], namespace: str, revisions: Sequence[int]
+    renderings: Iterable[ApprovedObjects], recorded: Sequence[Manifest], namespace: str, revision: int
 ) -> Mismatch | None:
     """How a revision in Helm's storage differs from the first rendering of a chart; None if it equals any of them.
 
-    Both have their hooks. ``revisions`` is the result of ``rendered_as``.
+    Both have their hooks. ``revision`` is the result of ``rendered_as``.
     """
     found = []
     for rendering in renderings:
-        for revision in revisions:
-            if (mismatch := _mismatch(rendering, with_helm_hooks(recorded), namespace, revision)) is None:
-                return None
-            found.append(mismatch)
+        if (mismatch := _mismatch(rendering, with_helm_hooks(recorded), namespace, revision)) is None:
+            return None
+        found.append(mismatch)
     return found[0]
 
 

@@ -15,7 +15,7 @@ from lockflight.policy.live.manifest_comparison import Difference, affects_pods,
 from lockflight.policy.live.ownership import metadata_to_take_over, owner_of
 from lockflight.policy.plans.adoption import find_mismatch, lost_hooks, rendered_as, with_live_secrets
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.helm_history import settled_revision
+from lockflight.policy.terms.helm_history import running_revision, settled_revision
 from lockflight.policy.terms.plan import PlannedComponent, PlanProblem, Ref, Revision
 from lockflight.policy.tools.handover import managed_by
 from lockflight.ports.errors import PortError
@@ -93,12 +93,14 @@ async def _from_helm(
     running = settled_revision(revisions, name)
     recorded = await deps.revision_cache.recorded(deps.helm, namespace, running) if running is not None else None
     if running is None or recorded is None:
-        command = f"helm history {name} --namespace {namespace_in(namespace)}"
-        msg = f"Helm release {name} is missing or unreadable, or its last action has not succeeded: see {command}"
-        raise _MismatchError(msg)
-    numbers = rendered_as(running.revision, recorded.description, is_adopted=bool(running.promotion_uid))
-    renderings = (planned.approved[component.name].of(number) for number in dict.fromkeys((numbers[0], 1)))
-    mismatch = await asyncio.to_thread(find_mismatch, renderings, recorded.objects, namespace_in(namespace), numbers)
+        raise _MismatchError(_why_unsettled(revisions, name, namespace_in(namespace)))
+    # An unfinished adoption has only copied the revision.
+    earlier = (each for each in revisions if each.helm_release == name and not each.promotion_uid)
+    original = max(earlier, key=lambda each: each.revision, default=running)
+    described = await deps.revision_cache.recorded(deps.helm, namespace, original) or recorded
+    number = rendered_as(original.revision, described.description)
+    renderings = (planned.approved[component.name].of(each) for each in dict.fromkeys((number, 1)))
+    mismatch = await asyncio.to_thread(find_mismatch, renderings, recorded.objects, namespace_in(namespace), number)
     if mismatch is not None:
         msg = (
             f"in revision {running.revision} of Helm release {name}, {mismatch}. Run lockflight adopt with Helm 4 and "
@@ -113,6 +115,15 @@ async def _from_helm(
         objects=recorded.objects,
         is_from_helm=True,
     )
+
+
+def _why_unsettled(revisions: tuple[Revision, ...], name: str, namespace: str) -> str:
+    good = running_revision(revisions, name)
+    if good is None or good == newest_revision(revisions, name):
+        command = f"helm history {name} --namespace {namespace}"
+        return f"Helm release {name} is missing or unreadable, or its last action has not succeeded: see {command}"
+    command = f"helm -n {namespace} rollback {name} {good.revision}"
+    return f"the last action of Helm release {name} has not succeeded: complete an upgrade, or run {command}"
 
 
 async def _from_live_objects(deps: Deps, planned: Planned, component: PlannedComponent) -> AdoptedComponent:
