@@ -137,7 +137,7 @@ async def test_a_crash_at_any_step_loses_nothing(builds: FakeWorld, step: int, k
 
 
 @pytest.mark.parametrize("moment", ["create AuditRecord", "delete Promotion"])
-@pytest.mark.parametrize("need", ["rollback", "base", "hold", "change"])
+@pytest.mark.parametrize("need", ["rollback", "base", "hold", "change", "group", "bulk"])
 async def test_a_release_that_becomes_needed_meanwhile_stays(builds: FakeWorld, moment: str, need: str) -> None:
     wanted = "payments-1.1.0"
 
@@ -148,6 +148,17 @@ async def test_a_release_that_becomes_needed_meanwhile_stays(builds: FakeWorld, 
             await builds.release("1.1.1", type="Hotfix", basedOn={"name": wanted})
         elif need == "change":
             await builds.change("chg-1", wanted)
+        elif need == "group":
+            await builds.change("chg-1", "payments-1.5.0", together=[wanted])
+        elif need == "bulk":
+            await builds.change("chg-1", wanted)
+            spec = {
+                **(await builds.raw("ChangeRequest", "chg-1"))["spec"],
+                "releases": [{"stack": "payments", "name": wanted}],
+            }
+            del spec["releaseRef"]
+            await builds.delete("ChangeRequest", "chg-1")
+            await builds.write({"kind": "ChangeRequest", "metadata": {"name": "all", "namespace": ROOT}, "spec": spec})
         if need == "hold":
             builds.edit_before_watch("Release", wanted, hold={"reason": "evidence in a case"})
         else:

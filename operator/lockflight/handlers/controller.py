@@ -339,7 +339,7 @@ async def reconcile(deps: Deps, key: Key) -> datetime | None:
                     obj = await unreadable.unmark(deps, obj)
                 next_check = await _reconcile_object(deps, obj)
             await trail.seal_rule(deps, obj)
-            await protect(deps, key)
+            await protect(deps, obj)
             await internal_errors.unmark(deps, key)
             await make_room_for_approvals(deps, key)
             return next_check

@@ -11,7 +11,8 @@ from lockflight.api.common import Meta
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.automatic import is_active_or_succeeded
-from lockflight.policy.terms.debts import open_debts
+from lockflight.policy.retention.needs import is_open
+from lockflight.policy.snapshot import DEPLOYED_PHASES
 from lockflight.policy.terms.progress import execution_order, execution_start
 from lockflight.policy.terms.versions import version_order
 
@@ -101,9 +102,12 @@ class FinishedObjects:
 
 
 def latest_promotions(into_target: Iterable[Promotion], at_least: int = 0) -> list[Promotion]:
-    """Those that stay whatever their age."""
-    started = (each for each in into_target if each.status.execution is not None)
-    return sorted(started, key=execution_start)[-max(KEPT_PROMOTIONS, at_least) :]
+    """Those that stay whatever their age. For the risk of a change, the last rollback has tested all before it."""
+    started = sorted((each for each in into_target if each.status.execution is not None), key=execution_start)
+    rollbacks = [
+        each for each in started if each.spec.action is Action.ROLLBACK and each.status.phase in DEPLOYED_PHASES
+    ]
+    return [*rollbacks[-1:], *started[-max(KEPT_PROMOTIONS, at_least) :]]
 
 
 def removal_is_needed(p: Promotion, in_environment: Iterable[Promotion]) -> bool:
@@ -130,8 +134,12 @@ def is_managed(meta: Meta) -> bool:
 
 def _change_is_needed(change: ChangeRequest) -> bool:
     """Whether the change is still needed: it is open, has debts, or counts as a use of a StandardChange."""
-    ended = change.status.phase is not None and change.status.phase.ended
-    return not ended or bool(open_debts(change)) or change.spec.standard_change_ref is not None
+    return is_open(change) or has_lapsed_debts(change) or change.spec.standard_change_ref is not None
+
+
+def has_lapsed_debts(change: ChangeRequest) -> bool:
+    """Whether tests were never made up for. An emergency that rolls back to its release owes them again."""
+    return any(each.lapsed and each.release is None for each in change.status.debts)
 
 
 def changes_used(promotion: Promotion) -> tuple[str | None, ...]:

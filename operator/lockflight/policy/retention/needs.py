@@ -43,6 +43,7 @@ class Need(StrEnum):
     IRREVERSIBLE = "it is the latest in an environment that cannot be rolled back"
     REMOVAL = "its removal shows that earlier releases no longer run"
     STANDARD_CHANGE = "its standard change has failed, or is not counted yet"
+    LAPSED_TESTS = "an emergency rollback to it would owe the tests that it never passed"
     WAIVER = "it has a waiver for all releases"
     HELM_RELEASE = "it is the last one to name a Helm release"
     UNRELEASED = "production does not have its work items or reviewed commits yet"

@@ -83,7 +83,7 @@ def plan_retention(stack: Stack, periods: Periods, now: datetime) -> RetentionPl
         period = periods.builds if name in builds else periods.releases
         return period is None or now - last_active[name] < period
 
-    staying = reasons_to_stay(stack, filter(is_young, groups), now)
+    staying = reasons_to_stay(stack, filter(is_young, groups), now, periods.builds or timedelta())
     contents = {each.status.digest for name, each in stack.releases.items() if name in staying}
     leaving = []
     for name in sorted(groups.keys() - staying.keys(), key=lambda name: (last_active[name], name)):
@@ -136,5 +136,7 @@ def _times(objects: ArchivedObjects) -> Iterator[datetime]:
     """When the objects were created, when they ended, and when the release stopped running."""
     yield from filter(None, (each.metadata.creation_timestamp for each in objects.objects))
     yield from filter(None, (ended_at(each) for each in objects.objects if not isinstance(each, Release)))
+    drafts = (each for each in objects.changes if ended_at(each) is None)
+    yield from (condition.last_transition_time for each in drafts for condition in each.status.conditions)
     for passage in objects.release.status.environments if objects.release else ():
         yield from filter(None, (passage.deployed_at, passage.replaced_at))

@@ -6,10 +6,10 @@ People may delete such a release, and the gates then stay on the safe side. Rete
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from functools import cached_property
 
-from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
@@ -19,7 +19,14 @@ from lockflight.policy.artifacts.facts import platform_digests
 from lockflight.policy.changes.fixes.undoing import Build
 from lockflight.policy.changes.history import ApplicationHistory
 from lockflight.policy.changes.rest import waits_for_train
-from lockflight.policy.retention.finished import changes_used, is_managed, latest_promotions, removal_is_needed
+from lockflight.policy.changes.route_status import successor_of
+from lockflight.policy.retention.finished import (
+    changes_used,
+    has_lapsed_debts,
+    is_managed,
+    latest_promotions,
+    removal_is_needed,
+)
 from lockflight.policy.retention.needs import (
     Need,
     Reasons,
@@ -64,8 +71,11 @@ class Stack(StackObjects):
         return dict(changes)
 
 
-def reasons_to_stay(stack: Stack, young: Iterable[str], now: datetime) -> dict[str, Need]:
-    """By name, all releases that stay with their promotions and changes. ``young`` are those that are not due yet."""
+def reasons_to_stay(stack: Stack, young: Iterable[str], now: datetime, builds: timedelta) -> dict[str, Need]:
+    """By name, all releases that stay with their promotions and changes. ``young`` are those that are not due yet.
+
+    ``builds`` is for how long after a deployment the builds that it has brought stay, in case it is rolled back.
+    """
     found = needs(stack)
     first_reasons(found, _managed(stack))
     first_reasons(found, ((name, Need.YOUNG) for name in young))
@@ -73,13 +83,19 @@ def reasons_to_stay(stack: Stack, young: Iterable[str], now: datetime) -> dict[s
     first_reasons(found, _for_promotions(stack))
     for application, releases in stack.by_application.items():
         first_reasons(found, _for_application(stack, application, releases, now))
+        first_reasons(found, ((name, Need.UNRELEASED) for name in _unreleased(stack, releases, now - builds)))
+        first_reasons(found, ((name, Need.AUTHORS) for name in _with_unknown_authors(stack, releases)))
     changes = {each.metadata.name: each for each in stack.changes}
+    late_fixes = [each for each in stack.releases.values() if each.status.route and each.status.route.replaces]
 
     def dependencies(name: str) -> Iterator[str]:
         if (release := stack.releases.get(name)) is not None:
             yield from built_on(release)
             yield from filter(None, (each.replaces for each in release.status.trains))
             yield from filter(None, (each.displaced for each in release.status.environments))
+            # Without the late fix that has taken its place, it would be a candidate again.
+            if (successor := successor_of(release, late_fixes)) is not None:
+                yield successor.metadata.name
         # A rollback runs under the change of the release that it undoes.
         used = (
             changes.get(each or "")
@@ -120,11 +136,27 @@ def _for_changes(stack: Stack) -> Reasons:
         return False
 
     for change in stack.changes:
-        if is_open(change) or counts_on_its_own(change):
+        if change.spec.release and has_lapsed_debts(change):
+            yield change.spec.release, Need.LAPSED_TESTS
+        if (is_open(change) and not _is_abandoned(stack, change)) or counts_on_its_own(change):
             own = Need.DRAFT if is_open(change) else Need.STANDARD_CHANGE
             used = filter(None, (release_of.get(use.promotion_uid) for use in change.status.used_by))
             for name in (*named_releases(change), *used):
                 yield name, own if name == change.spec.release else Need.RELATED
+
+
+def _is_abandoned(stack: Stack, change: ChangeRequest) -> bool:
+    """Whether it is a draft that higher versions have overtaken everywhere. Nothing else would ever end it."""
+    release = stack.releases.get(change.spec.release or "")
+    if change.status.phase is not ChangePhase.NEW or release is None:
+        return False
+    own, targets = version_order(release.spec.version), {e.metadata.name: e.status.targets for e in stack.environments}
+
+    def is_overtaken(environment: str) -> bool:
+        running = [each for each in targets.get(environment, ()) if each.application == release.spec.application]
+        return bool(running) and all(version_order(each.version) > own for each in running)
+
+    return all(map(is_overtaken, change.spec.environments))
 
 
 def _for_promotions(stack: Stack) -> Reasons:
@@ -164,10 +196,12 @@ def _for_application(stack: Stack, application: str, releases: Sequence[Release]
     }
     named |= {(True, taken): name for name, each in by_name.items() for taken in each.spec.adopted_helm_releases()}
     yield from ((name, Need.HELM_RELEASE) for name in named.values())
-    yield from ((name, Need.UNRELEASED) for name in _unreleased(stack, application, by_name))
+
+
+def _with_unknown_authors(stack: Stack, releases: Sequence[Release]) -> Iterator[str]:
     if deciding := deciding_environments(stack.effective.values()):
-        known = KnownAuthors(by_name, deciding)
-        yield from ((name, Need.AUTHORS) for name, each in by_name.items() if not known.covers(each))
+        known = KnownAuthors({each.metadata.name: each for each in releases}, deciding)
+        yield from (each.metadata.name for each in releases if not known.covers(each))
 
 
 def _latest_irreversible(stack: Stack, releases: Sequence[Release]) -> set[str]:
@@ -189,8 +223,9 @@ def _latest_irreversible(stack: Stack, releases: Sequence[Release]) -> set[str]:
     return {*highest.values(), *(name for _, name in last.values())}
 
 
-def _unreleased(stack: Stack, application: str, releases: Mapping[str, Release]) -> Iterator[str]:
-    """Those whose work items or readings a later decision will rest on. ``releases`` has the lowest version first."""
+def _unreleased(stack: Stack, in_order: Sequence[Release], replaced_after: datetime) -> Iterator[str]:
+    """Those whose work items or readings a later decision will rest on, also after a rollback that is still likely."""
+    application, releases = in_order[0].spec.application, {each.metadata.name: each for each in in_order}
     with_reviews = {name for name, each in stack.effective.items() if each.spec.entry and each.spec.entry.reviews}
     judging = {*deciding_environments(stack.effective.values()), *with_reviews}
     running = [
@@ -201,7 +236,14 @@ def _unreleased(stack: Stack, application: str, releases: Mapping[str, Release])
     ]
     has_production = any(stack.tiers.get(name) is Tier.PRODUCTION for name in judging)
     is_everywhere = bool(running) and (not has_production or any(tier is Tier.PRODUCTION for tier, _ in running))
-    released = min(version_order(version) for _, version in running) if is_everywhere else None
+    just_replaced = (
+        Build(release, releases).bases[-1].spec.version
+        for release in in_order
+        for each in release.status.environments
+        if each.name in judging and each.replaced_at is not None and each.replaced_at > replaced_after
+    )
+    versions = (*(version for _, version in running), *just_replaced)
+    released = min(map(version_order, versions)) if is_everywhere else None
     work_items: set[str] = set()
     for name, release in releases.items() if judging else ():
         if released is None or version_order(release.spec.version) > released:
@@ -209,10 +251,13 @@ def _unreleased(stack: Stack, application: str, releases: Mapping[str, Release])
             work_items |= new_items
             if new_items or release.status.source is not None:
                 yield name
+        if any(release.spec.version == version for _, version in running):
+            # Without a rollback, the next change only shows what comes after it.
+            work_items = set()
 
 
 def _witnesses(releases: Sequence[Release], staying: Collection[str]) -> Iterator[str]:
-    """The releases that show how old the content of those that stay is, where it was built, and what scans found."""
+    """Those that show how old the content of the ``staying`` is, where it was built, and what was wrong with it."""
     kept = [each for each in releases if each.metadata.name in staying]
     contents = {each.status.digest for each in kept} - {None}
     commits = {commit for each in kept for passage in each.status.environments for commit in passage.commits or ()}
@@ -231,7 +276,8 @@ def _witnesses(releases: Sequence[Release], staying: Collection[str]) -> Iterato
         for scan in (each for each in release.status.scans or () if each.image in images):
             own = scan.scanned_at, name in staying, name
             last_scan[scan_origin(scan)] = max(last_scan.get(scan_origin(scan), own), own)
-        if release.status.scan_reports:
+        has_failed_watch = any(each.unhealthy for each in release.status.environments)
+        if release.status.scan_reports or (has_failed_watch and release.status.digest in contents):
             yield name
     yield from (name for _, name in first_with.values())
     yield from (name for _, _, name in last_scan.values())

@@ -2,6 +2,8 @@
 
 from collections.abc import Mapping
 
+import structlog
+
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import AnyObject
@@ -9,24 +11,36 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.retention.needs import Need, StackObjects, needs
 from lockflight.policy.retention.prune_guard import prune_guard
+from lockflight.ports.errors import GoneError, RefusedError
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.keys import Index, Key
+from lockflight.workflow.runtime.keys import Index, key_of
 from lockflight.workflow.runtime.status import write_status
 from lockflight.workflow.runtime.store import Place, Store
 
+log = structlog.get_logger()
 
-async def protect(deps: Deps, key: Key) -> None:
+
+async def protect(deps: Deps, before: AnyObject) -> None:
     """Bring the marks up to date after the object was reconciled. Raises PortError."""
-    store, obj = deps.store, deps.store.find(key)
+    store, key = deps.store, key_of(before)
+    obj = store.find(key)
     if isinstance(obj, Promotion | ChangeRequest):
         await _set_annotations(deps, obj, prune_guard(obj.metadata, in_use=obj.status.in_use))
     if isinstance(obj, Release):
         await _protect_releases(deps, key.namespace, obj.spec.application)
-    elif isinstance(obj, Environment):
-        for application in sorted(store.applications(key.namespace)):
+    elif isinstance(obj, Environment) and isinstance(before, Environment):
+        # Going through all releases of the stack with each deployment would cost what its whole history costs.
+        for application in sorted({application for application, _ in _running(before) ^ _running(obj)}):
             await _protect_releases(deps, key.namespace, application)
     elif isinstance(obj, ChangeRequest) and (release := store.get(Release, key.namespace, obj.spec.release or "")):
         await _protect_releases(deps, key.namespace, release.spec.application)
+
+
+def _running(environment: Environment) -> set[tuple[str, str]]:
+    """Each application with each of its releases there."""
+    targets = (*environment.status.targets, *(environment.status.left_behind or ()))
+    parts = {(each.application, part.release or "") for each in targets for part in each.components or ()}
+    return {(each.application, each.release) for each in targets} | parts
 
 
 def needs_of(store: Store, stack: str, application: str) -> Mapping[str, Need]:
@@ -60,6 +74,8 @@ async def _protect_releases(deps: Deps, stack: str, application: str) -> None:
             need = needed.get(name)
             # status.inUse protects those, so that an ordinary build takes no further write.
             because = need.value if need and need.forbids_deletion and need is not Need.IN_USE else None
+            if need is Need.IN_USE and not release.status.in_use:
+                because = release.status.needed_because
             annotations = prune_guard(release.metadata, in_use=need is not None)
             if annotations or because != release.status.needed_because:
                 found.append((release, because, annotations))
@@ -68,8 +84,12 @@ async def _protect_releases(deps: Deps, stack: str, application: str) -> None:
     for release, because, annotations in store.cached(
         ("marks", stack, application), _inputs(stack, application), outdated
     ):
-        await _set_annotations(deps, release, annotations)
-        await write_status(deps, release, release.status.with_fields(needed_because=because))
+        try:
+            await _set_annotations(deps, release, annotations)
+            await write_status(deps, release, release.status.with_fields(needed_because=because))
+        except (GoneError, RefusedError) as error:
+            # It must not hold up the object that was reconciled, or the other releases.
+            log.warning("could not mark whether a release is needed", object=str(key_of(release)), problem=str(error))
 
 
 async def _set_annotations(deps: Deps, obj: AnyObject, annotations: Mapping[str, str | None]) -> None:

@@ -22,7 +22,7 @@ from lockflight.api.standardchange import StandardChange
 from lockflight.policy.changes.rest import is_moving
 from lockflight.policy.retention.archived import ArchivedObjects, archived_file, pruned_record
 from lockflight.policy.retention.marks import pruned_until
-from lockflight.policy.retention.needs import built_on
+from lockflight.policy.retention.needs import built_on, is_open
 from lockflight.policy.retention.plan import Leaving, Periods, plan_retention
 from lockflight.policy.retention.reasons import Stack
 from lockflight.policy.signatures.trust import content_digest
@@ -93,8 +93,11 @@ class ReleasePruner:
             # The archive may have been slow.
             if await self._is_held(stack):
                 break
-            still_due = {_identity(each) for each in self._due(stack)}
+            still_due, open_changes = {_identity(each) for each in self._due(stack)}, self._open_changes(stack)
             for leaving, _ in archived:
+                # A change may have come since, which lists the release in a group, or as the candidate it replaces.
+                if open_changes != (open_changes := self._open_changes(stack)):
+                    still_due = {_identity(each) for each in self._due(stack)}
                 count += _identity(leaving) in still_due and await self._delete(stack, leaving)
         if count:
             log.info("old objects were moved to the archive", stack=stack, releases=count)
@@ -123,6 +126,10 @@ class ReleasePruner:
             revisions=self.revisions,
         )
         return plan_retention(objects, self.periods, deps.clock.now()).leaving
+
+    def _open_changes(self, stack: str) -> set[tuple[str, int]]:
+        changes = self.deps.store.list_cached(ChangeRequest, stack)
+        return {(each.metadata.uid, each.metadata.generation) for each in changes if is_open(each)}
 
     async def _is_held(self, stack: str) -> bool:
         legal_hold = (await self.deps.hub.orders(self.deps.options.root_namespace)).legal_hold(stack)
@@ -175,6 +182,10 @@ class ReleasePruner:
             *store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, leaving.name),
             *store.by_index(ChangeRequest, Index.CHANGES_NAMING, stack, leaving.name),
         )
+        # The status of the release, which lists these, may be behind.
+        root = self.deps.options.root_namespace
+        if any(map(is_open, store.by_index(ChangeRequest, Index.BULK_CHANGES_FOR, root, f"{stack}/{leaving.name}"))):
+            return True
         is_named_anew = bool(
             {each.metadata.uid for each in naming} - {each.metadata.uid for each in leaving.objects.objects}
         )
