@@ -351,6 +351,11 @@ def imported_entries(last: AuditRecord, began: datetime, user: str, releases: Re
     return [*(replace(entry, key=f"{entry.key}/{number}", facts=facts) for number, facts in enumerate(first, 1)), entry]
 
 
+def is_followed_by_more(imported: AuditRecordSpec) -> bool:
+    """Whether a record Imported is not the last of its ``imported_entries``."""
+    return "/" in imported.key
+
+
 def link_uid(head: Head) -> str:
     """A record read from an archive has no UID of this cluster: its hash tells it from every other."""
     return head.hash.removeprefix("sha256:")[:36]

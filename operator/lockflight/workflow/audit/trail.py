@@ -33,6 +33,7 @@ from lockflight.policy.approvals.lasting import is_rejection, rejection_entry
 from lockflight.policy.audit.archive import (
     ArchiveLink,
     LegalHold,
+    is_followed_by_more,
     legal_hold_of,
     link_of,
     read_record,
@@ -104,6 +105,8 @@ class _Chain:
     rules: dict[tuple[str, str, str], SealedRule] = field(default_factory=dict)
     """The last record of each rule object, by kind, namespace and name."""
     releases: ReleaseRecords = field(default_factory=ReleaseRecords)
+    is_partly_imported: bool = False
+    """Whether ``releases`` lacks what further records Imported are going to say."""
     deliveries: DeliveryRecords = field(default_factory=lambda: DeliveryRecords(only_production=True))
 
     def add(self, spec: AuditRecordSpec) -> None:
@@ -128,6 +131,8 @@ class _Chain:
         self.first_deployments.add(spec)
         self.deliveries.add(spec)
         self.releases.add(spec)
+        if spec.action is AuditAction.IMPORTED:
+            self.is_partly_imported = is_followed_by_more(spec)
         hold = legal_hold_of(spec)
         if hold is not None and hold.sequence > self.hold.sequence:
             self.hold = hold
@@ -276,7 +281,11 @@ class AuditTrail:
 
     async def release_records(self, stack: str) -> ReleaseRecords:
         """What the chain says about the stack's releases, from memory. Raises PortError."""
-        return (await self._chain(stack)).releases
+        chain = await self._chain(stack)
+        if chain.is_partly_imported:
+            msg = f"the audit trail of {stack} is still being continued from the archive: see the operator's log"
+            raise UnreachableError(msg)
+        return chain.releases
 
     async def deliveries(self, stack: str) -> DeliveryRecords:
         """What the chain says about the stack's deliveries to production, from memory. Raises PortError."""
