@@ -74,6 +74,8 @@ class FakeHelm:
         self._running: dict[_Key, asyncio.Event] = {}
         self.reach: Callable[[str], None] = lambda _: None
         """Raises UnreachableError if the cluster of a namespace does not answer."""
+        self.now: Callable[[], datetime] | None = None
+        """Without it, new revisions do not say when they were made."""
         self.render_error: str | None = None
         """The error with which charts fail to render."""
         self.disk_full: CacheError | None = None
@@ -126,6 +128,9 @@ class FakeHelm:
         """Add a revision to the history, such as one that a killed process left pending."""
         self._kept[namespace, revision.helm_release].append(StoredRevision(revision))
 
+    def _dated(self, stored: StoredRevision) -> StoredRevision:
+        return replace(stored, revision=replace(stored.revision, created_at=self.now())) if self.now else stored
+
     def keep_only(self, count: int) -> None:
         """Drop the older revisions of all releases, as --history-max does."""
         for history in self._kept.values():
@@ -149,7 +154,7 @@ class FakeHelm:
             raise ConflictError(msg)
         names = (plan.RELEASE_DIGEST_LABEL, plan.PLAN_LABEL, plan.PROMOTION_LABEL, plan.VERSION_LABEL)
         revision = Revision(new.helm_release, new.revision, new.status, *(new.labels[name] for name in names))
-        history.append(replace(history[-1], revision=revision))
+        history.append(self._dated(replace(history[-1], revision=revision)))
 
     async def end_revision(self, namespace: str, helm_release: str, revision: int, *, deployed: bool) -> None:
         history = self._kept[namespace, helm_release]
@@ -168,7 +173,7 @@ class FakeHelm:
         number = last.revision.revision + 1
         job = replace(last.job, values={**last.job.values, **values}) if last.job is not None else None
         made = replace(last.revision, revision=number, status=status, earlier_status=None)
-        history.append(StoredRevision(made, last.chart_digest, job.values if job is not None else None, job))
+        history.append(self._dated(StoredRevision(made, last.chart_digest, job and job.values, job)))
         return number
 
     def restore_backup(self, namespace: str, helm_release: str, revision: int) -> None:
@@ -369,7 +374,7 @@ class FakeHelm:
         if resumes:
             assert (history[-1].revision.revision, history[-1].revision.status) == (resumes, HelmStatus.FAILED)
             made = _with(history.pop(), made.revision.status)
-        history.append(made)
+        history.append(made := self._dated(made))
         index = len(history) - 1
         if await self._cancelled(namespace, name):
             history[index] = _with(made, HelmStatus.FAILED)

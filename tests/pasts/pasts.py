@@ -10,7 +10,9 @@ import pytest
 from tests.pasts import actions
 from tests.pasts.people import AsYaml, RefusedError
 from tests.pasts.service import ENVIRONMENTS, Deployed, Service, image_of
+from tests.workflow.retention import SHORTEST, archive_records, prune
 from tests.workflow.test_clusters import connect
+from tests.workflow.twins import with_few_promotions_kept
 
 _NEED_A_DEPLOYMENT = (
     "standard_change",
@@ -200,6 +202,22 @@ async def moved(people):
 async def left_and_returned(people):
     await _hand_over(people, ["production"])
     await actions.train(people)
+
+
+@past("installed")
+async def pruned(people):
+    """Its first builds and its first release in production are only in the archive, and so are their audit records."""
+    service, first = people.service, people.service.runs.release
+    await actions.train(people)
+    await actions.train(people)
+    for each in service.cluster.everything():
+        if each.kind == "ChangeRequest" and each.status.phase == "Review":
+            await service.review(each.metadata.name)
+    await service.advance(days=2)
+    with with_few_promotions_kept():
+        await prune(service, SHORTEST)
+    await archive_records(service, timedelta(days=1))
+    assert {"payments-1.0.0", first}.isdisjoint(each.metadata.name for each in service.cluster.everything())
 
 
 @past("new")

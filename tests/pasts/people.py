@@ -2,6 +2,7 @@
 
 import json
 from dataclasses import dataclass
+from itertools import count
 
 from tests.pasts.service import ENVIRONMENTS, Service, image_of
 from tests.workflow.bank import EVIDENCE, IMPACT
@@ -263,7 +264,8 @@ class AsYaml(People):
         await self.service.settle()
 
     def _name(self, prefix):
-        return f"{prefix}-{len(self.service.cluster.everything())}"
+        used = {each.metadata.name for each in self.service.cluster.everything()}
+        return next(name for number in count(len(used)) if (name := f"{prefix}-{number}") not in used)
 
 
 WAYS = {"command": ByCommand, "yaml": AsYaml}

@@ -26,6 +26,7 @@ SAMPLE = (
     ("renamed", "hold_of_train", "yaml"),
     ("moved", "removal", "command"),
     ("left_and_returned", "revert_of_drift", "command"),
+    ("pruned", "rollback", "command"),
     ("in_two_clusters", "emergency", "yaml"),
     ("in_two_clusters", "removal", "yaml"),
     ("deployed_by_argo_cd", "rollback", "yaml"),

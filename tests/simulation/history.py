@@ -44,6 +44,8 @@ class History:
     steps: tuple[Step, ...]
     afterwards: Callable[[Stage], Awaitable[None]] | None = None
     """A further reading at the end."""
+    played_by: Callable[["History"], "Outcome"] | None = None
+    """If it is not played alone."""
 
 
 @dataclass
@@ -80,7 +82,7 @@ async def play_on(stage: Stage, history: History) -> Outcome:
     try:
         await actions.set_up()
         for position, step in enumerate(history.steps):
-            take = partial(_take, stage, actions, step, position, outcome)
+            take = partial(stage.take, actions, position, step, partial(_take, stage, actions, step, position, outcome))
             if step.within:
                 stage.interruptions.append((step.within, take))
                 continue
@@ -147,13 +149,18 @@ class _WithoutThreads(ThreadPoolExecutor):
 
 def play(history: History) -> Outcome:
     """Play it in memory. The same history always has the same outcome."""
+    if history.played_by is not None:
+        return history.played_by(history)
+    rules = history.rules
+    return play_alone(history, MemoryStage(Model(rules)) if isinstance(rules, Rules) else ProcessStage(Facts(rules)))
+
+
+def play_alone(history: History, stage: Stage) -> Outcome:
     state, loop = random.getstate(), asyncio.new_event_loop()
     loop.set_default_executor(_WithoutThreads())
     # The operator waits for a random time after a conflict.
     random.seed(0)
     try:
-        rules = history.rules
-        stage = MemoryStage(Model(rules)) if isinstance(rules, Rules) else ProcessStage(Facts(rules))
         return loop.run_until_complete(play_on(stage, history))
     finally:
         loop.close()

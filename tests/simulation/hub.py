@@ -34,6 +34,15 @@ class _Hub(FakeCluster):
     def break_raw(self, raw: Mapping[str, Any]) -> None:
         super().break_raw({**raw, "metadata": {**raw["metadata"], "resourceVersion": str(next(self._versions))}})
 
+    def delete(self, kind: str, namespace: str, name: str) -> None:
+        super().delete(kind, namespace, name)
+        self.unreported[kind, namespace, name] = None
+
+    async def remove(self, kind: str, namespace: str, name: str, *arguments: Any, **options: Any) -> None:
+        await super().remove(kind, namespace, name, *arguments, **options)
+        if kind != "AuditRecord":
+            self.unreported[kind, namespace, name] = None
+
     def _parsed(self, raw: Mapping[str, Any]) -> AnyObject:
         metadata = raw["metadata"]
         if (state := self._states.get(metadata["resourceVersion"])) is None:
@@ -75,9 +84,7 @@ class HubStage(Stage):
         self.cluster.put(manifest | {"status": status | {field: [*status.get(field, ()), entry]}})
 
     def delete(self, manifest: Manifest) -> None:
-        key = manifest["kind"], manifest["metadata"]["namespace"], manifest["metadata"]["name"]
-        self.cluster.delete(*key)
-        self.cluster.unreported[key] = None
+        self.cluster.delete(manifest["kind"], manifest["metadata"]["namespace"], manifest["metadata"]["name"])
 
     async def request(self, what: str, call: Callable[[], Awaitable[Any]]) -> Any:
         return await self.world.faults.around(what, call)

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import NamedTuple
 
-from tests.simulation import mixed, stories
+from tests.simulation import mixed, stories, twins
 from tests.simulation.history import History
 from tests.simulation.process import pasts
 from tests.simulation.process import stories as process
@@ -15,6 +15,7 @@ SORTS: dict[str, Callable[[int], History]] = {
     "adoption": process.adoption_history_of,
     "advice": process.advised_history_of,
     "past": pasts.history_of,
+    "twins": twins.history_of,
     "story": stories.history_of,
     "mixed": mixed.history_of,
     "mistakes": mixed.history_of_mistakes,
@@ -26,6 +27,7 @@ SHARES = {
     "adoption": 2,
     "advice": 2,
     "past": 4,
+    "twins": 3,
     "story": 3,
     "mixed": 4,
     "mistakes": 1,

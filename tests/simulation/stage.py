@@ -51,6 +51,10 @@ class Stage(ABC):
     async def settle(self) -> None:
         """Let the operator work until nothing is due."""
 
+    async def take(self, actions: Any, position: int, step: Any, take: Callable[[], Awaitable[None]]) -> None:
+        """Every step of a history passes through here."""
+        await take()
+
     async def interrupt(self, phase: str) -> None:
         """People act while the operator waits for Helm or a test."""
         due = [take for when, take in self.interruptions if when == phase]

@@ -37,7 +37,9 @@ class Onlooker(ABC):
     def attach(self, process: Process) -> None:
         deps = process.deps
         deps.hub, deps.helm = _Hub(deps.hub, self), _Helm(deps.helm, self)
-        deps.audit = AuditTrail(deps.hub, deps.clock, deps.options.root_namespace)
+        deps.audit = AuditTrail(
+            deps.hub, deps.clock, deps.options.root_namespace, deps.documents and deps.documents.archive
+        )
 
     @property
     def promotion(self) -> Any:

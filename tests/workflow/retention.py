@@ -36,7 +36,7 @@ async def archive_records(world: FakeWorld, older_than: timedelta = timedelta(da
     deps = world.process.deps
     archiver = Archiver(deps, deps.audit, with_archive(world), Retention(cluster=older_than), at_once=1_000_000)
     before = None
-    while before != (before := [each.metadata.name for each in world.cluster.records()[:1]] + [len(world.records())]):
+    while before != (before := {key for key in world.cluster._objects if key[0] == "AuditRecord"}):
         await archiver.round()
 
 

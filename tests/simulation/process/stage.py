@@ -96,6 +96,10 @@ class ProcessStage(HubStage):
         super().delete(manifest)
         self.model.deleted(manifest["kind"], manifest["metadata"]["name"])
 
+    async def archive_option(self) -> str:
+        """What an auditor adds to a command."""
+        return ""
+
     def _new_process(self) -> None:
         self.world.process = self.world.start()
         self.witness.attach(self.world.process)

@@ -155,11 +155,11 @@ class Author:
         return f"r{next(self.numbers)}"
 
     def write(self, plots: int) -> Steps:
-        steps = self.beginning()
-        for _ in range(plots):
-            steps += self.pick(*_PLOTS)(self)
-        steps = self.scattered(steps, self.pick(0, 1, 2, 4) * plots)
+        steps = self.scattered([*self.beginning(), *self.plots(plots)], self.pick(0, 1, 2, 4) * plots)
         return [*steps, *([step("follow_messages", kind=self.pick(*_KINDS))] if self.chance(0.3) else [])]
+
+    def plots(self, count: int) -> Steps:
+        return [each for _ in range(count) for each in self.pick(*_PLOTS)(self)]
 
     def beginning(self) -> Steps:
         """The rules are approved, and the first train leaves."""
@@ -388,11 +388,11 @@ class Author:
             *([step("wait", hours=9 * 24)] if self.chance(0.3) else self.aftermath(release)),
         ]
 
-    def rollback(self) -> Steps:
+    def rollback(self, back: int = 0) -> Steps:
         release = self.label()
         return [
             *self.something_waits(),
-            step("recall", release=release, back=self.pick(1, 1, 1, 2)),
+            step("recall", release=release, back=back or self.pick(1, 1, 1, 2)),
             self.change(release, self.pick("", "Emergency")),
             *self.to_production(release, step("approve", release=release), rollback=True),
             *self.aftermath(release),

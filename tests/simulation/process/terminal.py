@@ -44,7 +44,10 @@ class _Api(FakeApi):
     def create(self, kind, namespace, body):
         if prefix := body["metadata"].get("generateName"):
             names = (f"{prefix}x7k{number}p" for number in itertools.count(2))
-            name = next(each for each in names if (kind.name, namespace, each) not in self.objects)
+            # The API server would hardly draw the name of a pruned object again.
+            model = self._stage.model
+            used = {*model.promotions, *model.changes, *(name for of, _, name in self.objects if of == kind.name)}
+            name = next(each for each in names if each not in used)
             body = {**body, "metadata": {"name": name, **body["metadata"]}}
         return self.get(kind, namespace, super().create(kind, namespace, body)["metadata"]["name"])
 

@@ -51,7 +51,7 @@ class Watchers(Rulers):
         checks.check_figures(self.model, total["deployments"], total["failed"])
         deps = self.stage.world.process.deps
         await RecordComparer(deps, deps.audit).round()
-        verified = await run_as(self.stage, "audrey", "audit verify")
+        verified = await run_as(self.stage, "audrey", f"audit verify{await self.stage.archive_option()}")
         # What plain Helm has deployed is a finding until it is adopted.
         has_unadopted = any(
             target.by_hand and not any(each.is_adoption and each.verified_at for each in target.started)
@@ -62,7 +62,8 @@ class Watchers(Rulers):
         )
 
     async def _figures(self) -> Manifest:
-        return json.loads((await run_as(self.stage, "audrey", "report cadence --trains 40 -o json")).stdout)
+        line = f"report cadence --trains 40 -o json{await self.stage.archive_option()}"
+        return json.loads((await run_as(self.stage, "audrey", line)).stdout)
 
     # Time
 

@@ -174,11 +174,15 @@ async def board_meets(company):
                 await company.review(name)
 
 
-async def test_each_release_of_a_year_goes_live_on_its_day(tmp_path):
-    company = Company(tmp_path, "2027-01-11T09:00", "--first-release", TRAINS[0], teams=TEAMS)
+def new_company(folder):
+    return Company(folder, "2027-01-11T09:00", "--first-release", TRAINS[0], teams=TEAMS)
+
+
+async def play_year(company, work):
+    """Yields each day when its work is done."""
     await company.settle()
     await company.approve_rules()
-    work, went_live = work_by_day(), {team: [] for team in TEAMS}
+    went_live = {team: [] for team in TEAMS}
     for day in days_to_play(work):
         # What was begun at ten, and takes whole days, is over at eleven.
         await company.until(str(day), 10 if work[day] else 11)
@@ -193,7 +197,14 @@ async def test_each_release_of_a_year_goes_live_on_its_day(tmp_path):
             with company.team(team):
                 known.extend((str(day), version) for version, _ in (await company.history("production"))[len(known) :])
             assert known == [each for each in EXPECTED[team] if each[0] <= str(day)], team
+        yield day
     assert went_live == EXPECTED
+
+
+async def test_each_release_of_a_year_goes_live_on_its_day(tmp_path):
+    company = new_company(tmp_path)
+    async for _ in play_year(company, work_by_day()):
+        pass
 
     assert {
         each.metadata.name: each.status.waits_for for each in changes_of(company) if not each.status.phase.ended
