@@ -14,7 +14,7 @@ from lockflight.api.release import Release, ReleaseType
 from lockflight.api.releasecalendar import HotfixRule
 from lockflight.api.routes import RouteKind
 from lockflight.policy.changes.base_release import (
-    has_reached_production,
+    all_passages,
     is_behind_production,
     runs_in_any_cluster,
     wrong_base,
@@ -151,7 +151,8 @@ def goes_back(s: Snapshot, release: Release) -> bool:
     A change does not say that it is for a rollback, but gate Version lets nothing else go to a lower version.
     """
     is_rollback = s.promotion.spec.action is Action.ROLLBACK
-    if not is_rollback and not (is_production(s) and has_reached_production(s, release)):
+    was_live = any(each.verified_at and each.name in s.production_environments for each in all_passages(release))
+    if not is_rollback and not (is_production(s) and was_live):
         return False
     versions, own = TargetHistory.of(s).last_versions(), version_order(release.spec.version)
     if not is_rollback:

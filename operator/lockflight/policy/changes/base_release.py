@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator
 from datetime import datetime
 
-from lockflight.api.release import Release
+from lockflight.api.release import Passage, Release
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import Revision, short_digest
@@ -81,6 +81,12 @@ def is_behind_production(s: Snapshot, release: Release) -> bool:
     """Return whether production runs a higher version."""
     own = version_order(release.spec.version)
     return any(version_order(each.spec.version) > own for each in running_in_production(s))
+
+
+def all_passages(release: Release) -> Iterator[Passage]:
+    """Its own, and then those of a deleted release with its version and content, which only permit rollbacks."""
+    yield from release.status.environments
+    yield from (each.as_passage() for each in release.status.earlier_passages or ())
 
 
 def has_reached_production(s: Snapshot, release: Release) -> bool:

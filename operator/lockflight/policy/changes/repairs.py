@@ -12,6 +12,7 @@ from lockflight.api.routes import RouteKind
 from lockflight.policy.analysis.rules import metric_rules
 from lockflight.policy.approvals.chart_values import changed_git_hosts, changed_metrics_servers
 from lockflight.policy.changes.back_out import back_out
+from lockflight.policy.changes.base_release import all_passages
 from lockflight.policy.changes.route import goes_back, route_of
 from lockflight.policy.environments.urgency import is_emergency, terms_of_promotion
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
@@ -40,7 +41,7 @@ def repair_of(s: Snapshot, now: datetime) -> Repair | None:
 def requested_repair(change: ChangeRequest, release: Release, environment: Environment) -> Repair | None:
     """Return which kind of repair a change asks for, according to what the environment shows as running."""
     targets, own = environment.targets_of(release.spec.application), version_order(release.spec.version)
-    was_there = any(each.name == environment.metadata.name for each in release.status.environments)
+    was_there = any(each.name == environment.metadata.name for each in all_passages(release))
     if was_there and any(version_order(each.version) > own for each in targets):
         return Repair.ROLLBACK
     return Repair.EMERGENCY if is_emergency(change) else None

@@ -15,7 +15,8 @@ from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
-from lockflight.api.release import Passage, Release
+from lockflight.api.release import Release
+from lockflight.policy.changes.base_release import all_passages
 from lockflight.policy.terms.debts import open_debts
 from lockflight.policy.terms.versions import version_order
 
@@ -173,14 +174,9 @@ def _ways_back(objects: StackObjects, environment: Environment) -> Iterator[str]
         arrivals = [
             (passage.deployed_at, version_order(release.spec.version), release.metadata.name)
             for release in objects.by_application.get(application, ())
-            for passage in _passages(release)
+            for passage in all_passages(release)
             if passage.verified_at and passage.environment_uid == environment.metadata.uid
             if version_order(release.spec.version) < version_order(version)
         ]
         if arrivals:
             yield max(arrivals)[2]
-
-
-def _passages(release: Release) -> Iterator[Passage]:
-    yield from release.status.environments
-    yield from (each.as_passage() for each in release.status.earlier_passages or ())
