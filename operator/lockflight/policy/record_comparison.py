@@ -113,6 +113,7 @@ class _RecordedState:
     """By identity: the name of the record, and its ``_lasting_part``."""
     kept: frozenset[bytes] = frozenset()
     """Identities of records that are only in the archive, so that their content cannot be compared."""
+    begins_in_archive: bool = False
 
     away: dict[_HelmReleaseKey, list[tuple[datetime, datetime | None]]] = field(default_factory=dict)
     """From when each Helm release was handed over, and until when, if Lockflight has deployed it again."""
@@ -194,7 +195,7 @@ class ChainComparison:
             return tuple(_unrecorded(recorded, observed, None))
         first, link = first_record_at, link_of(self._link) if self._link and self._first_sequence > 1 else None
         if link is not None:
-            first, recorded.kept = link.began, link.identities
+            first, recorded.kept, recorded.begins_in_archive = link.began, link.identities, True
             removed = (each for place in observed.environments for each in place.status.removed_targets or ())
             for handover in (each for each in removed if each.removed_at < first_record_at):
                 for kept in handover.kept_running or ():
@@ -286,24 +287,25 @@ def _unrecorded(recorded: _RecordedState, observed: ActualState, first_record_at
             f"{deployment.namespace}/{deployment.revision.helm_release} revision {deployment.revision.revision}",
         )
         start = recorded.applied.get(revision.promotion_uid)
+        key = deployment.helm_release_key
+        is_newer = (
+            revision.revision - recorded.corrections[key] > recorded.accounted.get(key, 0) and key not in under_way
+        )
         if not revision.promotion_uid:
             if (adopted_at := recorded.adopted.get(deployment.helm_release_key)) and deployment.created <= adopted_at:
                 continue
             problem = "was not made by Lockflight"
         elif start is None and recorded.has_start(revision.promotion_uid, [cluster_of(deployment.namespace)]):
             continue
+        elif start is None and recorded.begins_in_archive and not is_newer:
+            # A rollback copies the labels of its revision, whose promotion may have ended long ago.
+            continue
         elif start is None:
             problem = f"names promotion {revision.promotion_uid}, which has no audit record"
         elif start.plan != revision.plan:
             problem = f"has plan {revision.plan}, but {start.record} recorded plan {start.plan}"
-        elif (
-            revision.revision - recorded.corrections[deployment.helm_release_key]
-            > recorded.accounted.get(deployment.helm_release_key, 0)
-            and deployment.helm_release_key not in under_way
-        ):
-            problem = (
-                f"is newer than the last recorded revision {recorded.accounted.get(deployment.helm_release_key, 0)}"
-            )
+        elif is_newer:
+            problem = f"is newer than the last recorded revision {recorded.accounted.get(key, 0)}"
         else:
             continue
         yield Finding(Flaw.DEPLOYMENT_WITHOUT_RECORD, start.record if start else "", f"{location} {problem}")
