@@ -28,6 +28,7 @@ _OF_ONE_WORLD = re.compile(
     | \b[0-9a-f]{12,64}\b                           # digests, which cover UIDs
     | (?<=\d\d:\d\d):\d\d                           # seconds
     | (?<=-)\d{8,}\b                                # numbers of audit records
+    | Chains:.* | \d+(?=\ \|\ [\w-]+-\d{8})         # lengths of chains, which retention adds to
     """,
     re.VERBOSE,
 )
@@ -90,11 +91,12 @@ class Twin:
             self.reports[line] = _OF_ONE_WORLD.sub("", output.replace(str(folder), ""))
 
     def reports_about_pruned(self, stack: str, start: str, end: str) -> list[str]:
-        """Command lines for that period, and for the first and the last release and change that were pruned."""
+        """Command lines for that period, and for the first and the last release and change that are gone."""
+        gone = [each for each in self.pruned if each not in self.world.cluster._objects]
         lines = ["report environment production", "report cadence --trains 40"]
         lines += [f"audit {each} --from {start} --to {end}" for each in ("population", "overview", "custody")]
         for kind, command in (("Release", "release"), ("ChangeRequest", "change")):
-            names = [name for of, namespace, name in self.pruned if (of, namespace) == (kind, stack)]
+            names = [name for of, namespace, name in gone if (of, namespace) == (kind, stack)]
             lines += [f"report {command} {name}" for name in dict.fromkeys((*names[:1], *names[-1:]))]
         return [f"{line} -n {stack}" for line in lines]
 
