@@ -1,0 +1,56 @@
+"""Retention with the rights and policies of the chart, and the way back to a release in the archive."""
+
+from datetime import timedelta
+
+import pytest
+
+from lockflight.devcluster.operator import install
+from lockflight.devcluster.state import CommandFailedError
+from lockflight.policy.retention.finished import KEPT_PROMOTIONS
+from tests.e2e.clocked import MovableClock
+from tests.e2e.conftest import Operator
+from tests.e2e.operators import CHART_VALUES
+from tests.e2e.stack import Stack, eventually
+
+pytestmark = pytest.mark.own_cluster
+
+RETAINED = {
+    "archive": {"kind": "Directory", "directory": {"claimName": "trail"}},
+    "retention": {"buildDays": 14, "releaseDays": 90},
+}
+
+
+@pytest.fixture
+def retained(operator: Operator):
+    install(operator.cluster, RETAINED)
+    assert operator.stop() == 0
+    operator.start()
+    yield operator.folder / "volumes" / "archive"
+    install(operator.cluster, CHART_VALUES)
+
+
+def test_an_old_release_moves_to_the_archive_and_comes_back(clock: MovableClock, retained, stack: Stack) -> None:
+    stack.install([{"name": "uat", "tier": "UAT", "spec": {"promotesFrom": []}}])
+    reference, digest = stack.chart("1.0.0")
+    chart = {"oci": reference, "version": "1.0.0", "digest": digest}
+    releases = [f"{stack.name}-1.{minor}.0" for minor in range(KEPT_PROMOTIONS + 1)]
+    for minor, name in enumerate(releases):
+        version = f"1.{minor}.0"
+        source = {"branch": "main", "tag": f"v{version}", "startedBy": "dana"}
+        spec = {"application": stack.name, "version": version, "source": source}
+        stack.create(
+            "Release", name, spec | {"components": [{"name": "app", "chart": chart, "values": {"message": version}}]}
+        )
+        stack.wait_for_phase(stack.promote(name, "uat"), "AwaitingSignOff")
+    eventually(lambda: stack.status("lfrel", releases[-2]).get("neededBecause"), "the way back to be protected")
+    with pytest.raises(CommandFailedError, match="still needed, because a rollback in UAT or Production would return"):
+        stack.kubectl("delete", "lfrel", releases[-2])
+
+    clock.move_to(clock.now() + timedelta(days=91))
+    eventually(lambda: len(stack.objects("lfrel")) == len(stack.objects("lfpromo")) == KEPT_PROMOTIONS, "retention")
+
+    restored = stack.lockflight("release", "restore", releases[0], "--archive", str(retained), person="jo")
+    assert (restored.returncode, f"--env uat --to {releases[0]}" in restored.stderr) == (0, True), restored.stderr
+    rollback = stack.lockflight("rollback", stack.name, "--env", "uat", "--to", releases[0], "--yes", person="jo")
+    assert rollback.returncode == 0, rollback.stderr
+    eventually(lambda: stack.deployed(f"{stack.name}-uat") == {f"{stack.name}-app": "1.0.0"}, "the rollback")
