@@ -36,8 +36,8 @@ MERGE_PATCH = "application/merge-patch+json"
 _APPLY: Final = "application/apply-patch+yaml"
 _JSON = "application/json"
 _PAGE = "500"
-_SCAN_SECONDS = 60.0
-"""As long as the API server allows: to fill one page by a label, it may have to decode all audit records."""
+_LONG_LIST_SECONDS = 60.0
+"""As long as the API server allows."""
 _ITEMS_PER_TURN = 20
 """Otherwise, each request of a deployment would wait until a whole page has been processed."""
 _CHUNK = 16_384
@@ -439,8 +439,7 @@ class KubeClient:
     async def _answer(
         self, method: str, target: str, headers: Mapping[str, str], body: Mapping[str, Any] | Sequence[Any] | None
     ) -> AsyncIterator[tuple[int, Mapping[str, str], bytes]]:
-        api, scans_trail = self._api, "/auditrecords?" in target and "labelSelector=" in target
-        seconds = max(self._timeout, _SCAN_SECONDS) if scans_trail else self._timeout
+        api, seconds = self._api, max(self._timeout, _LONG_LIST_SECONDS if _is_of_long_list(target) else 0)
         try:
             # The body is plain JSON already, so the library does not have to convert it.
             verb, url, sent, _, _ = await api.param_serialize(
@@ -601,6 +600,12 @@ def _error(failure: Failure, status: int, request: str) -> PortError:
         case Meaning.SCHEMA_MISMATCH:
             return SchemaMismatchError(message)
     return _BusyError(message, failure)
+
+
+def _is_of_long_list(target: str) -> bool:
+    """If a later page fails, the list begins again. To select audit records, the server may decode all of them."""
+    path, _, query = target.partition("?")
+    return "continue=" in query or (path.endswith("/auditrecords") and "labelSelector=" in query)
 
 
 def items_of(answer: Mapping[str, Any]) -> Sequence[dict[str, Any]]:
