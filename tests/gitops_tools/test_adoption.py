@@ -77,7 +77,7 @@ class Legacy:
         self.repository.commit({**files, **(more or {})})
         self.kubectl("apply", "-f", "-", stdin=yaml.safe_dump_all(parent))
         expected = 3 if self.tool.name == "argocd" else 2
-        eventually(lambda: len(self.pods()) == expected and self._is_applied(), "the tool to deploy from Git")
+        eventually(lambda: len(self.pods()) == expected and self.is_applied(), "the tool to deploy from Git")
 
     def remove_from_git(self) -> None:
         revision = self.repository.commit({"apps/child.yaml": None})
@@ -100,7 +100,7 @@ class Legacy:
     def kubectl(self, *arguments: str, stdin: str | None = None) -> str:
         return self.stack.kubectl(*arguments, stdin=stdin, namespace=self.tool.namespace)
 
-    def _is_applied(self) -> bool:
+    def is_applied(self) -> bool:
         obj = self.stack.get(self.kind, self.stack.name, self.tool.namespace)
         is_synced = obj["status"].get("sync", {}).get("status") == "Synced" and "operation" not in obj
         return is_synced or "lastAppliedRevision" in obj["status"]
@@ -230,7 +230,16 @@ spec:
 def test_a_migration_stays_a_hook(stack: Stack, tool: DeployerTool, git: GitServer, deployer: str) -> None:
     legacy = Legacy(stack, tool, git.repository(stack.name, stack.folder / "work"))
     legacy.deploy({"chart/templates/migrate.yaml": MIGRATION})
-    pods, registry, migration = legacy.pods(), f"oci://{stack.cluster.registry}/{stack.name}", MIGRATION
+
+    def owners() -> list[str]:
+        return [pod["metadata"]["ownerReferences"][0]["kind"] for pod in stack.objects("pod", namespace=legacy.target)]
+
+    def jobs() -> set[str]:
+        subjects = (each["involvedObject"] for each in stack.objects("event", namespace=legacy.target))
+        return {each["uid"] for each in subjects if each["kind"] == "Job"}
+
+    eventually(lambda: owners() == ["ReplicaSet"] * 3, "the migration's pod to make way")
+    pods, registry = legacy.pods(), f"oci://{stack.cluster.registry}/{stack.name}"
     command = (
         *("adopt", tool.namespace, f"--from=application/{stack.name}", "--env=integration", "--tier=Integration"),
         *(f"--push={registry}", "--plain-http", "--group-prefix=", f"--output-dir={stack.folder / 'adopted'}"),
@@ -242,9 +251,11 @@ def test_a_migration_stays_a_hook(stack: Stack, tool: DeployerTool, git: GitServ
         advised = "".join(f"    {each}\n" for each in re.findall(r'helm\.sh/hook\S* "[^"]*"', refusal))
         migration = MIGRATION.replace("  annotations:\n", f"  annotations:\n{advised}")
         revision = legacy.repository.commit({"chart/templates/migrate.yaml": migration})
+        sync = json.dumps({"operation": {"sync": {"revisions": [revision] * 3}}})
+        legacy.kubectl("patch", "application", stack.name, "--type=merge", "-p", sync)
         legacy.kubectl("annotate", "application", stack.name, "argocd.argoproj.io/refresh=normal")
-        synced = ("get", "application", stack.name, "-o", "jsonpath={.status.sync.revisions}")
-        eventually(lambda: revision in legacy.kubectl(*synced), "Git to be read")
+        synced = ("get", "application", stack.name, "-o", "jsonpath={.status.history}")
+        eventually(lambda: revision in legacy.kubectl(*synced) and legacy.is_applied(), "the sync")
     drafted = stack.lockflight(*command, person="admin")
     assert drafted.returncode == 0, drafted.stderr
     for text, commands in steps_in(drafted.stdout):
@@ -252,7 +263,8 @@ def test_a_migration_stays_a_hook(stack: Stack, tool: DeployerTool, git: GitServ
             legacy.remove_from_git()
         for each in commands if "if it is still there" not in text or legacy.is_still_there() else ():
             run_command(stack, *each)
-    assert legacy.pods() == pods
+    assert legacy.pods() == pods, owners()
+    before = jobs()
 
     spec = yaml.safe_load((stack.folder / "adopted/release.yaml").read_text())["spec"]
     del spec["adopts"]
@@ -260,8 +272,8 @@ def test_a_migration_stays_a_hook(stack: Stack, tool: DeployerTool, git: GitServ
     evidence = [{"type": kind, "result": "Passed"} for kind in EVIDENCE]
     stack.create("Release", "next", spec | {"version": "2.0.0", "evidence": evidence})
     stack.wait_for_phase(stack.promote("next", "integration"), "Succeeded")
-    assert "name: migrate" in stack.helm("get", "hooks", stack.name, "-n", legacy.target)
-    assert "migrate" in stack.kubectl("get", "events", "--field-selector=reason=Completed", namespace=legacy.target)
+    assert "migrate" in stack.helm("get", "hooks", stack.name, "-n", legacy.target)
+    assert len(jobs() - before) == 1
     assert stack.objects("job", namespace=legacy.target) == []
 
 

@@ -71,7 +71,7 @@ OWN_READS = {
     ("archives.py", "archive.open"),
     ("archives.py", "tarfile.open"),
     ("chart.py", "tarfile.open"),
-    ("build.py", "tarfile.open"),
+    ("archive.py", "tarfile.open"),
     ("pack.py", "tarfile.open"),
     ("pack.py", "content.read"),
 }

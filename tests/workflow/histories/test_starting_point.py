@@ -197,7 +197,7 @@ async def test_nobody_can_approve_a_release_that_does_not_run(company):
 
     status = (await company.raw("ChangeRequest", "adopt"))["status"]
     assert "planDigest" not in status
-    assert "has image registry.example/app:1.4, which is not in the plan" in json.dumps(status["conditions"])
+    assert "but registry.example/app:1.4 runs" in json.dumps(status["conditions"])
 
 
 @pytest.mark.parametrize("is_wiped", [False, True])

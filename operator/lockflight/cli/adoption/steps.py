@@ -59,8 +59,10 @@ def steps_of(
     if needs_change:
         yield Step(f"Have the change approved. Each approver runs: lockflight -n {goal.stack} approve {release}")
         yield Step("Wait until the change may be carried out.", [(*lockflight, "wait", release)])
+    syncs = any(origin.deployer is DeployerType.ARGO_CD for origin in draft.origins)
     yield Step(
-        f"Pause {_titles(draft.origins)}. From here on, Git deploys nothing, and deleting it deletes no workload.",
+        f"Pause {_titles(draft.origins)}{', once no sync is running' if syncs else ''}. From here on, Git deploys "
+        "nothing, and deleting it deletes no workload.",
         [command for origin in draft.origins for command in _pause(origin)],
     )
     yield Step(

@@ -1,7 +1,6 @@
 """Compares the chart of an adopted release with what already runs. See docs/starting-point.md."""
 
 import glob
-import json
 import re
 from base64 import b64encode
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -17,6 +16,7 @@ from lockflight.policy.plans.argo_hooks import SKIP, argo_phases, as_helm_hook, 
 from lockflight.policy.plans.definitions import is_definition
 from lockflight.policy.plans.difference import PlanDifference, VersionChange, VersionStep
 from lockflight.policy.plans.hooks import hook_events, is_hook, name_of
+from lockflight.policy.plans.images import images_of
 from lockflight.policy.plans.stand_ins import scalars
 from lockflight.policy.terms.commands import create_release_command
 from lockflight.policy.terms.plan import PlanProblem
@@ -44,11 +44,11 @@ class Mismatch:
     running: Any = None
 
     def __str__(self) -> str:
-        """With numbers and booleans only, because other values may be secret."""
-        values = (self.rendered, self.running)
-        if not all(isinstance(each, int | float) for each in values):
-            return self.summary
-        return self.with_values(*map(json.dumps, values))
+        """With numbers, booleans, and images only, because other values may be secret."""
+        values, is_image = (self.rendered, self.running), self.running in images_of(self.obj or {})
+        if is_image or all(isinstance(each, int | float) for each in values):
+            return self.with_values(*map(str, values))
+        return self.summary
 
     def with_values(self, rendered: str, running: str) -> str:
         """For a reader who may see them."""
@@ -183,7 +183,7 @@ def lost_hooks(objects: Iterable[Manifest]) -> str | None:
     remedy = f"add the annotations {lacking} to {_title(hooks[0])}" if lacking else f"remove {_title(hooks[0])}"
     return (
         f"only Argo CD runs {join_names(map(_title, hooks), 5)} as a hook, and Helm would apply that with all other "
-        f"objects: {remedy} in the chart, sync it, and run lockflight adopt again. Or keep Argo CD as the deployer"
+        f"objects: {remedy} in the chart, sync it, and draft the release again. Or keep Argo CD as the deployer"
     )
 
 

@@ -103,8 +103,8 @@ async def _from_helm(
     mismatch = await asyncio.to_thread(find_mismatch, renderings, recorded.objects, namespace_in(namespace), number)
     if mismatch is not None:
         msg = (
-            f"in revision {running.revision} of Helm release {name}, {mismatch}. Run lockflight adopt with Helm 4 and "
-            "access to the chart: it drafts what runs now, or names the cause (docs/adopt.md)"
+            f"in revision {running.revision} of Helm release {name}, {mismatch}. Draft the release again with Helm 4 "
+            "and access to the chart (docs/adopt.md): that describes what runs now, or names the cause"
         )
         raise _MismatchError(msg)
     return AdoptedComponent(
@@ -164,7 +164,7 @@ async def _compare_with_live(deps: Deps, effective: EffectiveEnvironment, compon
         drift += await compare_object(deps, namespace, component.helm_release, expected, found, effective.spec)
     if drift:
         msg = (
-            f"{describe_differences(drift)}: undo that, or deploy it in the old way and run lockflight adopt again. If "
+            f"{describe_differences(drift)}: undo that, or deploy it in the old way and draft the release again. If "
             "others set that field, list it in spec.drift.ignore of the environment (docs/adopt.md)"
         )
         raise _MismatchError(msg)
