@@ -69,7 +69,8 @@ class Delivery:
 
     def text(self, version: str) -> str:
         """The file with a release, its promotions, and its change, from the documentation."""
-        return self.page.file(self.file).replace("1.0.0", version)
+        text = self.page.file(self.file).replace("1.0.0", version)
+        return text if version == "1.0.0" else text.replace("strategy: Uninstall", "strategy: HelmRollback")
 
     def commit(self, files: Mapping[str, str | None], *, wait: bool = True) -> str:
         """Commit, and wait until the cluster has everything that is in Git. Returns the revision."""

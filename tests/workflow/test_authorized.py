@@ -135,6 +135,8 @@ async def test_a_deferral_is_recorded_as_one_withdraws_the_own_approval_and_is_n
     assert await authorized(fake) == ("False", "NotAuthorized")
     (record,) = fake.records(AuditAction.DEFERRED)
     assert (record.spec.by, record.spec.facts["comment"]) == (who, "after the load test")
+    answer = '{"role":"requester","generation":1,"answers":[1],"comment":"ANSWER"}'
+    assert answer in (await fake.status("ChangeRequest", "chg-1"))["howToSubmit"]
     assert not fake.records(AuditAction.WITHDRAWN)
     await fake.approve("chg-1")
     await fake.settle()

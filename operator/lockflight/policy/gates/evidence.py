@@ -55,7 +55,10 @@ def _evaluate_types(inputs: GateInput, now: datetime) -> Verdict:
     )
 
 
-def _how_to_pass(release: Release, kind: str, **more: str) -> str:
+def _how_to_pass(release: Release, kind: str, **more: str) -> str | None:
+    """None until the release has the digest to which evidence is bound."""
+    if release.status.digest is None:
+        return None
     reviewers = {"reviewers": ["NAME"]} if kind == PULL_REQUEST else {}
     return append_command(release, "evidence", {"type": kind, "result": "Passed", **reviewers, **more})
 
