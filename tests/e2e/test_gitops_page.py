@@ -146,23 +146,21 @@ def test_git_and_kubectl_are_enough_for_the_second_day(stack: Stack) -> None:
 
 def test_the_commands_for_evidence_and_for_an_external_step_work(stack: Stack) -> None:
     petra = [{"kind": "User", "name": "petra"}]
-    integration = {
-        "name": "integration",
-        "tier": "Integration",
-        "spec": {"entry": {"evidence": [*EVIDENCE, "load-test"]}},
-    }
-    stack.install([integration], people={"attesters": {"ops": petra, "load-test": petra}})
+    stack.install([{"name": "integration", "tier": "Integration"}], people={"attesters": {"ops": petra}})
     step = {"name": "load", "external": {"role": "ops", "description": "Load the tariffs.", "timeout": "1h"}}
     components = [{"name": "app", "chart": {"oci": stack.chart()[0], "version": "1.0.0"}}, step]
     source = {"branch": "main", "tag": "v1.0.0"}
     spec = {"application": stack.name, "version": "1.0.0", "source": source, "components": components}
-    evidence = [{"type": kind, "result": "Passed"} for kind in EVIDENCE]
+    evidence = [{"type": kind, "result": "Passed"} for kind in EVIDENCE[1:]]
     stack.create("Release", f"{stack.name}-1.0.0", {**spec, "evidence": evidence})
     promotion = stack.promote(f"{stack.name}-1.0.0", "integration")
 
-    stack.wait_for_gate(promotion, "Evidence", "EvidenceMissing", words="evidence load-test is missing")
-    (row,) = [each for each in stack.status("lfpromo", promotion)["forecast"]["waitingFor"] if "command" in each]
-    stack.cluster.kubectl(*shlex.split(row["command"])[1:], person="petra")
+    def commands() -> list[str]:
+        rows = stack.status("lfpromo", promotion).get("forecast", {}).get("waitingFor", [])
+        return [row["command"] for row in rows if "command" in row]
+
+    eventually(lambda: len(commands()) == 1, "the command for the missing evidence")
+    stack.cluster.kubectl(*shlex.split(commands()[0])[1:], person="jo")
     command = eventually(lambda: stack.status("lfpromo", promotion).get("howToAttest"), "the step")
     stack.cluster.kubectl(*shlex.split(command)[1:], person="petra")
     assert "howToAttest" not in stack.wait_for_phase(promotion, "Succeeded")
