@@ -1215,6 +1215,7 @@ spec:
             path: /healthz
             port: http
           periodSeconds: 10
+          timeoutSeconds: 10
           failureThreshold: 6
         readinessProbe:
           httpGet:

@@ -177,6 +177,8 @@ spec:
         livenessProbe:
           httpGet: {path: /healthz, port: http}
           periodSeconds: 10
+          # With years of history and little of a core, the event loop is often busy for more than a second.
+          timeoutSeconds: 10
           failureThreshold: 6
         readinessProbe:
           httpGet: {path: /readyz, port: http}

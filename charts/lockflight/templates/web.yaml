@@ -97,13 +97,19 @@ spec:
         ports:
         - {name: http, containerPort: 8080, protocol: TCP}
         livenessProbe: &probe
-          httpGet:
+          httpGet: &health
             path: {{ printf "%s/healthz" (regexReplaceAll "^https://[^/]+" $address "") }}
             port: http
             httpHeaders: [{name: Host, value: {{ regexReplaceAll "^https://([^/]+).*" $address "${1}" | quote }}}]
           periodSeconds: 10
+          timeoutSeconds: 10
           failureThreshold: 6
         readinessProbe: *probe
+        # On a busy node, starting can take longer than the liveness probe waits, and each restart would take as long.
+        startupProbe:
+          httpGet: *health
+          periodSeconds: 2
+          failureThreshold: 150
         resources: {{- toYaml .resources | nindent 10 }}
         securityContext:
           allowPrivilegeEscalation: false

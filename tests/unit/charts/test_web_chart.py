@@ -47,6 +47,8 @@ def test_the_pages_run_without_rights_on_the_node() -> None:
         "capabilities": {"drop": ["ALL"]},
     }
     probe = container["readinessProbe"]["httpGet"]
+    assert container["startupProbe"]["httpGet"] == probe
+    assert container["livenessProbe"]["timeoutSeconds"] == 10
     assert (probe["path"], probe["httpHeaders"]) == (
         "/pages/healthz",
         [{"name": "Host", "value": "lockflight.example"}],
