@@ -16,7 +16,7 @@ from urllib.request import Request, urlopen
 
 from bench.age.hub import PATIENCE, READER, SERVICES, STACKS, WEB_HOST, Hub
 from bench.age.originals import CANDIDATE, RUNNING
-from bench.age.processes import OPERATOR, WEB, Running, as_pod, as_process, enforced_limit, in_pod, restarts
+from bench.age.processes import OPERATOR, WEB, Running, as_pod, as_process, enforced_limit, restarts, wait_for_process
 from bench.audit import AuditLog
 from bench.processes import cpu_of, peak_memory_of
 from bench.table import Row
@@ -134,7 +134,7 @@ def _new_build(hub: Hub) -> str:
 
 def _metric(operator: Running, name: str) -> float:
     """0 while the operator does not have it."""
-    with suppress(OSError), urlopen(f"http://127.0.0.1:{operator.port}/metrics", timeout=PATIENCE) as answer:
+    with suppress(OSError), urlopen(f"{operator.url}/metrics", timeout=PATIENCE) as answer:  # noqa: S310
         return sum(map(float, re.findall(rf"^lockflight_{re.escape(name)} (.*)", answer.read().decode(), re.MULTILINE)))
     return 0
 
@@ -168,7 +168,7 @@ def _open_pages(hub: Hub, day: Day, web: Running) -> None:
 
     def read(path: str) -> str:
         try:
-            with urlopen(Request(f"http://127.0.0.1:{web.port}/{path}", headers=headers), timeout=PATIENCE) as answer:
+            with urlopen(Request(f"{web.url}/{path}", headers=headers), timeout=PATIENCE) as answer:  # noqa: S310
                 return str(answer.read().decode())
         except HTTPError as error:
             raise ConnectionError(f"/{path}: {error}: {error.read().decode()[-1500:]}") from None
@@ -208,10 +208,8 @@ def _emergency(hub: Hub, day: Day, operator: Running, *, kills: bool) -> None:
     hub.wait_for(f"{release}-production", "Succeeded")
     seconds = monotonic() - began
     if kills:
-        with in_pod(hub, OPERATOR) as again:
-            day.note(
-                "from killing the operator until the emergency is live", Cost(seconds, cpu_of(again.pid)), again.pid
-            )
+        again = wait_for_process(hub, OPERATOR)
+        day.note("from killing the operator until the emergency is live", Cost(seconds, cpu_of(again)), again)
         if restarts(hub, OPERATOR) != 1:
             raise RuntimeError("the operator has ended once more")
     else:

@@ -1,7 +1,5 @@
 """The operator and the web pages as the chart starts them: as processes, or as pods within their limits."""
 
-import re
-import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
@@ -14,15 +12,30 @@ from lockflight.devcluster import operator
 from lockflight.devcluster.operator import NAMESPACE
 
 OPERATOR, WEB = "lockflight", "lockflight-web"
+_PROXY_PORTS = {OPERATOR: 18080, WEB: 18081}
+_PROXY = """
+import asyncio, sys
+async def copy(reader, writer):
+    while data := await reader.read(65536):
+        writer.write(data)
+    writer.close()
+async def serve(reader, writer):
+    back, forth = await asyncio.open_connection(sys.argv[1], 8080)
+    await asyncio.gather(copy(reader, forth), copy(back, writer))
+async def main():
+    await (await asyncio.start_server(serve, sys.argv[2], int(sys.argv[3]))).serve_forever()
+asyncio.run(main())
+"""
+"""This machine has no route to pods, so a pod on the node's network stands in for an ingress and for Prometheus."""
 _MODULES = {OPERATOR: "lockflight.main", WEB: "lockflight.web.main"}
 
 
 @dataclass(frozen=True, slots=True)
 class Running:
-    """A process, and its port on this machine."""
+    """A process, and where it answers."""
 
     pid: int
-    port: int
+    url: str
 
 
 @contextmanager
@@ -31,7 +44,7 @@ def as_process(hub: Hub, deployment: str) -> Iterator[Running]:
     settings = hub.python_env | {"LOCKFLIGHT_ARCHIVE": str(hub.archive)}
     process = operator.start(hub.cluster, hub.folder / deployment, extra_env=settings, deployment=deployment)
     try:
-        yield Running(process.process.pid, process.port)
+        yield Running(process.process.pid, f"http://127.0.0.1:{process.port}")
     finally:
         process.stop()
 
@@ -42,7 +55,7 @@ def as_pod(hub: Hub, deployment: str) -> Iterator[Running]:
     scale = ("scale", f"deployment/{deployment}", "-n", NAMESPACE)
     hub.cluster.kubectl(*scale, "--replicas=1")
     try:
-        with in_pod(hub, deployment) as running:
+        with _in_pod(hub, deployment) as running:
             yield running
     finally:
         hub.cluster.kubectl(*scale, "--replicas=0")
@@ -50,7 +63,7 @@ def as_pod(hub: Hub, deployment: str) -> Iterator[Running]:
 
 
 @contextmanager
-def in_pod(hub: Hub, deployment: str) -> Iterator[Running]:
+def _in_pod(hub: Hub, deployment: str) -> Iterator[Running]:
     """The process in the pod of a Deployment, as soon as that is ready."""
 
     def is_ready() -> bool:
@@ -58,14 +71,29 @@ def in_pod(hub: Hub, deployment: str) -> Iterator[Running]:
         return any(each["ready"] for each in statuses) and bool(_pid_in_pod(hub, deployment))
 
     until(is_ready, f"the pod of {deployment}", PATIENCE, pause=0.5)
-    command = ["kubectl", "port-forward", f"deployment/{deployment}", ":http", "-n", NAMESPACE]
-    with subprocess.Popen(command, env=hub.cluster.env_for("admin"), stdout=subprocess.PIPE, text=True) as forwarder:
-        try:
-            assert forwarder.stdout is not None
-            (port,) = re.findall(r"127\.0\.0\.1:(\d+)", forwarder.stdout.readline())
-            yield Running(_pid_in_pod(hub, deployment), int(port))
-        finally:
-            forwarder.terminate()
+    (pod,), port = _pods(hub, deployment), _PROXY_PORTS[deployment]
+    node, name = pod["status"]["hostIP"], f"proxy-{deployment}"
+    container = {
+        "name": "proxy",
+        "image": pod["spec"]["containers"][0]["image"],
+        "command": ["python", "-c", _PROXY, pod["status"]["podIP"], node, str(port)],
+        "readinessProbe": {"tcpSocket": {"port": port}, "periodSeconds": 2},
+    }
+    spec = {"hostNetwork": True, "terminationGracePeriodSeconds": 0, "containers": [container]}
+    hub.api().create(
+        {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "namespace": "default"}, "spec": spec}
+    )
+    try:
+        hub.cluster.kubectl("wait", f"pod/{name}", "-n", "default", "--for=condition=Ready", f"--timeout={PATIENCE}s")
+        yield Running(_pid_in_pod(hub, deployment), f"http://{node}:{port}")
+    finally:
+        hub.api().delete("pod", name, "default")
+
+
+def wait_for_process(hub: Hub, deployment: str) -> int:
+    """The ID of the process in the pod of a Deployment."""
+    until(lambda: _pid_in_pod(hub, deployment), f"the process of {deployment}", PATIENCE, pause=1)
+    return _pid_in_pod(hub, deployment)
 
 
 def restarts(hub: Hub, deployment: str) -> int:
