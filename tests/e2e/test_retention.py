@@ -47,7 +47,13 @@ def test_an_old_release_moves_to_the_archive_and_comes_back(clock: MovableClock,
         stack.kubectl("delete", "lfrel", releases[-2])
 
     clock.move_to(clock.now() + timedelta(days=91))
-    eventually(lambda: len(stack.objects("lfrel")) == len(stack.objects("lfpromo")) == KEPT_PROMOTIONS, "retention")
+
+    def is_pruned() -> bool:
+        # A release that is labeled during a round stays until the next one.
+        clock.move_to(clock.now() + timedelta(minutes=5))
+        return len(stack.objects("lfrel")) == len(stack.objects("lfpromo")) == KEPT_PROMOTIONS
+
+    eventually(is_pruned, "retention")
 
     restored = stack.lockflight("release", "restore", releases[0], "--archive", str(retained), person="jo")
     assert (restored.returncode, f"--env uat --to {releases[0]}" in restored.stderr) == (0, True), restored.stderr

@@ -64,7 +64,7 @@ def with_archived(model: type[_T], in_cluster: Sequence[_T], archived: Collectio
         meta = each.metadata
         earlier = by_name.get((meta.namespace, meta.name))
         if isinstance(each, Release) and isinstance(earlier, Release):
-            by_name[meta.namespace, meta.name] = cast("_T", _with_passages(each, earlier))
+            by_name[meta.namespace, meta.name] = cast("_T", _with_past(each, earlier))
             continue
         if earlier is not None:
             name = f"{meta.name}.{earlier.metadata.uid[:8]}"
@@ -75,9 +75,22 @@ def with_archived(model: type[_T], in_cluster: Sequence[_T], archived: Collectio
     return [by_name[key] for key in sorted(by_name)]
 
 
-def _with_passages(release: Release, earlier: Release) -> Release:
-    """A release that was brought back has been where it was before it left."""
+def _with_past(release: Release, earlier: Release) -> Release:
+    """A release that was brought back has the maker, the evidence, and the passages that it had before it left."""
     if release.status.digest not in (None, earlier.status.digest):
         return release
-    passages = {each.name: each for each in (*earlier.status.environments, *release.status.environments)}
-    return release.with_fields(status=release.status.with_fields(environments=tuple(passages.values())))
+    old, new = earlier.status, release.status
+    passages = {each.name: each for each in old.environments}
+    for passage in new.environments:
+        signed_off_at = passage.signed_off_at or passages.get(passage.name, passage).signed_off_at
+        passages[passage.name] = passage.with_fields(signed_off_at=signed_off_at)
+    status = old.with_fields(
+        environments=tuple(passages.values()),
+        evidence=(*old.evidence, *new.evidence),
+        scans=(*(old.scans or ()), *(new.scans or ())) or None,
+        earlier_passages=new.earlier_passages,
+        earlier_hold=new.earlier_hold,
+        in_use=new.in_use,
+    )
+    made = {"annotations": earlier.metadata.annotations, "creation_timestamp": earlier.metadata.creation_timestamp}
+    return release.with_fields(metadata=release.metadata.with_fields(**made), status=status)

@@ -185,6 +185,8 @@ def test_a_release_that_is_back_counts_once(states: dict[str, State]) -> None:
         whole, restored = sections(states["whole"], line), sections(states["restored"], line, archive=True)
         assert [restored[title] for title in titles] == [whole[title] for title in titles]
         assert "Not included" in sections(states["restored"], line)
+    note = "report release payments-1.0.0"
+    assert states["restored"].document(note, archive=True) == states["whole"].document(note)
 
 
 def test_objects_that_are_archived_but_not_deleted_yet_count_once(states: dict[str, State]) -> None:
