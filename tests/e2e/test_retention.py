@@ -59,4 +59,5 @@ def test_an_old_release_moves_to_the_archive_and_comes_back(clock: MovableClock,
     assert (restored.returncode, f"--env uat --to {releases[0]}" in restored.stderr) == (0, True), restored.stderr
     rollback = stack.lockflight("rollback", stack.name, "--env", "uat", "--to", releases[0], "--yes", person="jo")
     assert rollback.returncode == 0, rollback.stderr
-    eventually(lambda: stack.deployed(f"{stack.name}-uat") == {f"{stack.name}-app": "1.0.0"}, "the rollback")
+    stack.wait_for_phase(f"{releases[0]}-uat-rollback", "Succeeded")
+    assert "message: 1.0.0" in stack.helm("get", "values", f"{stack.name}-app", "-n", f"{stack.name}-uat")
