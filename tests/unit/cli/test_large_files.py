@@ -154,7 +154,8 @@ def test_commands_read_files_only_through_the_bounded_reader():
         reads_all = (
             name in ("read", "readlines") and not call.args and not ast.unparse(call.func).endswith("stream.read")
         )
-        return name in ("open", "read_text", "read_bytes") or reads_all
+        writes = name == "open" and [ast.unparse(each) for each in call.args] == ["'wb'"]
+        return (name in ("open", "read_text", "read_bytes") and not writes) or reads_all
 
     reads = {
         (path.name, ast.unparse(node.func))
