@@ -225,9 +225,13 @@ class Sources:
 
     def _completed(self, m: Material, records: Sequence[AuditRecord] | None, archived: Sequence[Pruned]) -> Material:
         own_changes = [each for each in m.changes if each.metadata.namespace == self._stack]
+        # A promotion can be in the archive while its release stays.
+        named = {each.spec.release_ref.name for each in archived if isinstance(each, Promotion)}
+        named -= {each.metadata.name for each in (*m.releases, *archived) if isinstance(each, Release)}
+        releases = [*m.releases, *filter(None, (self._find(Release, name) for name in sorted(named)))]
         return replace(
             m,
-            releases=with_archived(Release, m.releases, archived),
+            releases=with_archived(Release, releases, archived),
             promotions=with_archived(Promotion, m.promotions, archived),
             changes=[*with_archived(ChangeRequest, own_changes, archived), *m.changes[len(own_changes) :]],
             # The records of a release that was brought back are about its earlier UID, too.
