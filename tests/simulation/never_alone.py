@@ -108,7 +108,7 @@ NEVER_ALONE = {
         Source="SourceNotRead",
         StandardPattern="CatalogApprovalsMissing NoRunningRelease StandardChangeExpired StandardChangeSuspended",
         Ticket="ChangeSystemUnavailable TicketMissing TicketNotApproved TicketRejected TicketUnreadable",
-        Version="BaseMissing NotAHotfix RouteNotPermitted",
+        Version="BaseMissing NotAHotfix RouteNotPermitted VersionReused",
         any_gate="CannotEvaluate",
     ),
 }

@@ -131,3 +131,4 @@ async def test_a_release_that_cannot_be_marked_holds_up_no_other(fake: FakeWorld
     fake.process.take()
     await fake.process.process_key(Key("Release", "payments", "payments-1.1.0"))
     assert not fake.faults.meanwhile
+    assert Key("Release", "payments", "payments-1.1.0") not in fake.process.take(), "it would be tried again"

@@ -61,7 +61,10 @@ async def play(folder, first: Twin | None = None) -> Twin:
         await step(company, LONG_AGO)
         await company.advance(minutes=5)
         twin.take_note(step.__name__, company.cluster.all_raw())
-    await company.until("2028-01-18")
+    # It waits for the next change window.
+    for day in ("2028-01-11", "2028-01-12", "2028-01-13"):
+        await company.until(day)
+        twin.take_note(day, company.cluster.all_raw())
     return twin
 
 
