@@ -57,14 +57,15 @@ async def play(folder, first: Twin | None = None) -> Twin:
     await twin.read_reports(lines, archive, report)
 
     await company.run("jo", f"release restore payments-{LONG_AGO} --archive {archive}")
+    # That has taken seconds for only one of them.
+    await company.until("2028-01-10", 11)
     for step in (roll_back, approve_rollback):
         await step(company, LONG_AGO)
         await company.advance(minutes=5)
         twin.take_note(step.__name__, company.cluster.all_raw())
-    # It waits for the next change window.
-    for day in ("2028-01-11", "2028-01-12", "2028-01-13"):
-        await company.until(day)
-        twin.take_note(day, company.cluster.all_raw())
+    # It does not return to the release before, so it needs the lead time.
+    await company.until("2028-01-13", 12)
+    twin.take_note("the lead time", company.cluster.all_raw())
     return twin
 
 
