@@ -820,6 +820,10 @@ spec:
                             description: Its API version.
                             maxLength: 384
                             type: string
+                          keysDigest:
+                            description: Of the keys of a Secret or ConfigMap. If it gets others in the meantime, it stays.
+                            maxLength: 64
+                            type: string
                           kind:
                             description: Its kind.
                             maxLength: 384
@@ -2841,6 +2845,11 @@ spec:
                                   description: Its API version.
                                   maxLength: 384
                                   type: string
+                                keysDigest:
+                                  description: Of the keys of a Secret or ConfigMap. If it gets others in the meantime,
+                                    it stays.
+                                  maxLength: 64
+                                  type: string
                                 kind:
                                   description: Its kind.
                                   maxLength: 384
@@ -2992,11 +3001,6 @@ spec:
                       description: When Helm had deployed all components.
                       format: date-time
                       pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
-                      type: string
-                    howToAttest:
-                      description: The command that reports Passed for the first open step or verification, or resumes
-                        a paused canary. Replace the words in capitals.
-                      maxLength: 2048
                       type: string
                     planDigest:
                       description: Digest of the plan for this cluster. status.plan.digest covers all of them.

@@ -2,6 +2,7 @@
 
 import pytest
 
+from lockflight.adapters.git_servers.contents import _shows_lines
 from lockflight.ports.git_servers import Commit, Repository
 from tests.real_git import SHARED, RealServer
 
@@ -57,6 +58,12 @@ async def test_approval_does_not_cover_a_revert_that_the_diff_from_one_base_hide
     assert "200" not in git.git("diff", git.branches["release-1.1"], git.branches["develop"], "--", SHARED).split()
 
     assert await verdicts(server) == (True, False)
+
+
+def test_a_visible_edit_does_not_cover_the_loss_of_the_line_next_to_it():
+    start, base = b"a\nx\nb\n", b"a\ncheck\nx\nb\n"
+    assert _shows_lines(start, base, base, b"a\ncheck\ny\nb\n")
+    assert not _shows_lines(start, base, base, b"a\ny\nb\n")
 
 
 @pytest.mark.parametrize(("resolution", "is_clean"), [("both", True), ("release", False), ("line", False)])

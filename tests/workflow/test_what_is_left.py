@@ -106,6 +106,35 @@ async def test_hooks_are_deleted_even_if_helms_record_has_gone_before(
     assert world.cluster.deleted == [("Deployment", "database", False)]
 
 
+async def test_a_hook_that_owns_volumes_stays(world: FakeWorld) -> None:
+    cluster = {**_object("Database", "own", HOOK), "apiVersion": "db.example/v1"}
+    claim = _object("PersistentVolumeClaim", "own-1", {})
+    claim["metadata"]["ownerReferences"] = [{"apiVersion": "db.example/v1", "kind": "Database", "name": "own"}]
+    await _deploy(world, "1.0.0", cluster)
+    _make_live(world, cluster, claim)
+    assert "not deleted: Database own" in await world.succeeded_message(await removal(world, "payments-1.0.0"))
+    assert world.cluster.deleted == []
+
+
+async def test_a_hook_that_gets_data_during_the_uninstallation_stays(world: FakeWorld) -> None:
+    login = _object("Secret", "login", HOOK)
+    await _deploy(world, "1.0.0", login)
+    _make_live(world, login)
+
+    async def back_up() -> None:
+        _make_live(world, {**login, "data": {"backupKey": "YQ=="}})
+
+    world.faults.meanwhile["uninstall payments-app"] = back_up
+    assert "not deleted: Secret login" in await world.succeeded_message(await removal(world, "payments-1.0.0"))
+    assert world.cluster.deleted == []
+
+
+async def test_what_flux_runs_from_another_namespace_is_not_taken_over(world: FakeWorld) -> None:
+    _make_live(world, merged(WORKER, {"metadata": {"labels": {"helm.toolkit.fluxcd.io/name": "old"}}}), owner="old")
+    taking = await _deploy(world, "1.0.0", WORKER, takeOver=True)
+    assert await world.gate(taking, "Binding") == "ClaimedByOtherApplication"
+
+
 async def _in_production(world: FakeWorld, *objects: dict[str, Any]) -> str:
     world.helm._render = _chart
     await world.environment("production", PRODUCTION)

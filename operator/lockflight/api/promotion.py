@@ -400,11 +400,6 @@ class WaveStatus(Schema):
     components: Annotated[tuple[ComponentStatus, ...], Field(max_length=32)] = Field(
         (), description="The Helm releases there, once it is done."
     )
-    how_to_attest: Annotated[str, Field(max_length=2048)] | None = Field(
-        None,
-        description="The command that reports Passed for the first open step or verification, or resumes a paused "
-        "canary. Replace the words in capitals.",
-    )
     verification: Annotated[tuple[VerificationStatus, ...], Field(max_length=16)] = Field(
         (), description="The verifications there, once it is done, without their logs."
     )

@@ -68,6 +68,9 @@ class HookObject(Schema):
     api_version: Annotated[str, Field(max_length=MAX_NAME)] = Field(description="Its API version.")
     kind: Annotated[str, Field(max_length=MAX_NAME)] = Field(description="Its kind.")
     name: Annotated[str, Field(max_length=MAX_NAME)] = Field(description="Its name.")
+    keys_digest: Annotated[str, Field(max_length=64)] | None = Field(
+        None, description="Of the keys of a Secret or ConfigMap. If it gets others in the meantime, it stays."
+    )
 
 
 class GeneratedKeys(Schema):

@@ -254,12 +254,15 @@ def _merge_with_conflicts(base: bytes, ours: bytes, theirs: bytes) -> tuple[byte
 
 
 def _shows_lines(start: bytes, base: bytes, ours: bytes, theirs: bytes) -> bool:
-    """Whether each edit that only ``theirs`` makes to ``base`` lies within one that it makes to ``start``."""
+    """Whether each edit that only ``theirs`` makes to ``base`` lies within one that it makes to ``start``.
+
+    That one has to remove as many lines, or the loss of what only ``base`` has would hide behind it.
+    """
     first, old, own, new = (each.splitlines(keepends=True) for each in (start, base, ours, theirs))
-    shown = [(begin, last) for _, _, begin, last in _changes(first, new)]
+    shown = [(begin, last, old_end - old_start) for old_start, old_end, begin, last in _changes(first, new)]
     shared = set(_edits(old, own))
     return all(
-        any(low <= begin and last <= high for low, high in shown)
+        any(low <= begin and last <= high and old_end - old_start <= removed for low, high, removed in shown)
         for old_start, old_end, begin, last in _changes(old, new)
         if _Edit(old_start, old_end, tuple(new[begin:last])) not in shared
     )

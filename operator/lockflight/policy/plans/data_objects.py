@@ -1,6 +1,7 @@
 """Which objects hold data, and which of them a promotion may delete."""
 
 from collections.abc import Mapping
+from hashlib import sha256
 from typing import Any, Final
 
 from lockflight.api.common import Manifest
@@ -45,6 +46,11 @@ def has_keys(obj: Manifest) -> bool:
 def keys_of_others(recorded: Manifest, live: Manifest) -> tuple[str, ...]:
     """The keys of a live Secret or ConfigMap that its chart lacks, or leaves empty."""
     return tuple(sorted(_filled_keys(live) - _filled_keys(recorded))) if has_keys(recorded) else ()
+
+
+def keys_digest(obj: Manifest) -> str | None:
+    """Changes when a program fills another key of a Secret or ConfigMap; None for other kinds."""
+    return sha256(" ".join(sorted(_filled_keys(obj))).encode()).hexdigest()[:16] if has_keys(obj) else None
 
 
 def claim_templates(obj: Manifest) -> tuple[str, ...]:

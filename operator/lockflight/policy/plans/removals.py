@@ -37,6 +37,8 @@ _Identity = tuple[str, str]
 _AUTOSCALERS: Final = ("HorizontalPodAutoscaler", "ScaledObject")
 _MAX_REPLICAS: Final = 100_000
 _DELETE_POLICY: Final = "helm.sh/hook-delete-policy"
+ANY_OBJECT: Final = "*"
+"""Stands for the objects of a Helm release whose record cannot be read."""
 _ASKS_TO_STAY: Final = "helm.sh/resource-policy: keep"
 _BEFORE, _AFTER = "before-hook-creation", "hook-succeeded"
 
@@ -111,7 +113,7 @@ class Transition:
     @property
     def drops_custom_resources(self) -> bool:
         """Whether it removes an object that an operator may have made the owner of claims."""
-        return any(is_custom(obj) for obj, _ in self._dropped)
+        return any(map(is_custom, (*(obj for obj, _ in self._dropped), *self._dropped_hooks)))
 
     def removals(self, live: LiveData) -> tuple[Removal, ...]:
         """All that it and its rollback remove, the worst first."""
@@ -252,7 +254,7 @@ class Transition:
         if _asks_to_keep(hook) or _asks_to_keep(current or hook):
             return _removal(name, Effect.STAYS, _ASKS_TO_STAY)
         is_elsewhere = current is not None and field_of(current, "metadata", "namespace") != namespace_in(self.target)
-        if is_elsewhere or ref_of(hook, self.target).namespace or name in live.of_others:
+        if is_elsewhere or ref_of(hook, self.target).namespace or is_among_objects(name, live.of_others):
             return _removal(name, Effect.STAYS, "a hook that others may use")
         return _removal(name, Effect.KEPT, "its volumes") if claim_templates(hook) else _removal(name, Effect.REMOVED)
 
@@ -315,6 +317,11 @@ def worst_first(removals: Iterable[Removal]) -> tuple[Removal, ...]:
     allowed = [each for each in ordered if each.effect is Effect.ALLOWED and each.object not in deleted]
     harmless = [each for each in ordered if not each.deletes_data and each.effect is not Effect.ALLOWED]
     return (*(deleting + allowed)[:MAX_DELETE_DATA], *harmless[:MAX_HARMLESS])
+
+
+def is_among_objects(name: str, names: Collection[str]) -> bool:
+    """Whether Helm releases with the objects ``names`` may have this one."""
+    return name in names or ANY_OBJECT in names
 
 
 def staying_objects(removals: Iterable[Removal]) -> set[str]:

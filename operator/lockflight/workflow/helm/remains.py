@@ -9,10 +9,10 @@ from lockflight.api.removals import MAX_HARMLESS, HookObject
 from lockflight.policy.environments.pruning import claims_left_by, describe_staying
 from lockflight.policy.live.facts import ref_of
 from lockflight.policy.live.ownership import owner_of
-from lockflight.policy.plans.data_objects import claim_templates, field_of, object_name
+from lockflight.policy.plans.data_objects import claim_templates, field_of, keys_digest, object_name
 from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.plans.immutable import revisions_in_place
-from lockflight.policy.plans.removals import staying_objects
+from lockflight.policy.plans.removals import is_among_objects, staying_objects
 from lockflight.policy.terms.plan import Ref
 from lockflight.ports.errors import RefusedError
 from lockflight.workflow.helm.pruning import objects_kept_for_data
@@ -41,14 +41,23 @@ async def find_remains(run: Run, helm_release: str) -> Remains:
     others = await objects_by_helm_release(deps, target, [helm_release]) if hooks and len(leaving) > 1 else {}
     # Of several components that have a hook, the last one deletes it.
     needed = set[str]().union(*others.values())
-    refs = [ref_of(hook, target) for hook in hooks if object_name(hook, target) not in needed]
+    unused = {ref_of(hook, target): hook for hook in hooks if not is_among_objects(object_name(hook, target), needed)}
+    refs = list(unused)
     objects = [obj for each in transition.running for obj in each.objects]
     names = staying_objects(transition.removals(live))
     staying = [ref_of(obj, target) for obj in objects if object_name(obj, target) in names]
     staying += await objects_kept_for_data(run, helm_release)
     if any(map(claim_templates, objects)):
         staying += claims_left_by(objects, (await read_claims(deps, target))[0])
-    deleted = (HookObject(api_version=ref.api_version, kind=ref.kind, name=ref.name) for ref in refs[:MAX_HARMLESS])
+    deleted = (
+        HookObject(
+            api_version=ref.api_version,
+            kind=ref.kind,
+            name=ref.name,
+            keys_digest=keys_digest(live.objects.get(ref, unused[ref])),
+        )
+        for ref in refs[:MAX_HARMLESS]
+    )
     return Remains(tuple(deleted), (*staying, *refs[MAX_HARMLESS:]))
 
 
@@ -60,12 +69,14 @@ def ref_of_hook(hook: HookObject) -> Ref:
 async def delete_hooks(run: Run, hooks: Sequence[HookObject]) -> list[Ref]:
     """Returns those that must not be deleted after all."""
     namespace, staying = namespace_in(run.namespace), []
-    for ref in map(ref_of_hook, hooks):
+    for hook in hooks:
+        ref = ref_of_hook(hook)
         try:
             live = (await run.deps.target.live(run.namespace, [ref], pods=False)).objects.get(ref)
             if live is None or not is_hook(live):
                 continue
-            if field_of(live, "metadata", "namespace") == namespace:
+            # The hooks of the uninstallation may have written to it.
+            if field_of(live, "metadata", "namespace") == namespace and keys_digest(live) == hook.keys_digest:
                 await run.fence()
                 await run.deps.target.delete_object(run.namespace, live, orphan=False)
                 continue

@@ -18,7 +18,7 @@ from lockflight.policy.live.facts import ref_of
 from lockflight.policy.plans.approved_objects import Objects
 from lockflight.policy.plans.data_objects import KINDS_WITH_DATA, allowed_deletions, object_name
 from lockflight.policy.plans.immutable import revisions_in_place
-from lockflight.policy.plans.removals import InPlace, LiveData, ToApply, Transition, owning_stateful_sets
+from lockflight.policy.plans.removals import ANY_OBJECT, InPlace, LiveData, ToApply, Transition, owning_stateful_sets
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Ref, Revision
 from lockflight.policy.tools.handover import revisions_in_effect
@@ -89,7 +89,7 @@ async def objects_by_helm_release(deps: Deps, target: str, without: Collection[s
     for name in {each.helm_release for each in revisions}.difference(without):
         for revision in revisions_in_effect(revisions, name):
             recorded = await deps.revision_cache.recorded(deps.helm, target, revision)
-            found[name].update(object_name(obj, target) for obj in (recorded.objects if recorded else ()))
+            found[name].update([object_name(obj, target) for obj in recorded.objects] if recorded else [ANY_OBJECT])
     return dict(found)
 
 

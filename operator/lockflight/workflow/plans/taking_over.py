@@ -6,6 +6,7 @@ Helm's annotation only says who applied an object last. So Helm's storage decide
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.address import namespace_in
@@ -15,6 +16,7 @@ from lockflight.api.release import Release
 from lockflight.policy.live.facts import ref_of
 from lockflight.policy.live.ownership import owner_of
 from lockflight.policy.plans.data_objects import field_of
+from lockflight.policy.plans.removals import is_among_objects
 from lockflight.policy.terms.helm_history import is_complete
 from lockflight.policy.terms.plan import PlanProblem, Ref, Revision
 from lockflight.policy.terms.status_text import join_names
@@ -25,6 +27,9 @@ from lockflight.workflow.plans.removals import objects_by_helm_release
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
+
+_FLUX_LABEL: Final = "helm.toolkit.fluxcd.io/name"
+"""Flux can keep the records of a Helm release in any namespace."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,10 +77,11 @@ async def find_claims(  # noqa: PLR0913
     for ref, live in marked.items():
         owner = owner_of(live, namespace)
         if owner in installed:
-            is_let_go = f"{ref.kind}/{ref.name}" not in installed[owner]
+            is_let_go = not is_among_objects(f"{ref.kind}/{ref.name}", installed[owner])
         else:
             # Its records may be in another namespace. Uninstalling leaves only what is marked as kept.
-            is_let_go = owner in former or ("/" not in owner and is_kept(live))
+            may_run_elsewhere = "/" in owner or _FLUX_LABEL in (field_of(live, "metadata", "labels") or ())
+            is_let_go = owner in former or (is_kept(live) and not may_run_elsewhere)
         claims.append(Claim(ref, owner, is_let_go and owner not in busy))
     return claims
 
