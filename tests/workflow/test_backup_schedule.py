@@ -83,7 +83,8 @@ async def test_old_backups_are_deleted_only_after_a_new_one_was_written(hub: Hub
     await after(hub, orders, minutes=2 * 24 * 60)
     assert set(before) - set(await volume.names("")) == set(backups(hub))
     *_, latest, _ = await volume.names(FOLDER)
-    assert orders.last_bytes == len(gzip.decompress((tmp_path / latest).read_bytes()))
+    _, _, objects = gzip.decompress((tmp_path / latest).read_bytes()).split(b"\n", 2)
+    assert orders.last_bytes == len(objects)
 
 
 async def test_without_a_schedule_only_orders_count(hub: Hub) -> None:

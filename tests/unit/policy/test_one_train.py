@@ -14,7 +14,12 @@ READS_THE_STATUS = {
         "workflow/gather/rule_objects.py",
         "workflow/runtime/keys.py",
     ),
-    "asks only which candidate was replaced": ("policy/changes/route_status.py", "policy/terms/companions.py"),
+    "asks only which candidate was replaced": (
+        "policy/changes/route_status.py",
+        "policy/terms/companions.py",
+        "policy/retention/reasons.py",
+    ),
+    "asks only whether it may still be needed": ("policy/changes/past_builds.py",),
     "compares the times of two releases": (
         "policy/changes/route_advice.py",
         "policy/environments/queue.py",

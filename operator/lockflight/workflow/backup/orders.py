@@ -56,7 +56,7 @@ class BackupOrders:
     """Whether there was nothing to back up at the last attempt."""
     old_backups: OldBackups | None = None
     last_bytes: int = 0
-    """The unpacked size of the last backup that this process has made."""
+    """The unpacked size of the objects in the last backup that this process has made."""
 
     def report(self) -> None:
         """Set the metrics. This waits for nothing, so the age also grows while the archive does not answer."""
