@@ -42,8 +42,8 @@ async def label_past_builds(deps: Deps) -> None:
     for stack in sorted({each.metadata.namespace for each in deps.store.list(Environment)}):
         try:
             await _label_stack(deps, stack)
-        except PortError as problem:
-            log.warning("could not label past builds; trying again", namespace=stack, problem=str(problem))
+        except PortError as error:
+            log.warning("could not label past builds; trying again", namespace=stack, problem=str(error))
         except Exception:
             # Labels only save work, so nothing else may stop because of them.
             log.exception("could not tell which builds are past", namespace=stack)
@@ -82,8 +82,8 @@ async def _label_application(
             for key in keys:
                 if not await _label(deps, key, application, past.get(name)):
                     break
-        except (GoneError, RefusedError) as problem:
-            log.warning("could not label a build", namespace=stack.name, release=name, problem=str(problem))
+        except (GoneError, RefusedError) as error:
+            log.warning("could not label a build", namespace=stack.name, release=name, problem=str(error))
 
 
 async def _label(deps: Deps, key: Key, application: str, past: Past | None) -> bool:
@@ -115,8 +115,8 @@ async def unlabel_if_in_use(deps: Deps, key: Key) -> None:
     ):
         try:
             deps.store.put(await deps.hub.label(key.kind, key.namespace, key.name, {PAST_LABEL: None}))
-        except PortError as problem:
-            log.warning("could not remove a label", label=PAST_LABEL, problem=str(problem))
+        except PortError as error:
+            log.warning("could not remove a label", label=PAST_LABEL, problem=str(error))
 
 
 def was_only_labeled(deps: Deps, key: Key, old: AnyObject | None) -> bool:
