@@ -216,6 +216,7 @@ roles:
 people:
   incidentManagers: []          # start and end emergency access to guarded namespaces
   platformAdmins: []            # change all rules, and assign namespaces to stacks
+  releaseManagers: []           # steer the trains of all stacks, and approve nothing
   cab: []
   emergencyCab: []
   auditors: []                  # read everything, including the audit trail and RBAC

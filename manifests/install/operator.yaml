@@ -330,6 +330,19 @@ aggregationRule:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
+  name: lockflight-train-manager
+  labels:
+    app.kubernetes.io/name: lockflight
+    app.kubernetes.io/instance: lockflight
+    app.kubernetes.io/version: 0.4.0
+aggregationRule:
+  clusterRoleSelectors:
+  - matchLabels:
+      lockflight.dev/aggregate-to-train-manager: 'true'
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
   name: lockflight-approver
   labels:
     app.kubernetes.io/name: lockflight
@@ -493,6 +506,7 @@ metadata:
     app.kubernetes.io/version: 0.4.0
     lockflight.dev/aggregate-to-viewer: 'true'
     lockflight.dev/aggregate-to-release-manager: 'true'
+    lockflight.dev/aggregate-to-train-manager: 'true'
     lockflight.dev/aggregate-to-approver: 'true'
     lockflight.dev/aggregate-to-cab: 'true'
     lockflight.dev/aggregate-to-emergency-cab: 'true'
@@ -577,6 +591,62 @@ rules:
   verbs:
   - create
   - patch
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: lockflight-to-steer-trains
+  labels:
+    app.kubernetes.io/name: lockflight
+    app.kubernetes.io/instance: lockflight
+    app.kubernetes.io/version: 0.4.0
+    lockflight.dev/aggregate-to-train-manager: 'true'
+rules:
+- apiGroups:
+  - lockflight.dev
+  resources:
+  - promotions
+  - changerequests
+  - freezewindows
+  verbs:
+  - create
+  - patch
+- apiGroups:
+  - lockflight.dev
+  resources:
+  - releases
+  verbs:
+  - patch
+- apiGroups:
+  - lockflight.dev
+  resources:
+  - releasecalendars
+  verbs:
+  - patch
+  - move
+- apiGroups:
+  - lockflight.dev
+  resources:
+  - changerequests/status
+  verbs:
+  - get
+  - patch
+- apiGroups:
+  - lockflight.dev
+  resources:
+  - approvalroles
+  resourceNames:
+  - requester
+  verbs:
+  - submit
+- apiGroups:
+  - lockflight.dev
+  resources:
+  - approvalroles
+  resourceNames:
+  - release-manager
+  verbs:
+  - review
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

@@ -7,7 +7,7 @@ Permissions to decide are granted by name: lockflight-approver, -signer, -attest
 the objects, and the stack's own Roles name the role or the type of evidence.
 */}}
 {{- $kinds := include "lockflight.kinds" . | fromYamlArray }}
-{{- $jobs := list "viewer" "release-manager" "approver" "cab" "emergency-cab" "signer" "attester" "waiver" "deputy" "relay" "governor" "platform-admin" "incident-manager" "auditor" }}
+{{- $jobs := list "viewer" "release-manager" "train-manager" "approver" "cab" "emergency-cab" "signer" "attester" "waiver" "deputy" "relay" "governor" "platform-admin" "incident-manager" "auditor" }}
 {{- range $jobs }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -42,6 +42,31 @@ aggregationRule:
 - apiGroups: [lockflight.dev]
   resources: [freezewindows]
   verbs: [create, patch]
+{{- /*
+Release managers steer trains; lockflight-release-manager is the job of those who build releases. Of a release, only the
+hold can be patched. Policy rule-objects limits the patches of calendars to movedTrains, and of freezes to holds.
+*/}}
+{{- include "lockflight.part" (dict "root" . "name" "steer-trains" "to" (list "train-manager")) }}
+- apiGroups: [lockflight.dev]
+  resources: [promotions, changerequests, freezewindows]
+  verbs: [create, patch]
+- apiGroups: [lockflight.dev]
+  resources: [releases]
+  verbs: [patch]
+- apiGroups: [lockflight.dev]
+  resources: [releasecalendars]
+  verbs: [patch, move]
+- apiGroups: [lockflight.dev]
+  resources: [changerequests/status]
+  verbs: [get, patch]
+- apiGroups: [lockflight.dev]
+  resources: [approvalroles]
+  resourceNames: [requester]
+  verbs: [submit]
+- apiGroups: [lockflight.dev]
+  resources: [approvalroles]
+  resourceNames: [release-manager]
+  verbs: [review]
 {{- include "lockflight.part" (dict "root" . "name" "decide" "to" (list "approver" "cab" "emergency-cab")) }}
 - apiGroups: [lockflight.dev]
   resources:
@@ -137,7 +162,7 @@ aggregationRule:
 - apiGroups: [authorization.k8s.io]
   resources: [subjectaccessreviews]
   verbs: [create]
-{{- range $job, $subjects := dict "viewer" .Values.people.viewers "cab" .Values.people.cab "emergency-cab" .Values.people.emergencyCab "platform-admin" .Values.people.platformAdmins "incident-manager" .Values.people.incidentManagers "auditor" .Values.people.auditors }}
+{{- range $job, $subjects := dict "viewer" .Values.people.viewers "train-manager" .Values.people.releaseManagers "cab" .Values.people.cab "emergency-cab" .Values.people.emergencyCab "platform-admin" .Values.people.platformAdmins "incident-manager" .Values.people.incidentManagers "auditor" .Values.people.auditors }}
 {{- if $subjects }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

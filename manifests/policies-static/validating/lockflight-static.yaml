@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:e5e91bd5ed6a774dfc019c04ad577b1de2bf0cd815f5dd437ae858728607e408 '
+      'sha256:fcc8fc9f8698ca254d232b6c4923f0c07f9ecaa90598950982d2bcf993c95d76 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

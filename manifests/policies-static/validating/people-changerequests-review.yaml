@@ -331,6 +331,21 @@ spec:
     message: refused by lockflight-people-changerequests-review
     reason: Invalid
   - expression: |-
+      !variables.judged
+      || (
+        variables.role != 'release-manager'
+        || !(
+          oldObject.spec.?type.orValue('') == 'Emergency'
+          || has(oldObject.spec.unauthorized)
+          || has(oldObject.spec.unauthorised)
+        )
+        || authorizer.group('lockflight.dev').resource('approvalroles').namespace(variables.stack).name(variables.role).check('approve').allowed()
+      )
+    messageExpression: |-
+      'a release manager cannot review an emergency or a change by hand: ask the CAB'
+    message: refused by lockflight-people-changerequests-review
+    reason: Invalid
+  - expression: |-
       !variables.approves || variables.was.?phase.orValue('') == 'Review'
     messageExpression: |-
       'this object is ' + variables.was.?phase.orValue('not processed yet')

@@ -6,7 +6,8 @@ metadata:
   labels:
     app.kubernetes.io/part-of: lockflight
   annotations:
-    lockflight.dev/about: 'Clusters, change systems, environments, calendars, notifiers, standard changes and freezes affect others: changing them requires the permission govern. Creating a freeze requires only RBAC, and lifting it the permission lift. RBAC is also enough to end the hold of a train. RBAC is also enough for a notifier that sends mails to nobody but its author, about what the author may read.'
+    lockflight.dev/about: |-
+      Clusters, change systems, environments, calendars, notifiers, standard changes and freezes affect others: changing them requires the permission govern. Creating a freeze requires only RBAC, and lifting it the permission lift. Moving trains requires the permission move. RBAC is also enough to end the hold of a train, except for another person's hold for all stacks. RBAC is also enough for a notifier that sends mails to nobody but its author, about what the author may read.
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -72,12 +73,20 @@ spec:
         variables.stack != 'lockflight-system'
         || authorizer.group('lockflight.dev').resource('promotions').check('list').allowed()
       )
+  - name: hold
+    expression: variables.freeze && variables.updating && has(oldObject.spec.train) && has(object.spec.train)
   - name: free
     expression: |-
       !variables.changed
       || variables.own
       || variables.freeze && request.operation == 'CREATE'
-      || variables.freeze && variables.updating && has(oldObject.spec.train) && has(object.spec.train)
+      || variables.hold
+        && (
+          variables.stack != 'lockflight-system'
+          || oldObject.metadata.?annotations[?'lockflight.dev/creator'].orValue('') == variables.user
+          || authorizer.group('lockflight.dev').resource(variables.resource).namespace(variables.stack).name(variables.name).check('lift').allowed()
+          || authorizer.group('lockflight.dev').resource('releases').check('create').allowed()
+        )
       || request.operation == 'DELETE'
         && request.userInfo.?uid.orValue('') != ''
         && (
@@ -103,15 +112,27 @@ spec:
       && object.metadata.?ownerReferences.orValue([]) == oldObject.metadata.?ownerReferences.orValue([])
       && object.spec.all(k, k == 'lift' || oldObject.spec[?k] == optional.of(object.spec[k]))
       && oldObject.spec.all(k, k == 'lift' || k in object.spec)
+  - name: moves
+    expression: |-
+      variables.resource == 'releasecalendars'
+      && variables.updating
+      && object.metadata.?ownerReferences.orValue([]) == oldObject.metadata.?ownerReferences.orValue([])
+      && object.spec.all(k, k == 'movedTrains' || oldObject.spec[?k] == optional.of(object.spec[k]))
+      && oldObject.spec.all(k, k == 'movedTrains' || k in object.spec)
   validations:
   - expression: |-
       variables.free
       || authorizer.group('lockflight.dev').resource(variables.resource).namespace(variables.stack).name(variables.name).check('govern').allowed()
       || variables.lifts
         && authorizer.group('lockflight.dev').resource(variables.resource).namespace(variables.stack).name(variables.name).check('lift').allowed()
+      || variables.moves
+        && authorizer.group('lockflight.dev').resource(variables.resource).namespace(variables.stack).name(variables.name).check('move').allowed()
     messageExpression: |-
       variables.lifts
         ? 'you cannot lift this freeze: ask for the permission lift on ' + variables.resource + '/'
+          + variables.name + ' in namespace ' + variables.stack
+      : variables.moves
+        ? 'you cannot move trains: ask for the permission move or govern on ' + variables.resource + '/'
           + variables.name + ' in namespace ' + variables.stack
       : 'you cannot change this rule: ask for the permission govern on ' + variables.resource + '/'
         + variables.name + ' in namespace ' + variables.stack
@@ -131,7 +152,8 @@ metadata:
   labels:
     app.kubernetes.io/part-of: lockflight
   annotations:
-    lockflight.dev/about: 'Clusters, change systems, environments, calendars, notifiers, standard changes and freezes affect others: changing them requires the permission govern. Creating a freeze requires only RBAC, and lifting it the permission lift. RBAC is also enough to end the hold of a train. RBAC is also enough for a notifier that sends mails to nobody but its author, about what the author may read.'
+    lockflight.dev/about: |-
+      Clusters, change systems, environments, calendars, notifiers, standard changes and freezes affect others: changing them requires the permission govern. Creating a freeze requires only RBAC, and lifting it the permission lift. Moving trains requires the permission move. RBAC is also enough to end the hold of a train, except for another person's hold for all stacks. RBAC is also enough for a notifier that sends mails to nobody but its author, about what the author may read.
 spec:
   policyName: lockflight-rule-objects
   validationActions:

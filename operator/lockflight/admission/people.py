@@ -12,13 +12,15 @@ from typing import Any
 from lockflight.admission import persons
 from lockflight.admission.accounts import USER
 from lockflight.admission.authors import NO_WEBHOOK
-from lockflight.admission.manifest import OPERATOR, Check, Match, literal, mutating, validating
+from lockflight.admission.manifest import OPERATOR, Check, Match, has_permission, literal, mutating, validating
 from lockflight.admission.writers import ROOT_TOKEN
+from lockflight.api import legacy
 from lockflight.api.common import CANARY, CREATOR_ANNOTATION, EDITORS_ANNOTATION, GROUP, INDEPENDENCE_LABEL
 from lockflight.api.evidence import MOST_WORDS
 from lockflight.api.former_arguments import with_former_order
 from lockflight.api.governance import LONGEST as LONGEST_OF_RULES
 from lockflight.api.scans import MAX_SCAN_REPORTS
+from lockflight.policy.terms.rights import RELEASE_MANAGER
 
 LONGEST = 32
 """Maximum number of entries in a list, as in the CRDs."""
@@ -35,6 +37,7 @@ MAX_GROUP_BYTES = 1_180_000
 etcd stores at most 1.5 MiB per object. The rest is left for a rejection and for what the operator writes. It is enough
 for a full list of decisions by people in 1,000 groups, if these are named by ID as in Entra ID.
 """
+NOT_FOR_RELEASE_MANAGERS = "a release manager cannot review an emergency or a change by hand: ask the CAB"
 
 
 @with_former_order("digest_key", ["digest_is_final"], lambda rest: not isinstance(rest[0], str))
@@ -125,6 +128,14 @@ class PeopleList:
 
 
 # In both lists, a failure stands if it is the last of the account's entries that are failures or have a reason.
+_LACKED_APPROVAL = " || ".join(
+    [
+        "oldObject.spec.?type.orValue('') == 'Emergency'",
+        *(f"has(oldObject.spec.{name})" for name in legacy.names("ChangeRequest.spec", "unauthorized")),
+    ]
+)
+"""The review of such a change stands in for what was not decided beforehand."""
+
 _EVIDENCE_NEEDS_REASON = Check(
     "!variables.judged || variables.word == 'Failed' || has(variables.entry.reason) || "
     "![variables.standing.filter(e, e.?by.orValue('') == variables.user && (e.result == 'Failed' || has(e.reason)))]"
@@ -218,6 +229,9 @@ LISTS = (
         excluded=f"variables.user in {_SUBMITTERS} + {_IMPLEMENTERS}",
         involved=f"{_SUBMITTERS} + {_IMPLEMENTERS} + {_AUTHORS}",
         excluded_text="submitted, implemented",
+        open=f"variables.role != '{RELEASE_MANAGER}' || !({_LACKED_APPROVAL}) || "
+        + has_permission("approve", "approvalroles", "variables.role", "variables.stack"),
+        closed_message=literal(NOT_FOR_RELEASE_MANAGERS),
         command=f"'change review ' + {_IN_ROLE} + {_option('outcome', 'outcome')} + ' --summary SUMMARY'",
     ),
     PeopleList(

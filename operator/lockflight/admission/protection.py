@@ -91,13 +91,22 @@ def _has_permission(verb: str) -> str:
     )
 
 
+def _edits_only(field: str) -> str:
+    return (
+        "object.metadata.?ownerReferences.orValue([]) == oldObject.metadata.?ownerReferences.orValue([]) && "
+        f"object.spec.all(k, k == '{field}' || oldObject.spec[?k] == optional.of(object.spec[k])) && "
+        f"oldObject.spec.all(k, k == '{field}' || k in object.spec)"
+    )
+
+
 def _rule_objects() -> list[dict[str, Any]]:
     permission = "variables.resource + '/' + variables.name + ' in namespace ' + variables.stack"
     return validating(
         "rule-objects",
         "Clusters, change systems, environments, calendars, notifiers, standard changes and freezes affect others: "
         "changing them requires the permission govern. Creating a freeze requires only RBAC, and lifting it the "
-        "permission lift. RBAC is also enough to end the hold of a train. "
+        "permission lift. Moving trains requires the permission move. RBAC is also enough to end the hold of a train, "
+        "except for another person's hold for all stacks. "
         "RBAC is also enough for a notifier that sends mails to nobody but its author, about what the author may read.",
         Match(
             _RULE_OBJECTS,
@@ -123,22 +132,26 @@ def _rule_objects() -> list[dict[str, Any]]:
                 f"(variables.stack != '{ROOT_TOKEN}' || "
                 f"authorizer.group('{GROUP}').resource('promotions').check('list').allowed())"
             ),
+            "hold": "variables.freeze && variables.updating && has(oldObject.spec.train) && has(object.spec.train)",
             "free": (
                 "!variables.changed || variables.own || variables.freeze && request.operation == 'CREATE' || "
-                "variables.freeze && variables.updating && has(oldObject.spec.train) && has(object.spec.train) || "
+                f"variables.hold && (variables.stack != '{ROOT_TOKEN}' || "
+                f"oldObject.metadata.?annotations[?'{CREATOR_ANNOTATION}'].orValue('') == variables.user || "
+                f"{_has_permission('lift')} || "
+                # Those who release in all stacks.
+                f"authorizer.group('{GROUP}').resource('releases').check('create').allowed()) || "
                 f"request.operation == 'DELETE' && {CLEANS_UP} || {DELETES_IMPORTED_FREEZE}"
             ),
-            "lifts": (
-                "variables.freeze && variables.updating && has(object.spec.lift) && "
-                "object.metadata.?ownerReferences.orValue([]) == oldObject.metadata.?ownerReferences.orValue([]) && "
-                "object.spec.all(k, k == 'lift' || oldObject.spec[?k] == optional.of(object.spec[k])) && "
-                "oldObject.spec.all(k, k == 'lift' || k in object.spec)"
-            ),
+            "lifts": f"variables.freeze && variables.updating && has(object.spec.lift) && {_edits_only('lift')}",
+            "moves": f"variables.resource == 'releasecalendars' && variables.updating && {_edits_only('movedTrains')}",
         },
         [
             Check(
-                f"variables.free || {_has_permission('govern')} || variables.lifts && {_has_permission('lift')}",
+                f"variables.free || {_has_permission('govern')} || variables.lifts && {_has_permission('lift')} || "
+                f"variables.moves && {_has_permission('move')}",
                 "variables.lifts ? 'you cannot lift this freeze: ask for the permission lift on ' + "
+                + permission
+                + " : variables.moves ? 'you cannot move trains: ask for the permission move or govern on ' + "
                 + permission
                 + " : 'you cannot change this rule: ask for the permission govern on ' + "
                 + permission

@@ -49,7 +49,7 @@ _BINDING_KINDS: Final = ("ClusterRoleBinding", "RoleBinding")
 _BOARDS: Final = {"cab": "lockflight-cab", "emergencyCab": "lockflight-emergency-cab"}
 """The ClusterRoles behind ``people`` and ``roles`` in the values of the chart lockflight."""
 _OUTLINE: Final = {"kind": (str, "Environment"), "metadata": (dict, "{name: uat}"), "stack": (str, "payments")}
-_RELEASERS: Final = "lockflight-release-manager"
+_RELEASERS: Final = ("lockflight-release-manager", "lockflight-train-manager")
 
 helm_option = click.option(
     "--helm", envvar="LOCKFLIGHT_HELM_BINARY", default="helm", show_default=True, help="Path of the helm program."
@@ -414,7 +414,7 @@ class Roles:
         bindings = [*self._bindings.get("", ()), *self._bindings.get(namespace, ())]
         roles = self._roles.get("", {}) | self._roles.get(namespace, {})
         releasers = {
-            subject for each in bindings if each["roleRef"]["name"] == _RELEASERS for subject in _subjects(each)
+            subject for each in bindings if each["roleRef"]["name"] in _RELEASERS for subject in _subjects(each)
         }
         return [
             Holder(subject.name, subject.kind == "Group", (subject.kind, subject.name) in releasers)

@@ -25,6 +25,7 @@ COMPANY_ROLES: Final = {
         "lockflight-incident-manager",
         "Incident managers open the guard. rules.yaml says who may then write.",
     ),
+    "release-managers": ("lockflight-train-manager", "Release managers steer all trains. They approve nothing."),
     "platform": ("lockflight-platform-admin", "The platform team edits rules. It approves nothing."),
     "auditors": ("lockflight-auditor", "Auditors read everything, including the audit trail."),
 }

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any, Final
 
+from lockflight.admission.people import NOT_FOR_RELEASE_MANAGERS
 from lockflight.api.approval_conditions import ApprovalCondition
 from lockflight.api.ballots import signed
 from lockflight.api.change_records import ReviewOutcome
@@ -41,6 +42,7 @@ from lockflight.operations.matters import (
     Matter,
     actual_outcome,
     foreseen_refusal,
+    lacked_approval,
     release_name,
     why_closed,
 )
@@ -50,7 +52,7 @@ from lockflight.policy.approvals.required import same_person, why_barred
 from lockflight.policy.changes.review import owes_security_impact
 from lockflight.policy.terms.persons import BUILT_IN, persons_of
 from lockflight.policy.terms.persons import Kind as NameKind
-from lockflight.policy.terms.rights import APPROVAL_ROLES, DEPUTIZE, RELAY
+from lockflight.policy.terms.rights import APPROVAL_ROLES, APPROVE, DEPUTIZE, RELAY, RELEASE_MANAGER
 from lockflight.policy.terms.undone_text import accept_command, awaiting_acceptance, describe_undone
 
 MAX_COMMENT: Final = 1024
@@ -294,6 +296,9 @@ class Decider:
         if refusal:
             msg = f"only a person can {matter.policy.action_text}, and {refusal}"
             raise ForbiddenError(msg)
+        needs_approver = matter.field == REVIEW and role == RELEASE_MANAGER and lacked_approval(change_of(matter))
+        if needs_approver and not self._held(APPROVE, [role]):
+            raise ForbiddenError(NOT_FOR_RELEASE_MANAGERS)
         is_restricted = vote.choice == APPROVED and matter.excludes_developers
         if is_restricted and any(self._may("create", kind.plural) for kind in (RELEASE, PROMOTION)):
             msg = f"you may create releases or promotions in {self._app.namespace}, so you cannot approve this"

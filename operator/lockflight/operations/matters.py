@@ -7,7 +7,7 @@ from typing import Final
 from lockflight.admission.people import LISTS, MAX_ENTRIES_PER_PERSON, PeopleList
 from lockflight.api.change_records import Review, ReviewOutcome
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
-from lockflight.api.common import Decision
+from lockflight.api.common import ChangeType, Decision
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import BY_NAME, Kind, Rule
 from lockflight.api.promotion import Phase, Promotion
@@ -34,7 +34,7 @@ from lockflight.policy.environments.fates import Fate
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.baselines import baseline_for_tier
 from lockflight.policy.terms.persons import Persons
-from lockflight.policy.terms.rights import APPROVE
+from lockflight.policy.terms.rights import APPROVE, RELEASE_MANAGER
 
 Decidable = ChangeRequest | Promotion | Rule
 
@@ -156,7 +156,8 @@ class Matter:
         if not isinstance(subject, ChangeRequest):
             return list(dict.fromkeys(entry.role for entry in subject.status.approvals))
         if self.field == REVIEW:
-            return sorted({role for each in self.environments for role in required_roles(each.spec.dump())})
+            roles = {role for each in self.environments for role in required_roles(each.spec.dump())}
+            return sorted(roles if lacked_approval(subject) else {*roles, RELEASE_MANAGER})
         return [need.role for need in roles_required(subject.status)]
 
     def _rules_of(self, names: Collection[str]) -> list[EffectiveEnvironment]:
@@ -183,6 +184,11 @@ class Matter:
         # A deferral outlasts a new plan, because the API server limits a person's entries per generation.
         is_current = entry.choice == DEFERRED or entry.plan_digest == self.digest
         return entry if is_current and entry.generation == self.subject.metadata.generation else None
+
+
+def lacked_approval(change: ChangeRequest) -> bool:
+    """Whether its review stands in for what was not decided beforehand."""
+    return change.spec.type is ChangeType.EMERGENCY or change.spec.unauthorized is not None
 
 
 def release_name(subject: Decidable) -> str | None:

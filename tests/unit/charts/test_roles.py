@@ -15,7 +15,7 @@ WRITE = {"create", "update", "patch"}
 JOBS = (
     "viewer", "release-manager", "approver", "cab", "emergency-cab", "signer",
     "attester", "waiver", "deputy", "relay", "governor", "platform-admin", "auditor",
-    "incident-manager",
+    "incident-manager", "train-manager",
 )  # fmt: skip
 
 
@@ -102,6 +102,18 @@ RULES = {
             | {(GROUP, "freezewindows", "", verb) for verb in ("create", "patch")}
             | {(GROUP, "changerequests/status", "", verb) for verb in STATUS},
         ),
+        (
+            "train-manager",
+            {
+                (GROUP, kind, "", verb)
+                for kind in ("promotions", "changerequests", "freezewindows")
+                for verb in ("create", "patch")
+            }
+            | {(GROUP, "releases", "", "patch")}
+            | {(GROUP, "releasecalendars", "", verb) for verb in ("patch", "move")}
+            | {(GROUP, "changerequests/status", "", verb) for verb in ("get", "patch")}
+            | {(GROUP, "approvalroles", "requester", "submit"), (GROUP, "approvalroles", "release-manager", "review")},
+        ),
         ("approver", CHANGE | FREEZE | MAILS),
         ("cab", CHANGE | FREEZE | MAILS | {(GROUP, "approvalroles", "cab", verb) for verb in DECIDE}),
         ("emergency-cab", CHANGE | FREEZE | MAILS | {(GROUP, "approvalroles", "ecab", verb) for verb in DECIDE}),
@@ -165,8 +177,8 @@ def test_the_boards_decide_as_the_roles_that_are_named() -> None:
 def test_people_of_all_stacks_are_bound_cluster_wide() -> None:
     them = [{"kind": "Group", "name": "them"}]
     people = dict.fromkeys(("platformAdmins", "incidentManagers", "cab", "emergencyCab", "auditors", "viewers"), them)
-    objects = template("lockflight", {"people": people})
-    jobs = {"viewer", "cab", "emergency-cab", "platform-admin", "incident-manager", "auditor"}
+    objects = template("lockflight", {"people": {**people, "releaseManagers": them}})
+    jobs = {"viewer", "train-manager", "cab", "emergency-cab", "platform-admin", "incident-manager", "auditor"}
     assert names(objects, "ClusterRoleBinding") == {"lockflight-operator"} | {f"lockflight-{name}" for name in jobs}
     for name in jobs:
         binding = find(objects, "ClusterRoleBinding", f"lockflight-{name}")

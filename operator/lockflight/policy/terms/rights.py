@@ -16,6 +16,8 @@ DEPUTIZE: Final = "deputize"
 """Decide on behalf of a person who delegated it."""
 RELAY: Final = "relay"
 """Record decisions that people made in another system."""
+RELEASE_MANAGER: Final = "release-manager"
+"""The role in which release managers review. It takes ``approve`` to review an emergency or a change by hand in it."""
 EVIDENCE_TYPES: Final = "evidencetypes"
 ATTEST: Final = "attest"
 
