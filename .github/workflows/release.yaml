@@ -17,7 +17,7 @@ defaults:
 jobs:
   version:
     name: the tag matches the version
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 5
     permissions:
       contents: read
@@ -49,7 +49,7 @@ jobs:
   processes:
     name: all five processes start from the image
     needs: version
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 60
     permissions:
       contents: read
@@ -70,7 +70,7 @@ jobs:
   packages:
     name: wheel and charts
     needs: version
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 20
     permissions:
       contents: read
@@ -105,7 +105,7 @@ jobs:
   image:
     name: image for amd64 and arm64
     needs: [version, test, processes, packages]
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 60
     permissions:
       contents: read
@@ -142,7 +142,7 @@ jobs:
   sbom:
     name: bill of materials
     needs: [version, image]
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 20
     permissions:
       packages: read
@@ -182,7 +182,7 @@ jobs:
   publish:
     name: sign and publish
     needs: [version, image, sbom]
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 20
     permissions:
       contents: write # the GitHub release

@@ -19,7 +19,7 @@ defaults:
 jobs:
   list:
     name: list the suites
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 5
     outputs:
       suites: ${{ steps.list.outputs.suites }}
@@ -35,7 +35,7 @@ jobs:
   suite:
     name: ${{ matrix.suite.name }}
     needs: list
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: ${{ matrix.suite.minutes }}
     strategy:
       fail-fast: false
@@ -81,10 +81,17 @@ jobs:
           docker cp "$container:/usr/local/bin/helm-controller" "$RUNNER_TEMP/helm-controller"
           echo "HELM_CONTROLLER=$RUNNER_TEMP/helm-controller" >> "$GITHUB_ENV"
       - if: matrix.suite.name == 'gitea'
+        id: gitea
         name: Install Gitea
-        run: |
-          "$CONDA/bin/conda" create --yes --prefix "$RUNNER_TEMP/gitea" --override-channels --channel conda-forge gitea=1.25.5
-          echo "GITEA=$RUNNER_TEMP/gitea/bin/gitea" >> "$GITHUB_ENV"
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          environment-name: gitea
+          create-args: --override-channels --channel conda-forge gitea=1.25.5
+          init-shell: none
+      - if: matrix.suite.name == 'gitea'
+        env:
+          PREFIX: ${{ steps.gitea.outputs.environment-path }}
+        run: echo "GITEA=$PREFIX/bin/gitea" >> "$GITHUB_ENV"
       - if: matrix.suite.charts
         name: Package the sample chart, and pull those that the variable PUBLISHED_CHARTS names
         env:

@@ -14,7 +14,7 @@ permissions:
 jobs:
   dependencies:
     name: audit of dependencies, and bill of materials
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 20
     steps:
       - uses: actions/checkout@v4

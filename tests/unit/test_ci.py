@@ -72,3 +72,10 @@ def test_the_unit_tests_run_on_the_python_of_the_image() -> None:
     (version,) = re.findall(r"^ARG PYTHON_IMAGE=\S+python:(\d+\.\d+)", (ROOT / "Dockerfile").read_text(), re.MULTILINE)
     steps = yaml.safe_load((ROOT / ".github/workflows/ci.yaml").read_text())["jobs"]["image-python"]["steps"]
     assert version in [step.get("with", {}).get("python-version") for step in steps]
+
+
+@pytest.mark.parametrize("workflow", sorted((ROOT / ".github/workflows").iterdir()), ids=lambda path: path.name)
+def test_a_job_names_the_version_of_its_runner(workflow: Path) -> None:
+    """What an image with the label `latest` contains changes without a commit of ours."""
+    jobs = yaml.safe_load(workflow.read_text())["jobs"]
+    assert [name for name, job in jobs.items() if "latest" in job.get("runs-on", "")] == []
