@@ -41,6 +41,8 @@ LABEL org.opencontainers.image.title=lockflight \
 # For `release create --from-git` in CI, where the checkout belongs to another user. The operator never runs git.
 RUN apt-get update && apt-get install --yes --no-install-recommends git && rm -r /var/lib/apt/lists/* \
     && git config --system safe.directory '*'
+# The base image has no bytecode for the standard library, and a container cannot write any.
+RUN python -m compileall -q -j0 /usr/local/lib/python3.*
 COPY --from=helm /out/ /usr/local/bin/
 COPY --from=python /opt/lockflight /opt/lockflight
 # The Kubernetes client cannot be imported by a user who has neither HOME nor an entry in /etc/passwd.
