@@ -112,6 +112,20 @@ class _Report:
     metavar="TEXT",
     help="Prefix of the teams' groups; '' to share them among teams. [default: the team's name and -]",
 )
+@click.option(
+    "--reviews",
+    multiple=True,
+    metavar="REPOSITORY",
+    help="Take releases only from this repository, and only if its Git server confirms their branch, their tag, and an "
+    "approved pull request for each commit; repeat for each repository. [default: none of that is checked]",
+)
+@click.option(
+    "--starting-commit",
+    "starting_commits",
+    multiple=True,
+    metavar="APPLICATION=COMMIT",
+    help="With --reviews: the last commit of an application that needs no review; repeat.",
+)
 @click.option("--force", is_flag=True, help="Replace files that exist with other content.")
 @_offline_option
 @unresolved_root_option

@@ -1,12 +1,14 @@
 """Turns the options of ``process init`` into a description of the company, or says what is wrong with them."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import date, datetime, timedelta
 from typing import Any, Final
 
 import click
+from pydantic import TypeAdapter, ValidationError
 
+from lockflight.api.reviews import COMMIT_ID, RepositoryUrl
 from lockflight.cli.app import local_zone_name
 from lockflight.cli.process_template import (
     ADMINISTRATORS,
@@ -48,8 +50,9 @@ def company_from(now: datetime, root: str, given: dict[str, Any]) -> Company:
         raise click.UsageError(msg)
     if given["group_prefix"]:
         _check_name("--group-prefix", given["group_prefix"])
+    teams = _teams(given["teams"], root)
     company = Company(
-        teams=_teams(given["teams"], root),
+        teams=teams,
         time_zone=time_zone,
         first_release=first_release,
         freeze=_freeze(given["freeze"]),
@@ -59,7 +62,11 @@ def company_from(now: datetime, root: str, given: dict[str, Any]) -> Company:
         subdivision=subdivision,
         group_prefix=given["group_prefix"],
         root=root,
+        reviewed_repositories=_repositories(given.get("reviews", ())),
+        starting_commits=_starting_commits(given.get("starting_commits", ()), teams),
     )
+    if company.starting_commits and not company.reviewed_repositories:
+        raise click.UsageError("--starting-commit says where reviews begin: also give --reviews REPOSITORY")
     _check_exempt_groups(company, ADMINISTRATORS, "administer the cluster")
     _check_exempt_groups(company, ON_CALL, "operate production")
     _check_exempt_groups(company, BREAK_GLASS, "write in production")
@@ -105,6 +112,31 @@ def _teams(texts: Sequence[str], root: str) -> dict[str, list[str]]:
             raise click.UsageError(msg)
         teams[team] = applications
     return teams
+
+
+def _repositories(addresses: Sequence[str]) -> list[str]:
+    try:
+        return TypeAdapter(list[RepositoryUrl]).validate_python(list(dict.fromkeys(addresses)))
+    except ValidationError as error:
+        # The address may contain a password.
+        msg = "--reviews needs the address of a repository without a login, such as https://github.com/bank/payments"
+        raise click.UsageError(msg) from error
+
+
+def _starting_commits(texts: Sequence[str], teams: Mapping[str, Sequence[str]]) -> dict[str, str]:
+    commits: dict[str, str] = {}
+    for text in texts:
+        application, _, commit = text.partition("=")
+        if not re.fullmatch(COMMIT_ID, commit):
+            msg = f"--starting-commit {text!r}: write APPLICATION=COMMIT, with the full ID that git rev-parse prints"
+            raise click.UsageError(msg)
+        if not any(application in applications for applications in teams.values()):
+            msg = f"--starting-commit {text!r}: no team has the application {application}: name one from --team"
+            raise click.UsageError(msg)
+        if commits.setdefault(application, commit) != commit:
+            msg = f"--starting-commit names two commits for {application}: keep one"
+            raise click.UsageError(msg)
+    return commits
 
 
 def _place(text: str | None) -> tuple[str | None, str | None]:

@@ -2,14 +2,16 @@
 
 import json
 import re
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta
 from itertools import count, product
 from typing import Any, Final
+from urllib.parse import urlsplit
 
 from lockflight.admission.writers import BreakGlass
 from lockflight.api.common import Tier
+from lockflight.api.evidence import PULL_REQUEST
 from lockflight.api.releasecalendar import MovedTrain, ReleaseCalendar
 from lockflight.cli.options import ROOT
 from lockflight.cli.stack_values import starter
@@ -97,6 +99,10 @@ class Company:
     subdivision: str | None = None
     group_prefix: str | None = None
     root: str = ROOT
+    reviewed_repositories: Sequence[str] = ()
+    """Where releases may come from, through reviewed pull requests. Without any, reviews are off."""
+    starting_commits: Mapping[str, str] = field(default_factory=dict)
+    """By application: the last commit that needs no review."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,6 +140,7 @@ def write_setup(company: Company, now: datetime) -> Setup:
             f"an open guard admits only one group: set guard.breakGlass.group to {group} in the values of the charts "
             "lockflight and lockflight-target"
         )
+    warnings += _review_warnings(company)
     rules = [_calendar(company, moves), *_baselines(company), *_standard_changes(company, now)]
     files = {
         "rules.yaml": "# The rules for all teams. The CAB approves each edit that affects UAT or production.\n"
@@ -143,6 +150,29 @@ def write_setup(company: Company, now: datetime) -> Setup:
         **{f"teams/{team}.yaml": _team(company, team) for team in company.teams},
     }
     return Setup(files, warnings)
+
+
+def _applications(company: Company) -> list[str]:
+    return list(dict.fromkeys(name for names in company.teams.values() for name in names))
+
+
+def _review_warnings(company: Company) -> Iterator[str]:
+    if not company.reviewed_repositories:
+        yield (
+            "pull requests are not checked, and the branch and tag of a release are what CI says: to have the Git "
+            "server confirm them, add --reviews REPOSITORY"
+        )
+        return
+    hosts = ", ".join(dict.fromkeys(urlsplit(address).netloc for address in company.reviewed_repositories))
+    yield (
+        f"releases wait until their reviews can be read: set connector.enabled, and name {hosts} in gitServers, in the "
+        "values of the chart lockflight (docs/git-servers.md)"
+    )
+    if missing := [name for name in _applications(company) if name not in company.starting_commits]:
+        yield (
+            f"the first release of {', '.join(missing)} will wait, because it is not known where its reviews begin: "
+            f"add --starting-commit {missing[0]}=COMMIT"
+        )
 
 
 def _move_out_of_freeze(calendar: ReleaseCalendar, name: str, planned: datetime, now: datetime) -> MovedTrain | None:
@@ -165,7 +195,7 @@ def _calendar(company: Company, moves: Sequence[MovedTrain]) -> str:
     extent = {"before": (critical - first).days, "after": (last - critical).days}
     freeze = ", ".join(f"{side}: {days}d" for side, days in extent.items() if days)
     place = {"country": company.country, "subdivision": company.subdivision}
-    days_off: dict[str, Any] = {**{field: value for field, value in place.items() if value}, "dates": []}
+    days_off: dict[str, Any] = {**{name: value for name, value in place.items() if value}, "dates": []}
     moved = "".join(f"\n  - {_flow(move.dump())}" for move in moves) or " []"
     return _commented(f"""\
 apiVersion: lockflight.dev/v1alpha1
@@ -227,7 +257,7 @@ spec:
 {head("system-test")}
 spec:
   tier: SystemTest
-  entry: {{branches: [develop, main], {fixes}, taggedOnly: true}}
+  {_entry(company, ["branches: [develop, main]", fixes, "taggedOnly: true"], waivable=["integration-tests"])}
   calendarRef: {{name: releases}}
   {test_data}
   # Anybody else who may change the whole cluster stops all releases. lockflight doctor names them.
@@ -258,7 +288,7 @@ spec:
   # Edit writes only while an incident manager has opened the guard, but it can always read Secrets.
   {_access(company, Tier.PRODUCTION)}
   # An emergency may owe the evidence, but not fail it.
-  entry: {{branches: [main], {fixes}, taggedOnly: true, evidence: [performance]}}
+  {_entry(company, ["branches: [main]", fixes, "taggedOnly: true", "evidence: [performance]"])}
   changeControl: ## nothing enters without a change of one of three types
     normal: ## the CAB approves each one
       approvals: {board}
@@ -276,6 +306,24 @@ spec:
     replacementApprovals: [{{role: cab, count: 1}}] ## lets a fix take its candidate's place after the cut-off
 """
     return [_commented(each) for each in (integration, system_test, uat, production)]
+
+
+def _entry(company: Company, fields: Sequence[str], waivable: Sequence[str] = ()) -> str:
+    """The field ``entry``, with reviews if the company wants them. ``waivable`` is the default of the tier."""
+    if not company.reviewed_repositories:
+        return f"entry: {{{', '.join(fields)}}}"
+    starts = [{"application": name, "commit": commit} for name, commit in company.starting_commits.items()]
+    lines = [
+        *fields,
+        "repositories:",
+        *(f"- {_flow(address)}" for address in company.reviewed_repositories),
+        f"waivable: {_flow([*waivable, PULL_REQUEST])} ## the CAB may waive a missing review",
+        "reviews: ## each commit needs an approved pull request",
+        "  count: 1",
+        f"  startingCommits:{'' if starts else ' []'} ## for each application, the last commit that needs none",
+        *(f"  - {_flow(start)}" for start in starts),
+    ]
+    return "entry:" + "".join(f"\n    {line}" for line in lines)
 
 
 def _access(company: Company, tier: Tier) -> str:
@@ -313,7 +361,7 @@ def team_subjects(company: Company, team: str, role: str) -> list[dict[str, str]
 
 
 def _standard_changes(company: Company, now: datetime) -> list[str]:
-    applications = list(dict.fromkeys(name for names in company.teams.values() for name in names))
+    applications = _applications(company)
     texts = []
     starts = enumerate(range(0, len(applications), _MAX_APPLICATIONS), 1)
     for (number, start), (name, title, values, impact) in product(starts, _PATTERNS):
@@ -368,6 +416,7 @@ def _team(company: Company, team: str) -> str:
         environment["spec"]["access"] = _access_of_team(environment["tier"], people)
         lines.append(_environment(environment))
     operator = "" if company.root == ROOT else f"operator: {{namespace: {_flow(company.root)}}}\n"
+    waivers = f"  waivers: {_flow({'cab': _subjects(company, 'cab')})}\n" if company.reviewed_repositories else ""
     return _commented(f"""\
 # One team: values for the chart lockflight-stack. For another team, copy this file and replace the names.
 stack: {_flow(team)}
@@ -381,7 +430,7 @@ environments: ## what they leave out comes from rules.yaml
   signers:
     qa: {_flow(people["qa"])}
     business: {_flow(people["business"])}
-""")
+{waivers}""")
 
 
 def _access_of_team(tier: Tier, people: Mapping[str, Sequence[Mapping[str, str]]]) -> list[dict[str, Any]]:
@@ -404,7 +453,7 @@ _PURPOSES: Final = {
 
 def _environment(environment: Mapping[str, Any]) -> str:
     name, tier, spec = environment["name"], environment["tier"], environment["spec"]
-    fields = "".join(f"    {field}: {_flow(value)}\n" for field, value in spec.items())
+    fields = "".join(f"    {key}: {_flow(value)}\n" for key, value in spec.items())
     return f"- name: {name} ## {_PURPOSES[tier]}\n  tier: {tier}\n  spec:\n{fields}"
 
 

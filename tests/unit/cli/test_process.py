@@ -23,6 +23,7 @@ from tests.unit.cli.fakes import DIGEST, Clock, FakeApi, data, environment, obj,
 ROOT = "lockflight-system"
 NO_HELM = ("--helm", "no-such-helm")
 BASICS = ("--team", "payments", "--time-zone", "Europe/Berlin", "--first-release", "2027-01-12")
+ADDRESS, COMMIT = "https://git.example/bank/payments", "1" * 40
 READER = {"metadata": {"name": "view"}}
 """Some RBAC object, which shows that RBAC can be read."""
 
@@ -113,6 +114,18 @@ def test_one_group_opens_the_guard_and_another_writes_behind_it(
     assert (f"set guard.breakGlass.group to {writes}" in result.output) == bool(options)
 
 
+def test_it_says_that_reviews_are_off_or_what_they_still_need(folder: Path) -> None:
+    assert "warning: pull requests are not checked" in init(*BASICS).stdout
+    result = init(*BASICS, "--team=cards", "--force", "--reviews", ADDRESS, "--starting-commit", f"cards={COMMIT}")
+    assert (result.exit_code, conflicts(result), "are not checked" in result.stdout) == (0, [], False), result.output
+    assert "name git.example in gitServers" in result.stdout
+    assert "the first release of payments will wait" in result.stdout
+    entries = {rule["metadata"]["name"]: rule["spec"].get("entry", {}) for rule in rules_of(folder)}
+    reviews = {"count": 1, "startingCommits": [{"application": "cards", "commit": COMMIT}]}
+    assert [name for name, entry in entries.items() if entry.get("reviews") == reviews] == ["system-test", "production"]
+    assert "cab" in parsed((folder / "teams/cards.yaml").read_text())[0]["people"]["waivers"]
+
+
 def test_it_writes_three_short_files_and_says_what_remains(folder: Path) -> None:
     result = init(*BASICS)
     assert result.exit_code == 0, result.output
@@ -193,6 +206,11 @@ def test_many_applications_share_several_standard_changes(folder: Path) -> None:
         (("--group", "break-glass=sre", "--group", "break-glass=dba"), "admits only one group"),
         (("--user", "break-glass=gus"), "only groups can have this role"),
         (("--group", "cab="), "write ROLE=NAME"),
+        (("--reviews", "https://jo:secret@git.example/bank/payments"), "without a login"),
+        (("--reviews", ADDRESS, "--starting-commit", "payments=9fceb02"), "the full ID"),
+        (("--reviews", ADDRESS, "--starting-commit", f"cards={COMMIT}"), "no team has the application cards"),
+        (("--starting-commit", f"payments={COMMIT}", "--starting-commit", f"payments={'2' * 40}"), "two commits"),
+        (("--starting-commit", f"payments={COMMIT}"), "also give --reviews"),
         (("--group", "cab=a\nb"), "invisible"),
         (("--group", "cab={team}-cab"), "same for all teams"),
         (("--group", "cab=system:authenticated"), "belong to Kubernetes"),
