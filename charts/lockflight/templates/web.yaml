@@ -122,7 +122,6 @@ spec:
         {{- if .calendarLinks.secretName }}
         {{- $secrets = append $secrets (dict "name" "calendar" "secret" .calendarLinks.secretName "key" "key") }}
         {{- end }}
-        {{- if or $secrets (include "lockflight.network.mounts" $ | trim) }}
         volumeMounts:
         - {name: tmp, mountPath: /tmp}
         {{- with include "lockflight.network.mounts" $ | trim }}{{ nindent 8 . }}{{ end }}
@@ -140,7 +139,6 @@ spec:
           secretName: {{ .secret }}
           items: [{key: {{ .key }}, path: {{ .key }}}]
       {{- end }}
-        {{- end }}
 ---
 apiVersion: v1
 kind: Service

@@ -11,7 +11,7 @@ from aiohttp import web
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.common import Tier
 from lockflight.insight.views.audit import Period, Scope
-from lockflight.operations.errors import InputError
+from lockflight.operations.errors import ForbiddenError, InputError
 from lockflight.operations.reports import check_period, quarter_period
 from lockflight.operations.trail import records
 from lockflight.policy.audit.chain import Finding
@@ -117,9 +117,11 @@ async def as_auditor(visit: Visit, work: Callable[[PageSession], _R]) -> _R:
     """Run what reads the audit trail in a thread. Raises PortError, also if the person may not read it."""
     try:
         return await PageSession(visit, None).run(work, visit.site.workers.trail)
-    except RefusedError as problem:
-        msg = f"{problem}. Auditors may: to become one, ask the platform team for the ClusterRole lockflight-auditor."
-        raise RefusedError(msg) from problem
+    except RefusedError as error:
+        if not isinstance(error.__cause__, ForbiddenError):
+            raise
+        msg = f"{error}. Auditors may: to become one, ask the platform team for the ClusterRole lockflight-auditor."
+        raise RefusedError(msg) from error
 
 
 async def read_period(

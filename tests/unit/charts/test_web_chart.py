@@ -32,14 +32,15 @@ def test_calendar_links_need_a_key_and_a_question_about_rights() -> None:
     environment = {row["name"]: row["value"] for row in pod["containers"][0]["env"]}
     assert environment["LOCKFLIGHT_WEB_CALENDAR_KEY_FILE"] == "/etc/lockflight/calendar/key"
     assert environment["LOCKFLIGHT_WEB_CALENDAR_REVOKED"] == '["0123456789ab"]'
-    scratch, *secrets = pod["volumes"]
-    assert scratch == {"name": "tmp", "emptyDir": {"sizeLimit": "2Gi"}}
+    _, *secrets = pod["volumes"]
     assert [volume["secret"]["secretName"] for volume in secrets] == ["calendar-key"]
 
 
 def test_the_pages_run_without_rights_on_the_node() -> None:
     pod = find(template("lockflight", WEB), "Deployment", "lockflight-web")["spec"]["template"]["spec"]
     (container,) = pod["containers"]
+    assert pod["volumes"] == [{"name": "tmp", "emptyDir": {"sizeLimit": "2Gi"}}], "the Audit page writes there"
+    assert container["volumeMounts"] == [{"name": "tmp", "mountPath": "/tmp"}]
     assert pod["securityContext"]["runAsNonRoot"] is True
     assert container["securityContext"] == {
         "allowPrivilegeEscalation": False,
