@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
-from datetime import timedelta
+from datetime import date, timedelta
 
 from lockflight.workflow.live.compare import compare_targets
 from tests.pasts.people import People, RefusedError
@@ -10,6 +10,7 @@ from tests.pasts.service import IMAGE, LOG_LEVEL, Deployed, Service, image_of
 from tests.workflow.reader import recommended_in
 
 _TUESDAY, _THURSDAY = 1, 3
+_EASTER_MONDAY = date(2027, 3, 29)
 
 
 @dataclass(frozen=True)
@@ -206,8 +207,10 @@ async def removal_before_the_train(people: People) -> Done:
 
 
 async def lead_time(service: Service) -> None:
-    """Three business days."""
-    await service.advance(days=3 if service.clock.now().weekday() <= _TUESDAY else 5, minutes=5)
+    """Three business days. One past ends on a holiday."""
+    today = service.clock.now().date()
+    days = 3 if today.weekday() <= _TUESDAY else 5
+    await service.advance(days=days + (today == _EASTER_MONDAY), minutes=5)
 
 
 async def has_succeeded(people: People, *, is_repair=False) -> None:

@@ -389,8 +389,11 @@ class Case:
                 yield Obstacle(3, "hotfix not included", f"it lacks {hotfix.name}")
 
     def _requirements(self) -> Iterator[Obstacle]:
-        """Requirements have the form ``=1.2``."""
-        if not self.is_production and not self.is_strict and self.routes:
+        """Requirements have the form ``=1.2``. Where an older version is tested, a broken one is only recorded."""
+        runs, release = self.target.last_known, self.release
+        is_older = runs is not None and runs.order > release.order
+        displaces_later_train = is_older and self.train_number(runs) > self.train_number(release)
+        if not self.is_production and not self.is_strict and (self.routes or displaces_later_train):
             return
         targets = self.facts.targets
         for each in self.release.spec.get("requires", ()):
