@@ -76,6 +76,15 @@ class UsedVersion(Schema):
     """If it was pruned: the file in the archive that has its Release."""
 
 
+class FailedContent(Schema):
+    """Where the failed evidence of a release digest is on record."""
+
+    subject: ObjectName
+    """The name of the subject of its records EvidenceFailed."""
+    sequence: int
+    """The number of the last one."""
+
+
 class PrunedVersion(Schema):
     """A Release that has left."""
 

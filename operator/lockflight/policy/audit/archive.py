@@ -371,7 +371,8 @@ def _rules(link: ArchiveLink | None, leaves: Iterable[AuditRecord]) -> tuple[Sea
     rules = {(r.kind, r.namespace, r.name): r for r in (link.rules if link else ())}
     for spec in (record.spec for record in leaves):
         key = (spec.subject.kind, spec.subject.namespace, spec.subject.name)
-        if spec.action is AuditAction.RESUMED:
+        # Each record Archived repeats the rules. Failed evidence grows with the builds, so ``ReleaseRecords`` has it.
+        if spec.action in (AuditAction.RESUMED, AuditAction.EVIDENCE_FAILED):
             rules.pop(key, None)
         elif spec.action in STATE_ACTIONS:
             rules[key] = SealedRule(*key, uid=spec.subject.uid, key=spec.key, sequence=spec.sequence)

@@ -117,6 +117,7 @@ class _Summary(Schema):
     promotions: tuple[Any, ...] = ()
     events: tuple[Any, ...] = ()
     versions: tuple[Any, ...] = ()
+    failures: tuple[Any, ...] = ()
 
 
 class LinkFacts(_Facts):

@@ -21,7 +21,14 @@ from lockflight.api.common import Schema, Tier
 from lockflight.api.environment import HelmRevision, RemovedTarget
 from lockflight.api.history import EventType, HistoryEvent
 from lockflight.api.promotion import Action, Phase
-from lockflight.api.release_record import UNKNOWN, UNKNOWN_DIGEST, AdverseEvent, RecordedPromotion, UsedVersion
+from lockflight.api.release_record import (
+    UNKNOWN,
+    UNKNOWN_DIGEST,
+    AdverseEvent,
+    FailedContent,
+    RecordedPromotion,
+    UsedVersion,
+)
 from lockflight.policy.audit.facts import (
     ActionFacts,
     EventFacts,
@@ -40,7 +47,7 @@ from lockflight.policy.audit.facts import (
 MAX_PROMOTIONS: Final = 32
 """How many are kept for each application and environment. Helm keeps ten revisions."""
 MAX_LINKED: Final = 300
-"""How many promotions, events, and versions a record Archived takes over, of each. It has to fit into etcd."""
+"""How many promotions, events, versions, and failures a record Archived takes, of each. It has to fit into etcd."""
 _MAX_LINKED_COMMENT: Final = 128
 _FAILED: Final = (Phase.FAILED, Phase.ROLLED_BACK)
 _ROUTINE: Final = (EventType.FAILED, EventType.BACKED_OUT, EventType.ROLLED_BACK)
@@ -107,6 +114,8 @@ class ReleaseRecords:
         """By environment, and then by application and namespace."""
         self._versions = defaultdict[tuple[str, str], dict[str, tuple[UsedVersion, int]]](dict)
         """By application and version, and then by digest, each with the number of its last record."""
+        self._failures: dict[str, tuple[FailedContent, int]] = {}
+        """By subject, each with the number of the last record that tells of it."""
         self.problems: dict[int, str] = {}
         """By number, the records that cannot be read, and why."""
         for spec in records:
@@ -130,6 +139,10 @@ class ReleaseRecords:
         """The content that has reached UAT under this version. Only before version 0.4.0 could there be several."""
         return tuple(used for used, _ in self._versions.get((application, version), {}).values())
 
+    def failed_content(self, subject: str) -> FailedContent | None:
+        """Where the failed evidence of the release digest with this subject is on record."""
+        return self._failures[subject][0] if subject in self._failures else None
+
     def add(self, spec: AuditRecordSpec) -> None:
         """Take in a record. One that cannot be read must not stop the chain."""
         match spec.action:
@@ -141,6 +154,8 @@ class ReleaseRecords:
                 self._add_result(spec)
             case AuditAction.ARCHIVED | AuditAction.IMPORTED:
                 self._add_linked(spec)
+            case AuditAction.EVIDENCE_FAILED:
+                self._add_failure(FailedContent(subject=spec.subject.name, sequence=spec.sequence), spec.sequence)
             case AuditAction.PRUNED:
                 self._add_pruned(spec)
             case AuditAction.RESTORED:
@@ -181,7 +196,8 @@ class ReleaseRecords:
         """The number of the last record up to which ``link`` leaves nothing out; None if that holds for all."""
         promotions = (each.sequence for each in self._all_promotions())
         versions = (recorded_in for _, recorded_in in self._all_versions())
-        numbers = (sorted(each) for each in (promotions, self._recorded_in.values(), versions))
+        failures = (recorded_in for _, recorded_in in self._failures.values())
+        numbers = (sorted(each) for each in (promotions, self._recorded_in.values(), versions, failures))
         return min((each[MAX_LINKED] - 1 for each in numbers if len(each) > MAX_LINKED), default=None)
 
     def link(self, up_to: int) -> dict[str, Any]:
@@ -201,6 +217,7 @@ class ReleaseRecords:
             "promotions": promotions,
             "events": [*map(_shortened, events)],
             "versions": versions,
+            "failures": [failed for failed, recorded_in in self._failures.values() if recorded_in <= up_to],
         }
         while linked := {name: entries for name, entries in linked.items() if entries}:
             yield {name: [each.dump() for each in entries[-MAX_LINKED:]] for name, entries in linked.items()}
@@ -213,6 +230,12 @@ class ReleaseRecords:
         by_digest = self._versions[used.application, used.version]
         known, _ = by_digest.get(used.digest, (used, 0))
         by_digest[used.digest] = used if used.file else known, sequence
+
+    def _add_failure(self, failed: FailedContent, sequence: int) -> None:
+        known = self.failed_content(failed.subject)
+        # It may have failed again while the link was worked out.
+        if known is None or known.sequence <= failed.sequence:
+            self._failures[failed.subject] = failed, sequence
 
     def _add_pruned(self, spec: AuditRecordSpec) -> None:
         facts = self._read(PrunedFacts, spec.facts, spec)
@@ -354,6 +377,11 @@ class ReleaseRecords:
         for index, entry in enumerate(facts.releases.versions):
             if not isinstance(used := self._read(UsedVersion, entry, spec, index), _Unreadable):
                 self._add_version(used, sequence)
+        for index, entry in enumerate(facts.releases.failures):
+            if isinstance(failed := self._read(FailedContent, entry, spec, index), _Unreadable):
+                self._add_event(failed.as_event(), sequence)
+            else:
+                self._add_failure(failed, sequence)
 
     def _promotion(self, uid: str) -> RecordedPromotion:
         return self._promotions[self._targets[uid]][uid]

@@ -29,7 +29,7 @@ from lockflight.api.common import API_VERSION, STACK_LABEL
 from lockflight.api.kinds import AnyObject, Living
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.policy.approvals.lasting import is_rejection, rejection_entry
+from lockflight.policy.approvals.lasting import RELEASE_DIGEST_KIND, is_rejection, rejection_entry
 from lockflight.policy.audit.archive import (
     ArchiveLink,
     LegalHold,
@@ -266,7 +266,9 @@ class AuditTrail:
 
     async def rule(self, kind: str, namespace: str, name: str) -> AuditRecord | None:
         """The last record of a rule object, from the archive if necessary. Raises PortError."""
-        sealed = (await self._chain(namespace)).rules.get((kind, namespace, name))
+        chain = await self._chain(namespace)
+        failed = chain.releases.failed_content(name) if kind == RELEASE_DIGEST_KIND else None
+        sealed = failed or chain.rules.get((kind, namespace, name))
         if sealed is None:
             return None
         record = await self._record(record_name(namespace, sealed.sequence))
