@@ -1,16 +1,23 @@
 """What gates read from other releases stays with those that they judge, and no longer."""
 
+import json
+
 import pytest
 
+from lockflight.api.auditrecord import AuditAction
+from lockflight.policy.environments.fates import Fates
 from lockflight.policy.retention import finished
 from lockflight.policy.retention.needs import Need
+from lockflight.policy.retention.plan import Periods
 from lockflight.ports.errors import RefusedError
 from lockflight.workflow.retention import protection
 from lockflight.workflow.runtime.keys import Key
-from tests.workflow.retention import prune
+from tests.workflow.retention import archive_records, as_folder, prune
+from tests.workflow.terminal import run_as
 from tests.workflow.test_release_retention import AFTER_INTEGRATION, deploy, deploy_many, names, reasons
 from tests.workflow.world import INTEGRATION, UAT, FakeWorld
 
+ONLY_FINISHED = Periods.in_days(builds=90, releases=90, finished=1)
 LONG_AGO = "2026-01-01T00:00:00Z"
 
 
@@ -52,6 +59,56 @@ async def test_a_rollback_that_was_tested_does_not_become_untested(fake: FakeWor
     assert "untested" not in str(second)
 
 
+async def test_a_rollback_to_a_release_does_not_stand_for_the_one_that_tested_it(fake: FakeWorld) -> None:
+    await with_production(fake)
+    await deploy_many(fake, minors=range(2))
+    await fake.promote("payments-1.0.0", "integration", name="rehearsal", action="Rollback")
+    await fake.advance(hours=1)
+    await fake.promote("payments-1.1.0", "integration", name="again")
+    await fake.advance(hours=1)
+    await deploy(fake, "1.2.0")
+    await fake.promote("payments-1.1.0", "integration", name="back", action="Rollback")
+    await fake.advance(hours=1)
+
+    latest = finished.latest_promotions(each for each in fake.cluster.everything() if each.kind == "Promotion")
+    assert {each.metadata.name for each in latest} == {"rehearsal", "back"}
+
+
+async def test_a_back_out_stays_as_long_as_its_release(fake: FakeWorld) -> None:
+    await fake.environment("integration", INTEGRATION)
+    await deploy(fake, "1.0.0")
+    await deploy(fake, "1.1.0", values={"app": {"unschedulable": True}})
+    assert await fake.phase("payments-1.1.0-integration") == "RolledBack"
+    await deploy_many(fake, minors=range(2, 4))
+    await fake.advance(days=2)
+    await prune(fake, ONLY_FINISHED)
+
+    assert names(fake, "Promotion") == {"1.1.0-integration", "1.3.0-integration"}
+    marked = {name for name in names(fake) if (await fake.status("Release", f"payments-{name}")).get("pruned")}
+    assert marked == {"1.0.0", "1.2.0"}
+
+
+async def test_a_release_that_stays_keeps_its_fate(fake: FakeWorld) -> None:
+    await fake.environment("integration", INTEGRATION)
+    for major in (1, 2, 3):
+        for minor in range(5 if major == 1 else 2):
+            await deploy(fake, f"{major}.{minor}.0")
+        back = "payments-1.2.0" if major == 1 else f"payments-{major}.0.0"
+        await fake.promote(back, "integration", name=f"back-{major}", action="Rollback")
+        await fake.advance(hours=1)
+    for name in ("payments-1.0.0", "payments-1.3.0"):
+        raw = await fake.raw("Release", name)
+        await fake.write(raw | {"metadata": raw["metadata"] | {"labels": {"kustomize.toolkit.fluxcd.io/name": "git"}}})
+    await fake.advance(days=15)
+    await prune(fake)
+
+    fates = Fates(fake.cluster.everything())
+    replaced, undone = (fates.of_release("payments", f"payments-1.{minor}.0", "integration") for minor in (0, 3))
+    assert names(fake).isdisjoint({"1.1.0", "1.4.0"})
+    assert replaced.describe().startswith("Replaced on 2026-12-01")
+    assert (undone.state, undone.ended_by.metadata.name) == ("RolledBack", "back-1")
+
+
 async def test_drafts_that_were_overtaken_do_not_keep_every_build(fake: FakeWorld) -> None:
     await with_production(fake, draft=True)
     await deploy_many(fake, minors=range(3))
@@ -79,6 +136,85 @@ async def test_work_items_are_shown_again_after_a_rollback(fake: FakeWorld) -> N
     assert (staying.get("1.1.0"), staying.get("1.3.0")) == (Need.UNRELEASED, Need.UNRELEASED)
     await fake.advance(days=2)
     assert "1.1.0" not in await reasons(fake)
+
+
+@pytest.mark.parametrize("is_change_gone", [False, True])
+async def test_work_items_outlast_their_builds_or_are_said_to_be_missing(fake: FakeWorld, is_change_gone: bool) -> None:
+    await with_production(fake)
+    await deploy(fake, "1.0.0")
+    await ship(fake, "1.0.0")
+    for minor in range(1, 4):
+        await deploy(fake, f"1.{minor}.0", scope=[{"id": f"PAY-{minor}", "title": "Limits"}])
+    await ship(fake, "1.3.0", "HelmRollback")
+    await fake.advance(days=15)
+    await prune(fake)
+    assert "1.1.0" not in names(fake)
+    await fake.change("back", "payments-1.0.0", "Manual")
+    await fake.settle()
+    await fake.approve("back")
+    await fake.promote(
+        "payments-1.0.0", "production", name="back", action="Rollback", changeRequestRef={"name": "back"}
+    )
+    await fake.advance(hours=1)
+    if is_change_gone:
+        await fake.delete("ChangeRequest", "1.3.0")
+
+    await fake.change("next", await deploy(fake, "1.4.0"), "HelmRollback")
+    await fake.settle()
+    (covers,) = (await fake.status("ChangeRequest", "next"))["covers"]
+    report = await run_as(fake, "petra", ["report", "change", "next", "--format", "md"], "payments")
+    assert [each["id"] for each in covers["workItems"]] == ["PAY-3", "PAY-2", *(() if is_change_gone else ["PAY-1"])]
+    assert ("a rollback took back are only in the archive" in report.stdout) is is_change_gone
+
+
+async def test_a_release_that_is_brought_back_takes_no_train_until_it_is_promoted(fake: FakeWorld, tmp_path) -> None:
+    await fake.create("ReleaseCalendar", "trains", {"timeZone": "UTC", "sprint": {"start": "2026-11-02"}})
+    await fake.environment("integration", INTEGRATION)
+    await fake.environment("production", AFTER_INTEGRATION | {"calendarRef": {"name": "trains"}})
+    await deploy_many(fake, minors=range(4))
+    assert (await fake.status("Release", "payments-1.0.0"))["trains"]
+    await fake.advance(days=15)
+    await prune(fake)
+    assert "1.0.0" not in names(fake)
+
+    restore = ["release", "restore", "payments-1.0.0", "--archive", str(as_folder(fake, tmp_path))]
+    assert (await run_as(fake, "petra", restore, "payments")).exit_code == 0
+    await fake.promote("payments-1.0.0", "integration", name="back", action="Rollback")
+    await fake.advance(hours=1)
+    assert await fake.running("integration") == {"app": "1.0.0"}
+    assert not (await fake.status("Release", "payments-1.0.0")).get("trains")
+
+    await fake.promote("payments-1.0.0", "integration", name="again")
+    await fake.settle()
+    assert (await fake.status("Release", "payments-1.0.0"))["trains"]
+
+
+async def test_failed_evidence_lasts_without_being_repeated_in_each_link(fake: FakeWorld) -> None:
+    async def links_after(days: int, version: str) -> list[str]:
+        await fake.advance(days=days)
+        await deploy(fake, version)
+        await archive_records(fake)
+        return [json.dumps(each.spec.facts) for each in fake.records(AuditAction.ARCHIVED)]
+
+    await fake.environment("integration", INTEGRATION)
+    await fake.attest(await deploy(fake, "1.0.0"), "unit-tests", "Failed")
+    await fake.settle()
+    (failed,) = fake.records(AuditAction.EVIDENCE_FAILED)
+    await fake.advance(days=1)
+    await deploy(fake, "1.1.0")
+    await fake.delete("Release", "payments-1.0.0")
+    await links_after(50, "1.2.0")
+    for days, version in ((41, "1.3.0"), (50, "1.4.0"), (41, "1.5.0")):
+        links = await links_after(days, version)
+        assert sum(f'": "{failed.spec.subject.name}"' in each for each in links) == 1
+
+    assert len(links) > 1
+    await fake.restart()
+    await fake.release("1.0.0")
+    await fake.settle()
+    assert [each["type"] for each in (await fake.status("Release", "payments-1.0.0"))["earlierFailures"]] == [
+        "unit-tests"
+    ]
 
 
 async def test_what_speaks_against_a_release_stays(fake: FakeWorld) -> None:

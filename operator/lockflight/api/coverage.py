@@ -64,6 +64,9 @@ class Coverage(Schema):
         (), description="Work items of the releases, those of the highest version first."
     )
     more_work_items: int = Field(0, description="Number of work items not listed.")
+    lacks_work_items: bool | None = Field(
+        None, description="true: after a rollback, it brings builds whose work items are only in the archive."
+    )
     comparisons: Annotated[tuple[Comparison, ...], Field(max_length=32)] = Field(
         (), description="The comparison in Git with each running release that names its commit."
     )

@@ -761,6 +761,7 @@ class ReleaseStatus(Schema):
     needed_because: Annotated[str, Field(max_length=256)] | None = Field(
         None, description="Why the release cannot be deleted although it is not in use."
     )
+    pruned: bool | None = Field(None, description="true: some of its promotions or changes are only in the archive.")
     bulk_changes: Annotated[tuple[BulkChangeUse, ...], Field(max_length=MAX_BULK_CHANGES)] | None = Field(
         None, description="The bulk changes that include the release, and have not ended."
     )

@@ -113,8 +113,11 @@ class Sources:
         is_doubtful = self._archive is None and not has_all_records
         if is_doubtful and any(each.status.pruned for each in list_all(self._app, Environment, self._stack)):
             return NotFoundError(describe_absence(word, self._stack, name))
-        # This names the similar ones.
-        get(self._app, model, name)
+        try:
+            get(self._app, model, name)
+        except NotFoundError as error:
+            # It names the similar ones. Its advice is for those who do not know what the archive has.
+            return NotFoundError(error.problem)
         return CliError(f"{word} {name} has just been created: try again")
 
     def _of_application(self, application: str) -> Material:

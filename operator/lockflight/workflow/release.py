@@ -11,7 +11,7 @@ from lockflight.api.auditrecord import AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import API_VERSION, Reason, Tier, condition, find, merge
 from lockflight.api.environment import Environment
-from lockflight.api.promotion import Promotion
+from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import (
     MAX_BULK_CHANGES,
     MAX_REFUSALS,
@@ -247,12 +247,16 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     # Removing a copy takes its Release.
     copies = (row.release for e in environments.values() for row in e.status.left_behind or ())
     in_use = running or any(is_open(p) for p in promotions) or release.metadata.name in copies
-    routed, route_ends_at = await with_route(deps, release, promotions, effective_environments)
-    trains, leaves_at = await assign_trains(deps, routed, promotions, effective_environments)
+    if _is_only_for_rollbacks(status, promotions):
+        route, trains, route_ends_at, leaves_at = status.route, status.trains, None, None
+    else:
+        routed, route_ends_at = await with_route(deps, release, promotions, effective_environments)
+        trains, leaves_at = await assign_trains(deps, routed, promotions, effective_environments)
+        route = routed.status.route
     status = status.with_fields(
         environments=rows,
         passed=passed or None,
-        route=routed.status.route,
+        route=route,
         trains=trains,
         train=", ".join(dict.fromkeys(row.name for row in trains)) or None,
         in_use=in_use,
@@ -277,6 +281,11 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     # Last, because they may need the archive, for which nothing else waits.
     await seal_release(deps, written, effective_environments.values())
     return min((t for t in times if t is not None), default=None)
+
+
+def _is_only_for_rollbacks(status: ReleaseStatus, promotions: Iterable[Promotion]) -> bool:
+    """Whether the release was brought back, and has not been promoted since. It then gets no train and no route."""
+    return bool(status.earlier_passages) and not any(each.spec.action is Action.DEPLOY for each in promotions)
 
 
 async def seal_release(deps: Deps, release: Release, environments: Iterable[EffectiveEnvironment] = ()) -> None:
@@ -306,7 +315,9 @@ async def _with_record(deps: Deps, release: Release) -> ReleaseStatus:
     records = [await _last_record_of_digest(deps, release, name) for name in names_of(deps, release)]
     failures = {each.id: each for record in reversed(records) for each in recorded_failures(record)}
     status = with_earlier_failures(release, failures.values()).status
-    return status.with_fields(earlier_passages=(await earlier_passages(deps, release))[:_MAX_ENVIRONMENTS] or None)
+    earlier = (await earlier_passages(deps, release))[:_MAX_ENVIRONMENTS]
+    # While its charts or the archive could not be read, it was taken for a new one.
+    return status.with_fields(earlier_passages=earlier, route=None, trains=()) if earlier else status
 
 
 async def _record_failures(deps: Deps, release: Release) -> None:

@@ -11,6 +11,7 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import DeclaredRisk, Observed
 from lockflight.api.common import RiskLevel, Tier
 from lockflight.api.promotion import Action, Outcome, Phase
+from lockflight.api.release import EarlierPassage
 from lockflight.api.replacing import ImmutableChange
 from lockflight.policy.changes.risk import (
     Facts,
@@ -160,6 +161,11 @@ def test_a_rollback_in_a_lower_environment_counts_as_a_rehearsal() -> None:
     here = ran("e", Phase.ROLLED_BACK)
     assert by_people.spec.action is Action.ROLLBACK
     assert rollback_rehearsals(made, [by_itself, by_people], TIERS, Tier.PRODUCTION) == ("system-test", "uat")
+    proofs = tuple(
+        EarlierPassage(**each.model_dump(include=set(EarlierPassage.model_fields))) for each in made.status.environments
+    )
+    brought_back = made.with_fields(status=made.status.with_fields(environments=(), earlier_passages=proofs))
+    assert rollback_rehearsals(brought_back, [by_people], TIERS, Tier.PRODUCTION) == ("uat",)
     assert rollback_rehearsals(made, [too_early, of_another, here], TIERS, Tier.PRODUCTION) == ()
 
 

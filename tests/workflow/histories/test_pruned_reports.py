@@ -15,6 +15,7 @@ from lockflight.api.auditrecord import SUBJECT_LABEL
 from lockflight.operations.errors import ForbiddenError
 from lockflight.policy.retention import finished
 from lockflight.policy.retention.archived import RELEASES_FOLDER
+from lockflight.policy.retention.plan import Periods
 from tests.fakes.labels import is_selected
 from tests.unit.cli.fakes import Clock, FakeApi, run
 from tests.workflow.retention import archive_records, as_folder, prune, with_archive
@@ -137,9 +138,10 @@ def states(tmp_path_factory: pytest.TempPathFactory) -> dict[str, State]:
         return asyncio.run(_history(tmp_path_factory.mktemp("archives")))
 
 
-def test_the_history_loses_four_releases_with_their_changes(states: dict[str, State]) -> None:
+def test_the_history_loses_three_releases_with_their_changes(states: dict[str, State]) -> None:
     left = {name for kind, _, name in states["pruned"].server().objects if kind in ("Release", "ChangeRequest")}
-    assert left == {"payments-1.4.0", "payments-1.5.0", "payments-1.6.0", "chg-4", "chg-5"}
+    of_last_rollback = {"payments-1.1.0", "inc-1"}
+    assert left == {"payments-1.4.0", "payments-1.5.0", "payments-1.6.0", "chg-4", "chg-5", *of_last_rollback}
     assert "Rolled back by" in states["whole"].document("report release payments-1.2.0")
 
 
@@ -165,6 +167,21 @@ def test_without_it_a_report_is_the_same_or_names_the_command(
             continue
         assert re.sub(r"## Not included\n\n.*\n\n", "", without) != whole
         assert state.document(advice[1], archive=True, is_auditor=is_auditor) == whole
+
+
+async def test_everybody_is_told_of_a_pruned_promotion_that_left_no_passage(fake: FakeWorld, tmp_path, monkeypatch):
+    monkeypatch.setattr(finished, "KEPT_PROMOTIONS", 1)
+    await fake.environment("integration", INTEGRATION)
+    for version in ("1.1.0", "1.0.0"):
+        promotion = await fake.promote(await fake.release(version), "integration")
+        await fake.advance(hours=1)
+    assert await fake.phase(promotion) == "Rejected"
+    await fake.advance(days=2)
+    await prune(fake, Periods.in_days(builds=90, releases=90, finished=1))
+
+    state = State.of(fake, tmp_path / "pruned")
+    assert "--archive ARCHIVE" in state.document("report release payments-1.0.0", is_auditor=False)
+    assert "--archive ARCHIVE" not in state.document("report release payments-1.1.0", is_auditor=False)
 
 
 def test_a_release_that_never_existed_is_not_found(states: dict[str, State]) -> None:

@@ -1,6 +1,6 @@
 """What a document lacks if it was made without the archive.
 
-Auditors can tell that from the records. Everybody else has ``status.pruned`` of the environments.
+Auditors can tell that from the records. Everybody else has ``status.pruned`` of environments and releases.
 """
 
 import shlex
@@ -26,6 +26,7 @@ def gaps_of_release(m: Material, release: Release) -> list[str]:
     own = (names_in(entry) for entry in entries_in(m.records or (), m.stack) if is_of_release(entry, release))
     lacks_objects = (
         bool(set().union(*own) - names_of(_objects(m)))
+        or (m.records is None and bool(release.status.pruned))
         or _lacks_deployments(m, [release])
         or any(_was_pruned(m, each.name, each.deployed_at) for each in release.status.earlier_passages or ())
     )
@@ -41,11 +42,16 @@ def gaps_of_change(m: Material, change: ChangeRequest, own_records: Sequence[Aud
     """For a change record."""
     known = {each.metadata.uid for each in _objects(m)}
     uses = (use for use in change.status.used_by if use.promotion_uid not in known)
-    releases = (each for each in m.releases if each.metadata.name == change.spec.release and change.status.used_by)
+    releases = [each for each in m.releases if each.metadata.name == change.spec.release]
+    # One that was rejected has not used the change, and has left no passage.
+    may_lack_promotions = any(each.status.pruned for each in releases) and any(
+        _was_pruned(m, name, change.metadata.creation_timestamp) for name in change.spec.environments
+    )
     lacks_objects = (
         _lacks_subjects(m, own_records)
         or any(_was_pruned(m, use.environment, use.at) for use in uses)
-        or _lacks_deployments(m, releases, change.spec.environments)
+        or (m.records is None and may_lack_promotions)
+        or _lacks_deployments(m, releases if change.status.used_by else (), change.spec.environments)
     )
     command = f"lockflight -n {m.stack} report change {change.metadata.name}"
     return _gaps(m, command, change.metadata.creation_timestamp, lacks_objects=lacks_objects)

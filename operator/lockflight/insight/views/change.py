@@ -263,7 +263,7 @@ def coverage_facts(covers: Iterable[Coverage]) -> Iterator[Fact]:
         yield Fact(f"releases for {each.environment}", describe_versions(each))
         if each.authors:
             yield Fact(f"authors for {each.environment}", describe_authors(each))
-        if each.work_items:
+        if each.work_items or each.lacks_work_items:
             count = len(each.work_items) + each.more_work_items
             yield Fact(f"work items for {each.environment}", str(count), tuple(describe_work_items(each)))
         for comparison in each.comparisons:

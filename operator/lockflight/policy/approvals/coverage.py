@@ -35,7 +35,17 @@ from lockflight.policy.terms.status_text import describe_versions as describe_ve
 from lockflight.policy.terms.versions import is_version, version_order
 
 _MAX_RUNNING: Final = 32
+_ONLY_IN_ARCHIVE: Final = "those of pruned builds that a rollback took back are only in the archive"
 _Order = tuple[Any, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class UndoneDeployments:
+    """The deployments that a rollback has taken back."""
+
+    versions: Collection[str]
+    covers: Sequence[Coverage]
+    """What they had brought, as far as their changes and promotions are still in the cluster."""
 
 
 def running_versions(*targets: Iterable[Revision]) -> tuple[str, ...]:
@@ -60,17 +70,20 @@ def coverage(  # noqa: PLR0913
     *,
     absence: Departure | None = None,
     lacked: Collection[str] = (),
+    undone: UndoneDeployments | None = None,
 ) -> Coverage:
     """What ``release`` brings where the versions ``running`` run. ``releases`` are those of its application.
 
     What ``previous`` says about releases that were deleted since is kept. At most ``limit`` versions and work items are
     listed, but all authors. Of the versions in ``lacked``, only the authors are: in doubt, they are barred.
+    ``undone`` tells of builds that were pruned while they were in production.
     """
+    earlier = (*filter(None, [previous]), *(undone.covers if undone else ()))
     everything = {**releases, release.metadata.name: release}
     new, old = _lineage(release, everything), [_lineage_of_version(version, everything) for version in running]
     names_by_version = _names_by_version(everything.values(), previous.authors if previous else ())
     names_by_version[release.spec.version].update(release.status.source.authors if release.status.source else ())
-    known = {*names_by_version, *(previous.versions if previous else ())}
+    known = {*names_by_version, *(version for each in earlier for version in each.versions)}
     brought = {version for version in known if _is_brought(version, new, old)}
     if _is_brought(release.spec.version, new, old):
         # A hotfix can be merged later than a higher version was built.
@@ -80,7 +93,7 @@ def coverage(  # noqa: PLR0913
     highest = {name: version for version in reversed(versions) for name in names_by_version.get(version, ())}
     authors = tuple(Contribution(name=name, versions=(version,)) for name, version in sorted(highest.items()))
     versions = [version for version in versions if version not in lacked]
-    items = _work_items(versions, everything.values(), previous)
+    items = _work_items(versions, everything.values(), earlier)
     return Coverage(
         environment=environment,
         since=tuple(running[:_MAX_RUNNING]),
@@ -90,6 +103,7 @@ def coverage(  # noqa: PLR0913
         authors=authors[:MAX_AUTHORS],
         work_items=items[:limit],
         more_work_items=len(items[limit:]),
+        lacks_work_items=_lacks_work_items(running, versions, previous, undone) or None,
         comparisons=tuple(dict.fromkeys(_comparisons(release, everything.values(), running)))[:_MAX_RUNNING],
     )
 
@@ -301,8 +315,25 @@ def _names_by_version(releases: Iterable[Release], recorded: Iterable[Contributi
     return dict(names)
 
 
+def _lacks_work_items(
+    running: Sequence[str], brought: Collection[str], previous: Coverage | None, undone: UndoneDeployments | None
+) -> bool:
+    """Whether what is known of the undone deployments does not reach back to what runs."""
+    if undone is None:
+        return previous is not None and bool(previous.lacks_work_items)
+    again = [_order(each) for each in undone.versions if each in brought]
+    if not again or not running:
+        return False
+    reached = _order(running[0])
+    whole = (each for each in undone.covers if each.versions and not (each.more_work_items or each.lacks_work_items))
+    for each in sorted(whole, key=lambda each: _order(each.versions[0])):
+        if not each.since or _order(each.since[0]) <= reached:
+            reached = max(reached, _order(each.versions[0]))
+    return reached < max(again)
+
+
 def _work_items(
-    versions: Sequence[str], releases: Collection[Release], previous: Coverage | None
+    versions: Sequence[str], releases: Collection[Release], earlier: Iterable[Coverage]
 ) -> tuple[WorkItem, ...]:
     """Each work item of ``versions`` once, with the first version that has it."""
     by_version: dict[str, list[WorkItem]] = {version: [] for version in versions}
@@ -310,7 +341,7 @@ def _work_items(
         version = release.spec.version
         if version in by_version:
             by_version[version] += (WorkItem(id=i.id, title=i.title, version=version) for i in release.spec.scope)
-    for item in previous.work_items if previous else ():
+    for item in (item for each in earlier for item in each.work_items):
         if item.version in by_version:
             by_version[item.version].append(item)
     first: dict[str, WorkItem] = {}
@@ -359,7 +390,8 @@ def describe_work_items(covers: Coverage, limit: int = MAX_LISTED) -> list[str]:
     """Up to ``limit`` work items with their version, and how many more there are."""
     more = len(covers.work_items[limit:]) + covers.more_work_items
     items = [f"{item.id} {item.title} ({item.version})" for item in covers.work_items[:limit]]
-    return [*items, f"and {more} more"] if more else items
+    items += [f"and {more} more"] if more else []
+    return [*items, _ONLY_IN_ARCHIVE] if covers.lacks_work_items else items
 
 
 def describe_comparison(comparison: Comparison) -> str:

@@ -23,7 +23,8 @@ from lockflight.policy.changes.rest import is_moving, is_settled
 from lockflight.policy.environments.queue import MAX_MEASURED
 from lockflight.policy.terms.companions import has_ended
 from lockflight.policy.terms.internal_errors import internal_error_of
-from lockflight.policy.terms.past_labels import Past, named_releases, needed_releases
+from lockflight.policy.terms.open_changes import named_releases
+from lockflight.policy.terms.past_labels import Past, needed_releases
 from lockflight.policy.terms.progress import execution_order, is_in_all_clusters
 from lockflight.policy.terms.services import names_in_stack
 from lockflight.policy.terms.versions import version_order

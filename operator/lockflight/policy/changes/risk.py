@@ -11,7 +11,7 @@ from lockflight.api.change_records import Activity
 from lockflight.api.changerequest import ChangePhase, ChangePlan, ChangeRequest, ChangeRequestStatus, DeclaredRisk
 from lockflight.api.common import Meta, RiskLevel, Tier, format_duration, parse_duration
 from lockflight.api.promotion import Action, Phase, Promotion
-from lockflight.api.release import Release, ReleaseSpec
+from lockflight.api.release import EarlierPassage, Passage, Release, ReleaseSpec
 from lockflight.api.release_record import RecordedPromotion
 from lockflight.api.removals import Removal
 from lockflight.api.replacing import ImmutableChange
@@ -183,7 +183,11 @@ def rollback_rehearsals(
     release: Release, promotions: Iterable[Promotion], tiers: Mapping[str, Tier], tier: Tier
 ) -> tuple[str, ...]:
     """Return the environments of lower tiers in which this release was rolled back, automatically or by people."""
-    arrived = {row.name: row.deployed_at for row in release.status.environments if row.digest == release.status.digest}
+    passages: tuple[EarlierPassage | Passage, ...] = (
+        *(release.status.earlier_passages or ()),
+        *release.status.environments,
+    )
+    arrived = {row.name: row.deployed_at for row in passages if row.digest == release.status.digest}
     rehearsed = set()
     for promotion in promotions:
         name = promotion.spec.environment_ref.name

@@ -4,7 +4,7 @@ A promotion's phase stays Succeeded whatever happens later. So pages, commands, 
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, tzinfo
@@ -17,7 +17,7 @@ from lockflight.api.common import ChangeType, Tier
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Phase, Promotion, WaveStatus
 from lockflight.api.release import Passage, Release, ReleaseType
-from lockflight.policy.terms.progress import PARTLY_REMOVED, has_left_changes, promoted_application
+from lockflight.policy.terms.progress import PARTLY_REMOVED, execution_start, has_left_changes, promoted_application
 from lockflight.policy.terms.versions import version_order
 
 _EVERYWHERE: Final = ""
@@ -61,7 +61,7 @@ class Fate:
     ended_by: Promotion | None = field(default=None, repr=False)
     """The promotion that rolled it back, removed it, or replaced it."""
     successor: str | None = None
-    """The version that came after it."""
+    """The version that came after it. None if the promotion that has replaced it is gone."""
     by: str | None = None
     """Who asked for the rollback or the removal."""
     is_automatic: bool = False
@@ -112,7 +112,8 @@ class Fate:
 
     def _event(self) -> str:
         if self.state is State.REPLACED:
-            return "Deployed again" if self.successor == self.version else f"Replaced by {self.successor}"
+            by = f" by {self.successor}" if self.successor else ""
+            return "Deployed again" if self.successor == self.version else f"Replaced{by}"
         if self.state is State.BACKED_OUT:
             was_aborted = self.ended_by is not None and self.ended_by.status.phase is Phase.ABORTED
             return "Rolled back after an abort" if was_aborted else "Rolled back after a failure"
@@ -295,11 +296,24 @@ class Fates:
         )
         tier = environment.spec.tier if environment is not None else None
         replay = _Replay(stack, self._releases, self._orphans.get((stack, name, application), {}), tier)
+        replaced_at = self._replaced_by_deleted(stack, name, promotions)
         for step in sorted((step for each in promotions for step in _steps(each)), key=lambda step: step.order):
-            replay.apply(step)
+            replay.apply(step, replaced_at)
         if environment is not None:
             replay.compare_with(environment, application)
         return tuple(self._fate(stay, stack, name, environment) for stay in replay.stays)
+
+    def _replaced_by_deleted(self, stack: str, name: str, promotions: Sequence[Promotion]) -> dict[str, datetime]:
+        """By release: when its passage says that it was replaced, if none of the promotions began then."""
+        explained = {execution_start(each) for each in promotions}
+        explained.update(filter(None, (each.restored.untracked_since for each in promotions if each.restored)))
+        releases = filter(None, (self._releases.get((stack, each.spec.release_ref.name)) for each in promotions))
+        return {
+            release.metadata.name: passage.replaced_at
+            for release in releases
+            for passage in release.status.environments
+            if passage.name == name and passage.replaced_at is not None and passage.replaced_at not in explained
+        }
 
     def _fate(self, stay: "_Stay", stack: str, name: str, environment: Environment | None) -> Fate:
         order = list(State)
@@ -470,9 +484,14 @@ class _Replay:
         self._by_promotion: dict[str, _Stay] = {}
         self._running: list[tuple[_Stay, str]] = []
 
-    def apply(self, step: _Step) -> None:
+    def apply(self, step: _Step, replaced_at: Mapping[str, datetime]) -> None:
+        """``replaced_at`` says, by release, when a promotion that is gone has replaced it."""
         promotion, release = step.promotion, step.promotion.spec.release_ref.name
         self._add_orphan_before(step)
+        for stay, cluster in self._in(step.cluster):
+            at = replaced_at.get(stay.release)
+            if at is not None and stay.places[cluster].at <= at < step.order[0]:
+                self._end([(stay, cluster)], _Place(State.REPLACED, at))
         if promotion.spec.action is Action.REMOVE:
             if step.done_at is not None:
                 removed = State.HANDED_OVER if promotion.spec.hands_over else State.REMOVED

@@ -8,11 +8,12 @@ from typing import Final
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Meta
-from lockflight.api.promotion import Action, Promotion
+from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.automatic import is_active_or_succeeded
-from lockflight.policy.retention.needs import is_open
+from lockflight.policy.environments.fates import Fate, Fates
 from lockflight.policy.snapshot import DEPLOYED_PHASES
+from lockflight.policy.terms.open_changes import is_open_or_owes
 from lockflight.policy.terms.progress import execution_order, execution_start
 from lockflight.policy.terms.versions import version_order
 
@@ -60,18 +61,26 @@ class FinishedObjects:
         changes = {c.metadata.name: c for c in self.changes}
         used_promotions = {use.promotion_uid for c in self.changes if _change_is_needed(c) for use in c.status.used_by}
         for promotions in targets.values():
-            latest = {p.metadata.uid for p in latest_promotions(promotions)}
+            kept = {p.metadata.uid for p in (*latest_promotions(promotions), *self._setbacks(promotions))}
             for p in promotions:
                 change = changes.get(p.status.change or "")
                 if (
                     _is_older(p, before)
-                    and p.metadata.uid not in latest
+                    and p.metadata.uid not in kept
                     and p.metadata.uid not in used_promotions
                     and not (change is not None and _change_is_needed(change))
                     and not removal_is_needed(p, promotions)
                     and self._is_replaced(p.spec.release_ref.name, p.spec.environment_ref.name, highest)
                 ):
                     yield p
+
+    def _setbacks(self, into_target: Sequence[Promotion]) -> Iterator[Promotion]:
+        """Those that show that a release which still exists was rolled back. Its fate and its risk rest on them."""
+        for fate in rolled_back(into_target, self.releases):
+            yield from filter(None, (fate.promotion, fate.ended_by))
+        backed_out = sorted((p for p in into_target if p.status.phase is Phase.ROLLED_BACK), key=execution_order)
+        last = {p.spec.release_ref.name: p for p in backed_out}
+        yield from (p for name, p in last.items() if name in self.releases)
 
     def _targets(self) -> Mapping[_Target, list[Promotion]]:
         targets = defaultdict(list)
@@ -102,12 +111,26 @@ class FinishedObjects:
 
 
 def latest_promotions(into_target: Iterable[Promotion], at_least: int = 0) -> list[Promotion]:
-    """Those that stay whatever their age. For the risk of a change, the last rollback has tested all before it."""
+    """Those that stay whatever their age.
+
+    For the risk of a change, a rollback has tested all releases before it, except the one to which it returns. So the
+    last one stays, and the last one to another release.
+    """
     started = sorted((each for each in into_target if each.status.execution is not None), key=execution_start)
     rollbacks = [
         each for each in started if each.spec.action is Action.ROLLBACK and each.status.phase in DEPLOYED_PHASES
     ]
-    return [*rollbacks[-1:], *started[-max(KEPT_PROMOTIONS, at_least) :]]
+    to_others = [each for each in rollbacks if each.spec.release_ref.name != rollbacks[-1].spec.release_ref.name]
+    return [*to_others[-1:], *rollbacks[-1:], *started[-max(KEPT_PROMOTIONS, at_least) :]]
+
+
+def rolled_back(into_target: Sequence[Promotion], releases: Mapping[str, Release]) -> list[Fate]:
+    """The deployments of ``releases`` that a rollback among these promotions has undone."""
+    rollbacks = [each for each in into_target if each.rolls_back]
+    if not rollbacks:
+        return []
+    fates = Fates((*into_target, *filter(None, (releases.get(each.spec.release_ref.name) for each in into_target))))
+    return [fate for each in rollbacks for fate in fates.undone_by(each) if fate.release in releases]
 
 
 def removal_is_needed(p: Promotion, in_environment: Iterable[Promotion]) -> bool:
@@ -134,7 +157,7 @@ def is_managed(meta: Meta) -> bool:
 
 def _change_is_needed(change: ChangeRequest) -> bool:
     """Whether the change is still needed: it is open, has debts, or counts as a use of a StandardChange."""
-    return is_open(change) or has_lapsed_debts(change) or change.spec.standard_change_ref is not None
+    return is_open_or_owes(change) or has_lapsed_debts(change) or change.spec.standard_change_ref is not None
 
 
 def has_lapsed_debts(change: ChangeRequest) -> bool:

@@ -17,7 +17,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.base_release import all_passages
-from lockflight.policy.terms.debts import open_debts
+from lockflight.policy.terms.open_changes import is_open_or_owes
 from lockflight.policy.terms.versions import version_order
 
 _NONE: Final = (datetime.min.replace(tzinfo=UTC), "")
@@ -129,21 +129,10 @@ def rollback_releases(releases: Iterable[Release]) -> frozenset[str]:
     return frozenset(name for _, name in last_verified.values())
 
 
-def named_releases(change: ChangeRequest) -> tuple[str, ...]:
-    """Its release, the candidate that it replaces, and those that belong together with it."""
-    spec = change.spec
-    return *filter(None, (spec.release, spec.replaces.release if spec.replaces else None)), *(spec.together or ())
-
-
-def is_open(change: ChangeRequest) -> bool:
-    """Whether the change has not ended, or still owes something."""
-    return change.status.phase is None or not change.status.phase.ended or bool(open_debts(change))
-
-
 def _own_needs(objects: StackObjects) -> Reasons:
     yield from ((name, Need.IN_USE) for name in _in_use(objects))
     for change in objects.changes:
-        if change.spec.release and is_open(change) and change.status.phase not in (None, ChangePhase.NEW):
+        if change.spec.release and is_open_or_owes(change) and change.status.phase not in (None, ChangePhase.NEW):
             yield change.spec.release, Need.CHANGE
     yield from ((name, Need.CHANGE) for name, each in objects.releases.items() if each.status.bulk_changes)
     for environment in objects.environments:

@@ -26,6 +26,7 @@ from lockflight.policy.retention.finished import (
     is_managed,
     latest_promotions,
     removal_is_needed,
+    rolled_back,
 )
 from lockflight.policy.retention.needs import (
     Need,
@@ -33,13 +34,12 @@ from lockflight.policy.retention.needs import (
     StackObjects,
     built_on,
     first_reasons,
-    is_open,
-    named_releases,
     needs,
     with_dependencies,
 )
 from lockflight.policy.scans.keeping import scan_origin
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.open_changes import is_open_or_owes, named_releases
 from lockflight.policy.terms.versions import version_order
 
 
@@ -60,6 +60,16 @@ class Stack(StackObjects):
         for promotion in self.promotions:
             promotions[promotion.spec.release_ref.name].append(promotion)
         return dict(promotions)
+
+    @cached_property
+    def promotions_by_target(self) -> Collection[list[Promotion]]:
+        """Those of each application into each environment."""
+        targets = defaultdict(list)
+        for promotion in self.promotions:
+            release = self.releases.get(promotion.spec.release_ref.name)
+            application = release.spec.application if release else promotion.status.application
+            targets[promotion.spec.environment_ref.name, application].append(promotion)
+        return targets.values()
 
     @cached_property
     def changes_of(self) -> Mapping[str, list[ChangeRequest]]:
@@ -87,6 +97,9 @@ def reasons_to_stay(stack: Stack, young: Iterable[str], now: datetime, builds: t
         first_reasons(found, ((name, Need.AUTHORS) for name in _with_unknown_authors(stack, releases)))
     changes = {each.metadata.name: each for each in stack.changes}
     late_fixes = [each for each in stack.releases.values() if each.status.route and each.status.route.replaces]
+    returned_to = defaultdict[str, list[str]](list)
+    for fate in (each for target in stack.promotions_by_target for each in rolled_back(target, stack.releases)):
+        returned_to[fate.release] += (fate.ended_by.spec.release_ref.name,) if fate.ended_by else ()
 
     def dependencies(name: str) -> Iterator[str]:
         if (release := stack.releases.get(name)) is not None:
@@ -96,6 +109,8 @@ def reasons_to_stay(stack: Stack, young: Iterable[str], now: datetime, builds: t
             # Without the late fix that has taken its place, it would be a candidate again.
             if (successor := successor_of(release, late_fixes)) is not None:
                 yield successor.metadata.name
+        # A rollback leaves with the release to which it has returned, and this one would then seem to be replaced.
+        yield from returned_to.get(name, ())
         # A rollback runs under the change of the release that it undoes.
         used = (
             changes.get(each or "")
@@ -138,10 +153,11 @@ def _for_changes(stack: Stack) -> Reasons:
     for change in stack.changes:
         if change.spec.release and has_lapsed_debts(change):
             yield change.spec.release, Need.LAPSED_TESTS
-        if (is_open(change) and not _is_abandoned(stack, change)) or counts_on_its_own(change):
-            own = Need.DRAFT if is_open(change) else Need.STANDARD_CHANGE
+        if (is_open_or_owes(change) and not _is_abandoned(stack, change)) or counts_on_its_own(change):
+            own = Need.DRAFT if is_open_or_owes(change) else Need.STANDARD_CHANGE
             used = filter(None, (release_of.get(use.promotion_uid) for use in change.status.used_by))
-            for name in (*named_releases(change), *used):
+            named = (name for namespace, name in named_releases(change) if namespace == change.metadata.namespace)
+            for name in (*named, *used):
                 yield name, own if name == change.spec.release else Need.RELATED
 
 
@@ -160,12 +176,7 @@ def _is_abandoned(stack: Stack, change: ChangeRequest) -> bool:
 
 
 def _for_promotions(stack: Stack) -> Reasons:
-    targets = defaultdict(list)
-    for promotion in stack.promotions:
-        release = stack.releases.get(promotion.spec.release_ref.name)
-        application = release.spec.application if release else promotion.status.application
-        targets[promotion.spec.environment_ref.name, application].append(promotion)
-    for promotions in targets.values():
+    for promotions in stack.promotions_by_target:
         yield from (
             (each.spec.release_ref.name, Need.RECENT) for each in latest_promotions(promotions, stack.revisions)
         )

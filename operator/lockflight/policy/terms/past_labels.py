@@ -11,7 +11,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import GROUP, Meta
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
-from lockflight.policy.terms.debts import open_debts
+from lockflight.policy.terms.open_changes import is_open_or_owes, named_releases
 
 PAST_LABEL: Final = f"{GROUP}/past"
 """Only on the objects of a past build. Its value is a ``Past``."""
@@ -49,14 +49,6 @@ def needed_releases(objects: Iterable[object]) -> set[tuple[str, str]]:
                 running = [row.release for row in obj.installed]
                 running += (each.release for row in obj.installed for each in row.components or () if each.release)
                 names.update((obj.metadata.namespace, name) for name in running)
-            case ChangeRequest() if not (obj.status.phase and obj.status.phase.ended) or open_debts(obj):
+            case ChangeRequest() if is_open_or_owes(obj):
                 names |= named_releases(obj)
     return names
-
-
-def named_releases(change: ChangeRequest) -> set[tuple[str, str]]:
-    """Stack and name of the releases that a change deploys, replaces, or waits for."""
-    spec = change.spec
-    own = (spec.release, spec.replaces.release if spec.replaces else None, *(spec.together or ()))
-    in_bulk = {(each.stack, each.name) for each in spec.releases or ()}
-    return in_bulk | {(change.metadata.namespace, name) for name in own if name}

@@ -11,6 +11,7 @@ from lockflight.policy.changes.risk import used_environments
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.policy.terms.services import service_of
 from lockflight.workflow.change.assess import Assessment
+from lockflight.workflow.gather.coverage import undone_deployments
 from lockflight.workflow.runtime.deps import Deps
 
 
@@ -35,7 +36,10 @@ def covered_releases(
             environment = deps.store.get(Environment, release.metadata.namespace, assessment.environment)
             absence = service_of(environment, release).absence if environment else None
             previous, lacked = covers.get(name), later_fixes(release, releases, assessment.environment)
-            covers[name] = coverage(name, release, releases, running, previous, limit, absence=absence, lacked=lacked)
+            undone = undone_deployments(deps, release.metadata.namespace, [assessment.environment], releases, running)
+            covers[name] = coverage(
+                name, release, releases, running, previous, limit, absence=absence, lacked=lacked, undone=undone
+            )
     return tuple(covers[name] for name in dict.fromkeys((*change.spec.environments, *sorted(used))) if name in covers)
 
 

@@ -1,14 +1,16 @@
 """Find who made the releases that a promotion brings, and keep that beyond their deletion."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.api.coverage import Contribution, Coverage
 from lockflight.api.environment import Environment
-from lockflight.api.promotion import Action
+from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.approvals.coverage import (
+    UndoneDeployments,
     contributions_to_keep,
     coverage,
     deciding_environments,
@@ -39,7 +41,28 @@ def covered_by_sign_offs(deps: Deps, s: Snapshot) -> Coverage | None:
     there = {target.version for target in targets if target.application == release.spec.application}
     running = sorted({*here, *there}, key=version_order) if there or not production else []
     lacked = later_fixes(release, s.releases_by_name, next(iter(s.production_environments), s.effective.name))
-    return coverage(s.effective.name, release, s.releases_by_name, running, lacked=lacked)
+    undone = undone_deployments(
+        deps, s.stack, s.production_environments or [s.effective.name], s.releases_by_name, running
+    )
+    return coverage(s.effective.name, release, s.releases_by_name, running, lacked=lacked, undone=undone)
+
+
+def undone_deployments(
+    deps: Deps, stack: str, environments: Collection[str], releases: Mapping[str, Release], running: Sequence[str]
+) -> UndoneDeployments | None:
+    """Those of ``releases`` that were in the environments and are higher than what runs. None without retention."""
+    with deps.store.without_tracking():
+        if not running or not any(each.status.pruned for each in deps.store.list(Environment, stack)):
+            return None
+        were_there = (r for r in releases.values() if any(row.name in environments for row in r.status.environments))
+        undone = [each for each in were_there if version_order(each.spec.version) > version_order(running[0])]
+        covers: list[Coverage] = []
+        for name in (each.metadata.name for each in undone):
+            changes = deps.store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, name)
+            covers += (row for each in changes if each.status.used_by for row in each.status.covers)
+            promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, name)
+            covers += filter(None, (each.status.covers for each in promotions))
+    return UndoneDeployments([each.spec.version for each in undone], covers)
 
 
 def with_covered_releases(deps: Deps, s: Snapshot) -> Snapshot:

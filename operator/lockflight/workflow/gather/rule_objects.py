@@ -428,7 +428,8 @@ async def assign_trains(
     rows = {row.calendar: row for row in release.status.trains}
     times: list[datetime] = []
     needs = merge_role_counts(map(required_rule_approvals, effective_environments.values()))
-    fresh = release.status.observed_generation == 0
+    # One that was brought back is only asked about once it is promoted.
+    fresh = release.status.observed_generation == 0 or (bool(release.status.earlier_passages) and not rows)
     for calendar, names in _calendars_in_use(deps, stack, effective_environments):
         if calendar.spec.sprint is None:
             continue

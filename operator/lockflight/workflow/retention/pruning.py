@@ -22,10 +22,11 @@ from lockflight.api.standardchange import StandardChange
 from lockflight.policy.changes.rest import is_moving
 from lockflight.policy.retention.archived import ArchivedObjects, archived_file, pruned_record
 from lockflight.policy.retention.marks import pruned_until
-from lockflight.policy.retention.needs import built_on, is_open
+from lockflight.policy.retention.needs import built_on
 from lockflight.policy.retention.plan import Leaving, Periods, plan_retention
 from lockflight.policy.retention.reasons import Stack
 from lockflight.policy.signatures.trust import content_digest
+from lockflight.policy.terms.open_changes import is_open_or_owes
 from lockflight.ports.audit import DocumentArchive
 from lockflight.ports.errors import ConflictError, PortError, RefusedError
 from lockflight.workflow.audit import trail
@@ -89,7 +90,7 @@ class ReleasePruner:
             if not archived:
                 continue
             await self.deps.audit.seal(stack, pruned_record(stack, [entry for _, entry in archived]))
-            await self._mark_environments(stack, [leaving.objects for leaving, _ in archived])
+            await self._mark(stack, [leaving for leaving, _ in archived])
             # The archive may have been slow.
             if await self._is_held(stack):
                 break
@@ -103,10 +104,14 @@ class ReleasePruner:
             log.info("old objects were moved to the archive", stack=stack, releases=count)
         return count
 
-    async def _mark_environments(self, stack: str, leaving: Sequence[ArchivedObjects]) -> None:
+    async def _mark(self, stack: str, leaving: Sequence[Leaving]) -> None:
+        """Write ``status.pruned`` of what stays, for readers who may not read the record Pruned."""
         for environment in tuple(self.deps.store.list(Environment, stack)):
-            status = environment.status.with_fields(pruned=pruned_until(environment, leaving))
-            await write_status(self.deps, environment, status)
+            pruned = pruned_until(environment, (each.objects for each in leaving))
+            await write_status(self.deps, environment, environment.status.with_fields(pruned=pruned))
+        for name in (each.name for each in leaving if each.objects.release is None):
+            if (release := self.deps.store.get(Release, stack, name)) is not None:
+                await write_status(self.deps, release, release.status.with_fields(pruned=True))
 
     def _due(self, stack: str) -> Sequence[Leaving]:
         """Raises ValueError if an object cannot be read, because it may need any release of its stack."""
@@ -129,7 +134,7 @@ class ReleasePruner:
 
     def _open_changes(self, stack: str) -> set[tuple[str, int]]:
         changes = self.deps.store.list_cached(ChangeRequest, stack)
-        return {(each.metadata.uid, each.metadata.generation) for each in changes if is_open(each)}
+        return {(each.metadata.uid, each.metadata.generation) for each in changes if is_open_or_owes(each)}
 
     async def _is_held(self, stack: str) -> bool:
         legal_hold = (await self.deps.hub.orders(self.deps.options.root_namespace)).legal_hold(stack)
@@ -184,7 +189,8 @@ class ReleasePruner:
         )
         # The status of the release, which lists these, may be behind.
         root = self.deps.options.root_namespace
-        if any(map(is_open, store.by_index(ChangeRequest, Index.BULK_CHANGES_FOR, root, f"{stack}/{leaving.name}"))):
+        bulk_changes = store.by_index(ChangeRequest, Index.BULK_CHANGES_FOR, root, f"{stack}/{leaving.name}")
+        if any(map(is_open_or_owes, bulk_changes)):
             return True
         is_named_anew = bool(
             {each.metadata.uid for each in naming} - {each.metadata.uid for each in leaving.objects.objects}
