@@ -1495,6 +1495,9 @@ spec:
                 description: Environments that the release has passed, as shown by kubectl get.
                 maxLength: 2048
                 type: string
+              pruned:
+                description: 'true: some of its promotions or changes are only in the archive.'
+                type: boolean
               refusals:
                 description: Environments that refused the release. It enters them only if somebody promotes it.
                 items:

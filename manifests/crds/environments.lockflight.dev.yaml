@@ -2101,7 +2101,7 @@ spec:
                   - level
                   - via
                   type: object
-                maxItems: 256
+                maxItems: 1024
                 type: array
               approvals:
                 default: []
@@ -2271,7 +2271,7 @@ spec:
                   - state
                   type: object
                   x-kubernetes-map-type: atomic
-                maxItems: 256
+                maxItems: 1024
                 type: array
                 x-kubernetes-list-map-keys:
                 - application
@@ -2454,7 +2454,7 @@ spec:
                   - since
                   type: object
                   x-kubernetes-map-type: atomic
-                maxItems: 64
+                maxItems: 1024
                 type: array
                 x-kubernetes-list-map-keys:
                 - application
@@ -2900,7 +2900,7 @@ spec:
                   - state
                   - since
                   type: object
-                maxItems: 256
+                maxItems: 1024
                 type: array
               howToApprove:
                 description: The command that approves this rule.
@@ -3215,7 +3215,7 @@ spec:
                   - state
                   - deployedAt
                   type: object
-                maxItems: 256
+                maxItems: 1024
                 type: array
               metricsServers:
                 description: 'In a baseline: the values metricsServers of the operator''s chart, if any.'
@@ -3450,7 +3450,7 @@ spec:
                   - removedAt
                   - promotionUID
                   type: object
-                maxItems: 256
+                maxItems: 1024
                 type: array
               renames:
                 description: The applications of the stack that were renamed. Restrictions follow all their names.
@@ -3511,7 +3511,7 @@ spec:
                   - pointers
                   - count
                   type: object
-                maxItems: 256
+                maxItems: 1024
                 type: array
               running:
                 description: Running releases, as shown by kubectl get.
@@ -3550,7 +3550,7 @@ spec:
                   - replicas
                   - promoted
                   type: object
-                maxItems: 64
+                maxItems: 1024
                 type: array
               targets:
                 description: The release of one application that is running in this environment.
@@ -3711,7 +3711,7 @@ spec:
                   - deployedAt
                   type: object
                   x-kubernetes-map-type: atomic
-                maxItems: 256
+                maxItems: 1024
                 type: array
                 x-kubernetes-list-map-keys:
                 - application
@@ -3775,7 +3775,7 @@ spec:
                   required:
                   - application
                   type: object
-                maxItems: 256
+                maxItems: 1024
                 type: array
               unreachableClusters:
                 description: Its clusters that cannot be used now, for people who may not read the Cluster objects.

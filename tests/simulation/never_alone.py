@@ -12,6 +12,7 @@ def _of(**names_by_gate: str) -> tuple[Reason, ...]:
 
 
 NEVER_ALONE = {
+    "No history has hundreds of applications.": _of(Binding="TooManyTargets"),
     "The cluster in memory has no kubelet, so no container crashes.": _of(Soak="CrashingUpstream"),
     "It only repeats that another gate is closed.": _of(
         Artifacts="UpstreamNotPassed",

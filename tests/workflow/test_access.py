@@ -99,6 +99,14 @@ async def test_manual_role_bindings_are_shown_and_kept(fake: FakeWorld) -> None:
     assert (await shown(fake))["status"] == "True"
 
 
+async def test_undeclared_access_is_not_dropped_from_a_full_list(fake: FakeWorld, monkeypatch) -> None:
+    monkeypatch.setattr("lockflight.workflow.environment.MAX_TARGETS", 2)
+    role(fake, "view", VIEW)
+    bound(fake, "audit", "view", "visitors")
+    await fake.advance(seconds=61)
+    assert (await shown(fake))["message"].startswith("Group visitors has View")
+
+
 async def test_access_cannot_be_hidden_with_a_long_name(fake: FakeWorld) -> None:
     bound(fake, "audit", "edit", f"CN=auditors,{'OU=audit,' * 40}DC=bank")
     await fake.advance(seconds=61)

@@ -98,6 +98,15 @@ async def test_drift_that_was_undone_by_hand_disappears_within_a_minute(fake: Fa
     assert ((await drifted(fake))["status"], await drift(fake)) == ("False", [])
 
 
+async def test_drift_beyond_the_detailed_rows_is_still_listed(fake: FakeWorld, monkeypatch) -> None:
+    monkeypatch.setattr("lockflight.workflow.live.drift._DETAILED_ROWS", 0)
+    await running(fake)
+    fake.helm.mutate = scaled()
+    await look(fake)
+    (row,) = await drift(fake)
+    assert (row["state"], row["objects"][0]["fields"][0]["path"]) == ("Drifted", "/spec/replicas")
+
+
 async def test_drift_is_checked_once_per_interval_and_only_written_if_it_changed(fake: FakeWorld) -> None:
     await running(fake)
     await look(fake)

@@ -26,6 +26,9 @@ API_VERSION = f"{GROUP}/{VERSION}"
 STACK_LABEL = f"{GROUP}/stack"
 ENVIRONMENT_LABEL = f"{GROUP}/environment"
 TIER_LABEL = f"{GROUP}/tier"
+
+MAX_TARGETS: Final = 1024
+"""The bound of an environment's lists with a row for each application and cluster."""
 CREATOR_ANNOTATION = f"{GROUP}/creator"
 EDITORS_ANNOTATION = f"{GROUP}/editors"
 LAST_EDIT_ANNOTATION = f"{GROUP}/last-edit"

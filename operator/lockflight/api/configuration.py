@@ -5,7 +5,7 @@ from typing import Annotated, Final
 
 from pydantic import Field
 
-from lockflight.api.common import GROUP, ObjectName, Schema, keyed
+from lockflight.api.common import GROUP, MAX_TARGETS, ObjectName, Schema, keyed
 
 CHECK_CONFIGURATION_ANNOTATION: Final = f"{GROUP}/check-configuration"
 """On the Promotion that deployed what runs: each new value asks the operator to compare the configuration now."""
@@ -38,13 +38,13 @@ class ConfigurationStatus(Schema):
 
 
 ConfigurationRows = Annotated[
-    tuple[ConfigurationStatus, ...], Field(max_length=256, json_schema_extra=keyed("application"))
+    tuple[ConfigurationStatus, ...], Field(max_length=MAX_TARGETS, json_schema_extra=keyed("application"))
 ]
 
 
 MAX_NAMED_VALUES: Final = 8
 MAX_POINTER: Final = 128
-MAX_RETURNING: Final = 256
+MAX_RETURNING: Final = MAX_TARGETS
 
 
 class ReturningValues(Schema):

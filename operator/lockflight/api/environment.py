@@ -14,6 +14,7 @@ from lockflight.api.canaries import CanaryRules
 from lockflight.api.common import (
     API_VERSION,
     LABEL,
+    MAX_TARGETS,
     SET,
     Cel,
     Conditions,
@@ -676,15 +677,15 @@ class EnvironmentStatus(RuleStatus):
     targets: Annotated[
         tuple[TargetStatus, ...],
         Field(
-            max_length=256,
+            max_length=MAX_TARGETS,
             json_schema_extra=keyed("application", "namespace"),
         ),
     ] = ()
-    unknown_targets: Annotated[tuple[UnknownTarget, ...], Field(max_length=256)] | None = Field(
+    unknown_targets: Annotated[tuple[UnknownTarget, ...], Field(max_length=MAX_TARGETS)] | None = Field(
         None,
         description="After a restore: applications of which it is not known what runs, until their next promotion.",
     )
-    removed_targets: Annotated[tuple[RemovedTarget, ...], Field(max_length=256)] | None = Field(
+    removed_targets: Annotated[tuple[RemovedTarget, ...], Field(max_length=MAX_TARGETS)] | None = Field(
         None,
         description="Applications that were handed over, and those that were uninstalled, as long as promotions exist "
         "that had deployed them.",
@@ -695,7 +696,7 @@ class EnvironmentStatus(RuleStatus):
     departures: Annotated[tuple[Departure, ...], Field(max_length=MAX_REMEMBERED)] | None = Field(
         None, description="The last removal or handover of each application, even if it has returned since."
     )
-    left_behind: Annotated[tuple[TargetStatus, ...], Field(max_length=256)] | None = Field(
+    left_behind: Annotated[tuple[TargetStatus, ...], Field(max_length=MAX_TARGETS)] | None = Field(
         None, description="Copies that are still installed in a namespace or cluster from which their target has moved."
     )
     fixes: Annotated[tuple[ApplicationFixes, ...], Field(max_length=512)] | None = Field(
@@ -705,7 +706,7 @@ class EnvironmentStatus(RuleStatus):
     unreachable_clusters: Annotated[tuple[UnreachableCluster, ...], Field(max_length=64)] = Field(
         (), description="Its clusters that cannot be used now, for people who may not read the Cluster objects."
     )
-    health: Annotated[tuple[TargetHealth, ...], Field(max_length=256)] | None = Field(
+    health: Annotated[tuple[TargetHealth, ...], Field(max_length=MAX_TARGETS)] | None = Field(
         None, description="Ready replicas and crashes in each target, as of its last check."
     )
     drift: DriftRows = Field((), description="Targets that differ from their last promotion.")
@@ -722,7 +723,7 @@ class EnvironmentStatus(RuleStatus):
         description="Applications whose values have changed since their last promotion or could not be compared, and "
         "those that lockflight promote asked about.",
     )
-    access: Annotated[tuple[SubjectAccess, ...], Field(max_length=256)] = Field(
+    access: Annotated[tuple[SubjectAccess, ...], Field(max_length=MAX_TARGETS)] = Field(
         (), description="Actual access to the target namespaces according to RBAC, without cluster components."
     )
     programs: Annotated[tuple[Program, ...], Field(max_length=64)] = Field(

@@ -9,6 +9,7 @@ from pydantic import Field
 from lockflight.api.change_records import Bypass, IncidentSeverity
 from lockflight.api.common import (
     GROUP,
+    MAX_TARGETS,
     SET,
     Cel,
     Digest,
@@ -307,7 +308,7 @@ class DriftStatus(Schema):
 
 
 DriftRows = Annotated[
-    tuple[DriftStatus, ...], Field(max_length=64, json_schema_extra=keyed("application", "namespace"))
+    tuple[DriftStatus, ...], Field(max_length=MAX_TARGETS, json_schema_extra=keyed("application", "namespace"))
 ]
 
 

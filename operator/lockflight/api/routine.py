@@ -4,7 +4,7 @@ from typing import Annotated, Final
 
 from pydantic import Field
 
-from lockflight.api.common import GROUP, Digest, ObjectName, Schema, Time
+from lockflight.api.common import GROUP, MAX_TARGETS, Digest, ObjectName, Schema, Time
 
 ON_CALL_ROLE: Final = "lockflight-access-on-call"
 """The ClusterRole that purpose OnCall adds to level Operate. The policy ``ON_CALL_POLICY`` limits what it grants."""
@@ -19,7 +19,7 @@ RESTARTED_BY_ANNOTATION: Final = f"{GROUP}/restarted-by"
 STARTED_BY_ANNOTATION: Final = f"{GROUP}/started-by"
 """On a Job: the on-call user who has created it from a CronJob."""
 
-MAX_SCALED: Final = 64
+MAX_SCALED: Final = MAX_TARGETS
 MAX_OPENINGS: Final = 32
 MAX_WRITES: Final = 128
 

@@ -8,6 +8,7 @@ from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.common import (
     ENVIRONMENT_LABEL,
+    MAX_TARGETS,
     STACK_LABEL,
     TIER_LABEL,
     Condition,
@@ -124,7 +125,6 @@ def upstream_withdrawn_condition(
 
 
 _MAX_USED_BY: Final = 1024
-_MAX_LEFT_BEHIND: Final = 256
 
 
 async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
@@ -191,7 +191,7 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
                 "returning_values": last_returning_values(deps, environment),
                 "running": listed(running) or None,
                 "removed_targets": removed_targets(environment, promotions, (*rows, *copies)) or None,
-                "left_behind": tuple(left_behind[:_MAX_LEFT_BEHIND]) or None,
+                "left_behind": tuple(left_behind[:MAX_TARGETS]) or None,
                 "unknown_targets": unknown_targets or None,
                 "in_use": bool(needs),
                 "used_by": "; ".join(needs)[:_MAX_USED_BY] or None,
@@ -316,7 +316,6 @@ def _admission_condition(deps: Deps, environment: Environment) -> Condition | No
 _INTERVAL: Final = timedelta(minutes=1)
 """For UAT and Production."""
 _INTERVAL_BELOW_UAT: Final = timedelta(minutes=5)
-_MAX_ACCESS_ROWS: Final = 256
 _MAX_PROGRAMS: Final = 64
 _MAX_MESSAGE: Final = 1024
 
@@ -498,7 +497,11 @@ def _access_rows(
         if not is_cluster_component(row.subject, deps.options.own)
         and not (row.subject in programs and row.may_be_program)
     )
-    return tuple(sorted(set(rows), key=lambda row: (-row.level.rank, row.subject, row.via)))
+    return tuple(sorted(set(rows), key=_access_order))
+
+
+def _access_order(row: SubjectAccess) -> tuple[str, int, str, str]:
+    return row.namespace, -row.level.rank, row.subject, row.via
 
 
 async def _update_status(
@@ -507,7 +510,8 @@ async def _update_status(
     """Update the rows of one namespace in the status; emits an event for new undeclared access."""
     other_rows = tuple(row for row in environment.status.access if row.namespace != namespace)
     # Sort the rows, so that the order of reconciliation does not cause status updates.
-    access = tuple(sorted((*other_rows, *rows), key=lambda row: row.namespace))[:_MAX_ACCESS_ROWS]
+    undeclared_first = sorted((*other_rows, *rows), key=lambda row: (not row.foreign, *_access_order(row)))
+    access = tuple(sorted(undeclared_first[:MAX_TARGETS], key=_access_order))
     access_condition = _condition(deps, environment, access, len({(each.namespace, each.name) for each in programs}))
     listed = programs[:_MAX_PROGRAMS]
     before = next((c for c in environment.status.conditions if c.type == access_condition.type), None)

@@ -10,6 +10,7 @@ from lockflight.api.promotion import Outcome
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.terms.plan import HelmStatus, PlannedCanary, PlanProblem, Revision
 from tests.unit.policy.builders import NOW, environment, hours, planned, promotion, revision, verdict, world
+from tests.unit.policy.test_health import TARGET
 
 BOUND = {STACK_LABEL: "payments", ENVIRONMENT_LABEL: "production", TIER_LABEL: "Production"}
 
@@ -61,6 +62,16 @@ def test_all_wrong_labels_are_named_at_once() -> None:
 def test_missing_objects_are_waited_for(given: dict[str, object], reason: str) -> None:
     found = verdict(reasons.BINDING, world(**given))
     assert (found.outcome, found.reason) == (Outcome.WAITING, reason)
+
+
+@pytest.mark.parametrize(("others", "runs", "is_open"), [(511, False, True), (512, False, False), (1023, True, True)])
+def test_a_full_environment_takes_no_further_application(others: int, runs: bool, is_open: bool) -> None:
+    own = [TARGET.with_fields(namespace="payments-production")] * runs
+    rows = (*own, *(TARGET.with_fields(application=f"service-{number}") for number in range(others)))
+    empty = world().environment
+    full = empty.with_fields(status=type(empty.status).model_validate({"targets": rows}))
+    found = verdict(reasons.BINDING, world(environment=full))
+    assert found.reason == (reasons.PASSED if is_open else reasons.TOO_MANY_TARGETS)
 
 
 def test_a_misspelled_application_is_considered() -> None:

@@ -1195,6 +1195,10 @@ spec:
                       description: Name of the environment. For a bulk change, stack/environment.
                       maxLength: 253
                       type: string
+                    lacksWorkItems:
+                      description: 'true: after a rollback, it brings builds whose
+                        work items are only in the archive.'
+                      type: boolean
                     moreVersions:
                       description: Number of versions not listed.
                       format: int64

@@ -2330,7 +2330,7 @@ spec:
                   - level
                   - via
                   type: object
-                maxItems: 256
+                maxItems: 1024
                 type: array
               approvals:
                 default: []
@@ -2513,7 +2513,7 @@ spec:
                   - state
                   type: object
                   x-kubernetes-map-type: atomic
-                maxItems: 256
+                maxItems: 1024
                 type: array
                 x-kubernetes-list-map-keys:
                 - application
@@ -2706,7 +2706,7 @@ spec:
                   - since
                   type: object
                   x-kubernetes-map-type: atomic
-                maxItems: 64
+                maxItems: 1024
                 type: array
                 x-kubernetes-list-map-keys:
                 - application
@@ -3178,7 +3178,7 @@ spec:
                   - state
                   - since
                   type: object
-                maxItems: 256
+                maxItems: 1024
                 type: array
               howToApprove:
                 description: The command that approves this rule.
@@ -3519,7 +3519,7 @@ spec:
                   - state
                   - deployedAt
                   type: object
-                maxItems: 256
+                maxItems: 1024
                 type: array
               metricsServers:
                 description: 'In a baseline: the values metricsServers of the operator''s
@@ -3765,7 +3765,7 @@ spec:
                   - removedAt
                   - promotionUID
                   type: object
-                maxItems: 256
+                maxItems: 1024
                 type: array
               renames:
                 description: The applications of the stack that were renamed. Restrictions
@@ -3831,7 +3831,7 @@ spec:
                   - pointers
                   - count
                   type: object
-                maxItems: 256
+                maxItems: 1024
                 type: array
               running:
                 description: Running releases, as shown by kubectl get.
@@ -3871,7 +3871,7 @@ spec:
                   - replicas
                   - promoted
                   type: object
-                maxItems: 64
+                maxItems: 1024
                 type: array
               targets:
                 description: The release of one application that is running in this
@@ -4042,7 +4042,7 @@ spec:
                   - deployedAt
                   type: object
                   x-kubernetes-map-type: atomic
-                maxItems: 256
+                maxItems: 1024
                 type: array
                 x-kubernetes-list-map-keys:
                 - application
@@ -4110,7 +4110,7 @@ spec:
                   required:
                   - application
                   type: object
-                maxItems: 256
+                maxItems: 1024
                 type: array
               unreachableClusters:
                 description: Its clusters that cannot be used now, for people who

@@ -163,6 +163,7 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.STEPS_IN_SEVERAL_CLUSTERS: "Step needs a single cluster",
         reasons.NAMESPACE_MISSING: "Namespace not found",
         reasons.NAMESPACE_TERMINATING: "Namespace is being deleted",
+        reasons.TOO_MANY_TARGETS: "Environment is full",
         reasons.NAMESPACE_NOT_BOUND: "Namespace lacks labels",
         reasons.NAMESPACE_BOUND_ELSEWHERE: "Namespace has wrong labels",
         reasons.DEPLOYER_LACKS_PERMISSIONS: "Deployer lacks rights",

@@ -15,7 +15,7 @@ from typing import TypeVar
 from lockflight.api import reasons
 from lockflight.api.address import address_of, cluster_of, namespace_in
 from lockflight.api.analysis import AnalysisState, WatchStatus
-from lockflight.api.common import parse_duration
+from lockflight.api.common import MAX_TARGETS, parse_duration
 from lockflight.api.environment import Environment, HelmRevision, RemovedTarget, TargetStatus
 from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus, WaveStatus
 from lockflight.api.release import Release
@@ -35,7 +35,6 @@ from lockflight.policy.terms.progress import is_in_all_clusters as is_in_all_clu
 T = TypeVar("T")
 
 _LONG_AGO = datetime.min.replace(tzinfo=UTC)
-_MAX_REMOVED = 256
 
 
 # Promotions and targets, as they concern one cluster
@@ -179,7 +178,7 @@ def removed_targets(
     deployed |= {row.application for row in rows if environment.has_moved(row)}
     current = (_without_renamed(each, rows) if each.kept_running else each for each in removals.values())
     needed = (each for each in current if each.kept_running or each.application in deployed)
-    return tuple(sorted(needed, key=lambda each: each.removed_at)[-_MAX_REMOVED:])
+    return tuple(sorted(needed, key=lambda each: each.removed_at)[-MAX_TARGETS:])
 
 
 def _without_renamed(handover: RemovedTarget, running: Iterable[TargetStatus]) -> RemovedTarget:

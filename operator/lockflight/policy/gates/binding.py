@@ -5,7 +5,7 @@ from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of, namespace_in
-from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, TIER_LABEL, Tier
+from lockflight.api.common import ENVIRONMENT_LABEL, MAX_TARGETS, STACK_LABEL, TIER_LABEL, Tier
 from lockflight.api.deployer import tool_in
 from lockflight.api.routes import RouteKind
 from lockflight.policy.changes.removals import deleted_data, describe_refusal
@@ -35,7 +35,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         return waiting(s.plan.reason, s.plan.message, recheck_at)
     if isinstance(s.plan, PlanProblem) and s.plan.reason == reasons.CLUSTER_NOT_LISTED:
         return denied(s.plan.reason, s.plan.message)
-    closed = _check_place(inputs, target, recheck_at) or _check_absence(inputs, now)
+    closed = _check_place(inputs, target, recheck_at) or _check_absence(inputs, now) or _check_room(inputs, now)
     if not (s.removes_without_namespace and s.plan is not None):
         closed = (
             closed or _check_namespace(inputs, target, recheck_at) or _check_permissions(inputs, target, recheck_at)
@@ -58,6 +58,21 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         or _check_existing_objects(inputs, target, recheck_at)
     )
     return with_tool_settings(verdict, inputs, now)
+
+
+def _check_room(inputs: GateInput, now: datetime) -> Verdict | None:
+    """The environment's status can list the target. Half of the room is left for further clusters of what runs."""
+    environment, application = inputs.environment, inputs.release.spec.application
+    own = len(environment.targets_of(application))
+    added, limit = max(len(environment.clusters), 1) - own, MAX_TARGETS if own else MAX_TARGETS // 2
+    if inputs.rollback or inputs.removal or added <= 0 or len(environment.status.targets) + added <= limit:
+        return None
+    return waiting(
+        reasons.TOO_MANY_TARGETS,
+        f"{environment.metadata.name} would have more than {limit} targets, one for each application in each cluster: "
+        f"deploy {application} from another stack, or remove an application",
+        now + RECHECK_INTERVAL,
+    )
 
 
 def _check_namespace(inputs: GateInput, target: str, recheck_at: datetime) -> Verdict | None:

@@ -32,7 +32,9 @@ _RECHECK_INTERVAL: Final = timedelta(minutes=1)
 """How often to check a target that has drifted or could not be compared."""
 _EARLY: Final = timedelta(seconds=20)
 """A target's turns are not exactly a minute apart. A check that is almost due must not wait for the next one."""
-_MOST_ROWS: Final = 64
+_DETAILED_ROWS: Final = 64
+"""Further rows are brief, so that the status fits into etcd even if all targets have drifted."""
+_BRIEF_MESSAGE: Final = 128
 
 
 async def check_and_revert_drift(  # noqa: PLR0913
@@ -96,7 +98,12 @@ def _drift_statuses(deps: Deps, environment: Environment, effective: EffectiveEn
         row = previous_row if last_check is None else _drift_status(deps, target, last_check.drift, previous_row)
         if row is not None:
             rows.append(row)
-    return tuple(rows[:_MOST_ROWS])
+    return *rows[:_DETAILED_ROWS], *map(_brief, rows[_DETAILED_ROWS:])
+
+
+def _brief(row: DriftStatus) -> DriftStatus:
+    first = tuple(each.with_fields(fields=each.fields[:1]) for each in row.objects[:1])
+    return row.with_fields(objects=first, message=row.message[:_BRIEF_MESSAGE])
 
 
 def _correction_is_over(
@@ -219,7 +226,7 @@ def _condition(deps: Deps, environment: Environment, rows: Sequence[DriftStatus]
 def _describe_drift(row: DriftStatus) -> str:
     correction = f" (reverted {row.revert.tries} times; {row.revert.message})" if row.revert else ""
     fields = [f"{o.kind} {o.name}{f' {f.path}' if f.path else ''} {f.what}" for o in row.objects for f in o.fields]
-    unlisted = row.count - 3
+    unlisted = row.count - len(fields[:3])
     return "; ".join(fields[:3]) + (f"; and {unlisted} more" if unlisted > 0 else "") + correction
 
 
