@@ -796,6 +796,10 @@ class Environment(Versioned):
 
     _former: _FormerPlace | None = PrivateAttr(None)
 
+    def _former_place(self) -> _FormerPlace | None:
+        former: _FormerPlace | None = self._private("_former")
+        return former
+
     @staticmethod
     def _spec_in_force(approved: EnvironmentSpec, written: EnvironmentSpec, /) -> EnvironmentSpec:
         """A hold counts at once."""
@@ -810,7 +814,7 @@ class Environment(Versioned):
 
     def target_namespace(self: Self, application: str) -> str:
         """The address of the namespace in which this environment runs ``application``: see api.address."""
-        if (former := self._former) is not None and former.application == application:
+        if (former := self._former_place()) is not None and former.application == application:
             return former.address
         target = self.spec.target
         pattern = (target.pattern_for(application) if target else None) or "{application}-" + self.metadata.name
@@ -820,7 +824,7 @@ class Environment(Versioned):
     def cluster(self) -> str:
         """The Cluster in which its releases run; empty for the hub. For ``clusters``, the one that ``in_cluster``
         selected, or the first."""
-        if (former := self._former) is not None:
+        if (former := self._former_place()) is not None:
             return cluster_of(former.address)
         target = self.spec.target
         return (target.cluster or next(iter(target.clusters), "")) if target else ""
@@ -829,7 +833,7 @@ class Environment(Versioned):
     def clusters(self) -> tuple[str, ...]:
         """The Clusters in which its releases run, if it lists several."""
         listed = self.spec.target.clusters if self.spec.target else ()
-        return () if listed and self._former is not None and self._former.is_copy else listed
+        return () if listed and (former := self._former_place()) is not None and former.is_copy else listed
 
     def in_cluster(self: Self, cluster: str) -> Self:
         """The environment as it concerns one of ``clusters``; unchanged if it does not list several."""
@@ -839,7 +843,7 @@ class Environment(Versioned):
         return self._at(None).with_fields(spec=self.spec.with_fields(target=target.with_fields(cluster=cluster)))
 
     def _at(self: Self, former: _FormerPlace | None) -> Self:
-        if former == self._former:
+        if former == self._former_place():
             return self
         view = self.model_copy()
         view._former = former  # noqa: SLF001

@@ -77,7 +77,7 @@ class Versioned(Restorable):
 
 
 def _edit_of(obj: object) -> _Edit | None:
-    return obj._edit if isinstance(obj, Versioned) else None  # noqa: SLF001
+    return obj._private("_edit") if isinstance(obj, Versioned) else None  # noqa: SLF001
 
 
 def has_edit(obj: object) -> bool:

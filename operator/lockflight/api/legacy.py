@@ -231,12 +231,11 @@ def _at(data: Any, steps: tuple[str, ...], change: Callable[[Any], Any]) -> Any:
     """``data`` with ``change`` applied to what ``steps`` lead to; the same object if that changes nothing."""
     if not steps:
         return change(data)
-    descend = partial(_at, steps=steps[1:], change=change)
     if steps[0] == "[]" and isinstance(data, list | tuple):
-        entries = [descend(entry) for entry in data]
+        entries = [_at(entry, steps[1:], change) for entry in data]
         return data if all(new is old for new, old in zip(entries, data, strict=True)) else entries
     if isinstance(data, dict) and steps[0] in data:
-        member = descend(data[steps[0]])
+        member = _at(data[steps[0]], steps[1:], change)
         return data if member is data[steps[0]] else data | {steps[0]: member}
     return data
 

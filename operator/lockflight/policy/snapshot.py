@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import cached_property, wraps
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from lockflight.api import reasons
 from lockflight.api.artifacts import Artifact
@@ -233,9 +233,15 @@ def _lacks_immutable(rest: Sequence[Any]) -> bool:
     return has_releases_first or has_waves_second or isinstance(third, str)
 
 
+class _WithAnswers:
+    """A place for what ``once_per_snapshot`` keeps. It is no field, so no copy of a snapshot gets it."""
+
+    __slots__ = ("_answers",)
+
+
 @with_former_order("data_labels", ["running_releases", "waves", "running", "other_clusters"], _lacks_immutable)
 @dataclass(frozen=True, slots=True)
-class Snapshot:
+class Snapshot(_WithAnswers):
     """Everything a gate may look at. None or an empty tuple means that there is no such object."""
 
     stack: str
@@ -414,6 +420,28 @@ class Snapshot:
 
 
 Gate = Callable[[Snapshot, datetime], Verdict]
+_Question = TypeVar("_Question", bound=Callable[..., Any])
+
+
+def once_per_snapshot(question: _Question) -> _Question:
+    """For a pure function of a snapshot that many gates call, and whose result is immutable.
+
+    The snapshot keeps the last answer, which is used again only if all other arguments are equal, too.
+    """
+
+    @wraps(question)
+    def answer(*arguments: Any, **named: Any) -> Any:
+        if not arguments:
+            return question(**named)
+        answers = getattr(arguments[0], "_answers", None)
+        if answers is None:
+            object.__setattr__(arguments[0], "_answers", answers := {})
+        others, last = (arguments[1:], named), answers.get(question)
+        if last is None or last[0] != others:
+            last = answers[question] = others, question(*arguments, **named)
+        return last[1]
+
+    return cast("_Question", answer)
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 from pydantic import TypeAdapter, ValidationError
 
 from lockflight.api.common import Duration, Semver, Tier, Time, format_duration, parse_duration
+from lockflight.api.environment import Environment
 
 TIME: TypeAdapter[datetime] = TypeAdapter(Time)
 DURATION: TypeAdapter[str] = TypeAdapter(Duration)
@@ -88,6 +89,17 @@ def test_semantic_versions_are_accepted(text: str) -> None:
 def test_an_invalid_semantic_version_is_refused(text: str) -> None:
     with pytest.raises(ValidationError):
         SEMVER.validate_python(text)
+
+
+def test_with_fields_makes_the_same_copy_as_pydantic() -> None:
+    spec = {"tier": "UAT", "target": {"clusters": ["eu", "us"]}}
+    original = Environment.model_validate({"metadata": {"name": "uat", "namespace": "shop"}, "spec": spec})
+    ours, theirs = original.with_fields(kind="Environment"), original.model_copy(update={"kind": "Environment"})
+    assert ours.__getstate__() == theirs.__getstate__()
+    ours._former = ("api", "eu/api-uat", False)
+    assert (original._former, "kind" in original.model_fields_set) == (None, False)
+    with pytest.raises(TypeError, match="Environment has no field tier"):
+        original.with_fields(tier="UAT")
 
 
 def test_tiers_rise_towards_production() -> None:

@@ -12,7 +12,7 @@ from lockflight.api.promotion import Outcome
 from lockflight.policy import gates
 from lockflight.policy.gates import GATES, evaluate_all
 from lockflight.policy.promotion.decision import Start, decide
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import Snapshot, once_per_snapshot
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.policy.terms.verdicts import NamedVerdict, Verdict
 from tests.unit.policy.builders import FIVE, NOW, STACK, environment, promotion, release, verdict, world
@@ -38,6 +38,21 @@ def test_every_gate_is_evaluated_in_order() -> None:
 def test_all_gates_are_open_in_the_default_snapshot() -> None:
     shut = [row for row in evaluate_all(world(), NOW) if not row.verdict.open]
     assert shut == []
+
+
+def test_an_answer_is_kept_only_for_the_same_snapshot_and_the_same_arguments() -> None:
+    asked = []
+
+    @once_per_snapshot
+    def question(s: Snapshot, hour: int, *, loud: bool = False) -> tuple[str, int, bool]:
+        asked.append(hour)
+        return s.stack, hour, loud
+
+    s = world()
+    assert (question(s, 1), question(s, 1), asked) == ((STACK, 1, False), (STACK, 1, False), [1])
+    assert question(replace(s, stack="other"), 1) == ("other", 1, False)
+    assert (question(s, 1, loud=True), question(s, 2, loud=True)) == ((STACK, 1, True), (STACK, 2, True))
+    assert question(s=s, hour=3) == (STACK, 3, False)
 
 
 def test_a_closed_gate_does_not_hide_the_others() -> None:

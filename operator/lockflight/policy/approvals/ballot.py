@@ -181,6 +181,8 @@ class Ballot(Generic[E]):
             return self._tally(self.entries[:length], {**expired, **objections}, rights.persons)
 
         count = at(now)
+        if all(end is None for end in ends):
+            return count
         if count.complete:
             change_times = sorted({end for end in ends if end is not None})
             return replace(count, until=next((end for end in change_times if not at(end).complete), None))

@@ -1,7 +1,7 @@
 """The route of a release to production: which one it takes, on whose authority, and what that exempts it from.
 
-Gates, the queue, forecasts, and advice all read this one answer. It is worked out anew at every evaluation, so a route
-ends with its authority. See docs/routes.md and ADR 0258.
+Gates, the queue, forecasts, and advice all read this one answer. It is worked out anew for each snapshot and time, so a
+route ends with its authority. See docs/routes.md and ADR 0258.
 """
 
 from collections.abc import Iterable, Sequence
@@ -30,7 +30,7 @@ from lockflight.policy.changes.replacement import why_it_cannot_replace
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.environments.urgency import is_emergency
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot, once_per_snapshot
 from lockflight.policy.terms.digests import change_digest
 from lockflight.policy.terms.versions import version_order
 
@@ -116,6 +116,7 @@ class Route:
         )
 
 
+@once_per_snapshot
 def route_of(s: Snapshot, now: datetime, *, for_gates: bool = True) -> Route:
     """Return the route of the promotion's release.
 

@@ -1,7 +1,9 @@
 """Merges an Environment with its tier's baseline: omitted fields are inherited, and others may only be stricter."""
 
+import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import lru_cache
 from typing import Final
 
 from lockflight.api.common import ChangeType, RiskLevel, RoleCount, Tier, parse_duration
@@ -116,7 +118,9 @@ def merge_baseline(
     """
     problems = _Problems()
     tier, spec = environment.spec.tier, environment.spec
-    base = _baseline_over_defaults(TIER_DEFAULTS[tier], baseline.spec) if baseline else TIER_DEFAULTS[tier]
+    base = TIER_DEFAULTS[tier]
+    if baseline:
+        base = _over_defaults(tier, baseline.spec.model_dump_json(by_alias=True, exclude_none=True, exclude_unset=True))
     routes = _merge_routes(spec.routes, base.routes) if baseline else spec.routes
     merged = _merge_spec(spec, base, problems).with_fields(routes=routes)
     upstream = upstream_environments(environment, stack)
@@ -174,12 +178,10 @@ def _bypassed(environment: Environment, stack: Sequence[Environment]) -> tuple[E
     return tuple(each for each in bypassed if each.metadata.name in names)
 
 
-def _baseline_over_defaults(defaults: EnvironmentSpec, baseline: EnvironmentSpec) -> EnvironmentSpec:
+@lru_cache(maxsize=16)
+def _over_defaults(tier: Tier, baseline_json: str) -> EnvironmentSpec:
     """The tier's defaults, with every field that the baseline sets replaced."""
-    merged = merge_values(
-        defaults.dump(), baseline.model_dump(mode="json", by_alias=True, exclude_none=True, exclude_unset=True)
-    )
-    return EnvironmentSpec.model_validate(merged)
+    return EnvironmentSpec.model_validate(merge_values(TIER_DEFAULTS[tier].dump(), json.loads(baseline_json)))
 
 
 def _merge_spec(spec: EnvironmentSpec, base: EnvironmentSpec, problems: _Problems) -> EnvironmentSpec:

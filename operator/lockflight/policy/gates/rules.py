@@ -22,7 +22,13 @@ from lockflight.policy.approvals.required import Count, RuleObject, required_rul
 from lockflight.policy.audit.chain import json_differences, rule_spec_as_written
 from lockflight.policy.changes.emergency import is_emergency
 from lockflight.policy.changes.repairs import Repair, repair_of, unapproved_servers, with_problems_for
-from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot, needs_release_and_environment
+from lockflight.policy.snapshot import (
+    EffectiveEnvironment,
+    GateInput,
+    Snapshot,
+    needs_release_and_environment,
+    once_per_snapshot,
+)
 from lockflight.policy.terms import former_digests
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, passed, waiting
@@ -262,6 +268,7 @@ def _text(value: object) -> str | None:
     return value if value is None or isinstance(value, str) else json.dumps(value, ensure_ascii=False)
 
 
+@once_per_snapshot
 def rule_statuses(snapshot: Snapshot, repair: Repair | None = None) -> tuple[RuleStatus, ...]:
     """The rule objects that apply to a promotion, with their approvals; empty if none need approval."""
     effective = snapshot.effective

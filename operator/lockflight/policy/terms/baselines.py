@@ -8,7 +8,8 @@ from lockflight.api.environment import Environment, EnvironmentSpec
 
 def baseline_for_tier(baselines: Iterable[Environment], tier: Tier) -> Environment | None:
     """The oldest baseline of a tier, if any."""
-    return min((b for b in baselines if b.spec.tier is tier), key=_age, default=None)
+    of_tier = [each for each in baselines if each.spec.tier is tier]
+    return of_tier[0] if len(of_tier) == 1 else min(of_tier, key=_age, default=None)
 
 
 def _age(environment: Environment) -> tuple[str, str]:

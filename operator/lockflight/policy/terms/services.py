@@ -6,6 +6,7 @@ Whatever restricts a service asks here. Whatever permits something goes by the n
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from functools import lru_cache
 from typing import Final
 
 from lockflight.api.environment import Environment
@@ -39,6 +40,8 @@ def service_of(environment: Environment, subject: Release | str) -> Service:
     """The service of a release, or of an application. Only a release tells of a rename that is yet to happen."""
     application = subject if isinstance(subject, str) else subject.spec.application
     handed_over_by, takes_over = ((), ()) if isinstance(subject, str) else _previous_owners(environment, subject)
+    if not (takes_over or environment.status.renames or environment.status.departures):
+        return _without_past(application)
     renames = (
         *(environment.status.renames or ()),
         *(Rename.model_construct(former_name=name, application=application, renamed_at=_STILL) for name in takes_over),
@@ -53,6 +56,15 @@ def service_of(environment: Environment, subject: Release | str) -> Service:
         handed_over_by=handed_over_by,
         absence=absence,
         retirement=None if absence is None or _is_for_rename(absence, application, renames) else absence,
+    )
+
+
+@lru_cache(maxsize=1024)
+def _without_past(application: str) -> Service:
+    """Most services have never been renamed and never left, and each evaluation asks for them dozens of times."""
+    names = (application,)
+    return Service(
+        names=names, all_names=names, ran_as={}, takes_over=(), handed_over_by=(), absence=None, retirement=None
     )
 
 
@@ -74,7 +86,7 @@ def _previous_owners(environment: Environment, release: Release) -> tuple[tuple[
     """Who has handed over a Helm release of ``release`` in any cluster; and the same with those who still have to."""
     application = release.spec.application
     runs_here = bool(environment.targets_of(application))
-    if runs_here and not environment.status.removed_targets:
+    if not environment.status.removed_targets and (runs_here or not environment.status.targets):
         return (), ()
     wanted = release.spec.helm_releases(environment.metadata.name)
     places = {each.target_namespace(application) for each in environment.by_cluster()}

@@ -52,6 +52,7 @@ def is_same_chart_version(one: str, other: str) -> bool:
         return one == other
 
 
+@lru_cache(maxsize=16_384)
 def version_order(version: str) -> tuple[semver.Version, int]:
     """A sort key: the version, then its configuration number. Raises ValueError if it is invalid."""
     match = _CONFIG.search(version)
