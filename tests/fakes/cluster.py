@@ -117,6 +117,10 @@ class FakeCluster:
         """All stored objects including audit records, without counting as a request."""
         return tuple(_copied(raw) for raw in self._objects.values())
 
+    def stored(self) -> dict[_Key, dict[str, Any]]:
+        """The same by kind, namespace, and name. They are no copies, and so only to be read."""
+        return dict(self._objects)
+
     def everything(self) -> tuple[AnyObject, ...]:
         """All watched objects, without counting as a request."""
         return tuple(self._parsed(raw) for key, raw in self._objects.items() if key[0] != "AuditRecord")

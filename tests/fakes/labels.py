@@ -7,8 +7,10 @@ from typing import Any
 
 def is_selected(obj: Mapping[str, Any], selector: str | None) -> bool:
     """Knows ``key``, ``!key``, ``key=value``, ``key in (…)``, and ``key notin (…)``."""
+    if not selector:
+        return True
     labels = obj["metadata"].get("labels") or {}
-    return all(_holds(term, labels) for term in re.findall(r"(?:[^,(]|\([^)]*\))+", selector or ""))
+    return all(_holds(term, labels) for term in re.findall(r"(?:[^,(]|\([^)]*\))+", selector))
 
 
 def _holds(term: str, labels: Mapping[str, str]) -> bool:

@@ -3,9 +3,10 @@
 import base64
 import json
 import lzma
+import pickle
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
-from functools import cache
+from functools import cache, lru_cache
 from pathlib import Path
 from typing import Any
 
@@ -46,7 +47,7 @@ class Stored:
         return f"{self.format} {self.name}"
 
     def __getitem__(self, part: str) -> Any:
-        return json.loads(json.dumps(_situations(self.format)[self.name][part]))
+        return pickle.loads(_pickled(self, part))  # noqa: S301 - the fastest way to a copy
 
     def __contains__(self, part: str) -> bool:
         return part in _situations(self.format)[self.name]
@@ -93,6 +94,11 @@ class Stored:
         if self.name == "password generated":
             world.helm._render = render_secret
         return world
+
+
+@lru_cache(maxsize=32)
+def _pickled(stored: Stored, part: str) -> bytes:
+    return pickle.dumps(_situations(stored.format)[stored.name][part])
 
 
 def _add_surroundings(world: FakeWorld, stored: dict[str, Any]) -> None:

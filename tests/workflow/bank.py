@@ -9,7 +9,8 @@ from click.testing import Result
 
 from tests.documents import ROOT as REPOSITORY
 from tests.documents import parsed
-from tests.unit.cli.fakes import Clock, FakeApi, run
+from tests.unit.cli.fakes import Clock, run
+from tests.workflow.terminal import reading
 from tests.workflow.world import FakeWorld
 
 EXAMPLE: Final = REPOSITORY / "manifests/examples/regulated-bank"
@@ -127,11 +128,7 @@ class Bank(FakeWorld):
 
     def read(self, *arguments: str, namespace: str | None = None) -> Result:
         """What a person sees who runs a command now, and may not read Secrets."""
-        api = FakeApi(*(json.loads(json.dumps(raw)) for raw in self.cluster.all_raw()))
-        for space in self.cluster.namespaces.values():
-            api.put(
-                {"kind": "Namespace", "metadata": {"name": space.name, "namespace": "", "labels": dict(space.labels)}}
-            )
+        api = reading(self)
         api.namespace = namespace or self.stack
         clock = Clock()
         clock.time = self.clock.now()

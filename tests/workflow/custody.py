@@ -14,8 +14,9 @@ from lockflight.cli.audit.pack import write
 from lockflight.insight import audit
 from lockflight.policy.audit.chain import hash_of
 from lockflight.workflow.audit.helm_comparison import RecordComparer
-from tests.unit.cli.fakes import NOW, Clock, FakeApi, run
+from tests.unit.cli.fakes import NOW, Clock, run
 from tests.workflow.reviews import GitWorld
+from tests.workflow.terminal import reading
 from tests.workflow.test_emergency import RULE
 from tests.workflow.world import PRODUCTION
 
@@ -67,12 +68,10 @@ class Audited(GitWorld):
 
     async def command(self, *arguments: str, without: Mapping[str, str] = {}) -> Result:
         """Run a command as somebody who may not read Secrets. ``without`` hides records, by a field of their spec."""
-        stored = json.loads(json.dumps(self.world.cluster.all_raw()))
-        api = FakeApi(*(raw for raw in stored if not any(raw["spec"].get(k) == v for k, v in without.items())))
-        for each in self.world.cluster.namespaces.values():
-            api.put(
-                {"kind": "Namespace", "metadata": {"name": each.name, "namespace": "", "labels": dict(each.labels)}}
-            )
+        api = reading(self.world)
+        for key, raw in self.world.cluster.stored().items():
+            if any(raw["spec"].get(field) == value for field, value in without.items()):
+                del api.objects[key]
         clock = Clock()
         clock.time = self.world.clock.now()
         return await asyncio.to_thread(run, api, *arguments, clock=clock)

@@ -11,11 +11,11 @@ from click.testing import Result
 
 from lockflight.api.common import CREATOR_ANNOTATION
 from lockflight.api.kinds import BY_NAME
-from lockflight.cli.client import Identity
+from lockflight.cli.client import Identity, Manifest
 from lockflight.workflow.live.compare import compare_targets
 from tests.fakes.labels import is_selected
 from tests.printed import PLACEHOLDER, problem_of
-from tests.unit.cli.fakes import Clock, FakeApi, run
+from tests.unit.cli.fakes import Clock, FakeApi, copied, run
 from tests.workflow.world import FakeWorld
 
 TYPED = {
@@ -24,6 +24,22 @@ TYPED = {
     "CHART": "oci://registry.example/app:1.0.0", "TYPE": "unit-tests", "RANGE": ">=1", "STACK": "payments",
 }  # fmt: skip
 """What the person types for a placeholder, unless the situation says otherwise."""
+
+
+def _objects_of(world: FakeWorld) -> dict[tuple[str, str, str], Manifest]:
+    """They are the world's own. ``FakeApi`` only hands out copies, and replaces what is written."""
+    objects = world.cluster.stored()
+    for each in world.cluster.namespaces.values():
+        metadata = {"name": each.name, "namespace": "", "labels": dict(each.labels)}
+        objects["Namespace", "", each.name] = {"kind": "Namespace", "metadata": metadata}
+    return objects
+
+
+def reading(world: FakeWorld) -> FakeApi:
+    """An API server with the objects of a world. What a command writes does not reach the world."""
+    api = FakeApi()
+    api.objects = _objects_of(world)
+    return api
 
 
 class _Api(FakeApi):
@@ -37,14 +53,11 @@ class _Api(FakeApi):
         self.refresh()
 
     def refresh(self) -> None:
-        stored = self.world.cluster.all_raw()
-        self.objects = {(o["kind"], o["metadata"]["namespace"], o["metadata"]["name"]): o for o in stored}
-        for each in self.world.cluster.namespaces.values():
-            metadata = {"name": each.name, "namespace": "", "labels": dict(each.labels)}
-            self.objects["Namespace", "", each.name] = {"kind": "Namespace", "metadata": metadata}
+        self.objects = _objects_of(self.world)
 
     def list(self, kind, namespace, selector=None):
-        return [each for each in super().list(kind, namespace) if is_selected(each, selector)]
+        listed = (each for key, each in self.objects.items() if key[0] == kind.name and namespace in (None, key[1]))
+        return [copied(each) for each in listed if is_selected(each, selector)]
 
     def stream(self, kind, namespace, selector=None):
         return iter(self.list(kind, namespace, selector))
@@ -69,7 +82,8 @@ class _Api(FakeApi):
         return self.get(kind, namespace, name)
 
     def append(self, kind, namespace, name, field, entry):
-        self.objects[kind.name, namespace, name]["status"].setdefault(field, [])
+        stored = self.objects[kind.name, namespace, name]
+        self.objects[kind.name, namespace, name] = {**stored, "status": {field: [], **stored["status"]}}
         return super().append(kind, namespace, name, field, entry)
 
     def whoami(self) -> Identity:

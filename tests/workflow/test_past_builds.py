@@ -1,6 +1,7 @@
 """Commands leave past builds unread, and say the same as with whole lists."""
 
 import asyncio
+import copy
 import shlex
 from collections.abc import Iterable
 from pathlib import Path
@@ -47,6 +48,7 @@ class Reading(_Api):
     def __init__(self, fleet: Fleet, *, has_labels: bool) -> None:
         super().__init__(fleet, "jo")
         self.listed: set[str] = set()
+        self.objects = copy.deepcopy(self.objects)
         for obj in () if has_labels else self.objects.values():
             for label in (PAST_LABEL, PAST_OF_LABEL):
                 obj["metadata"].get("labels", {}).pop(label, None)

@@ -1,6 +1,5 @@
 """An API server in memory, and objects for it."""
 
-import copy
 import json
 import pickle
 from collections.abc import Callable, Mapping, Sequence
@@ -51,12 +50,12 @@ class FakeApi:
     def put(self, manifest: Manifest) -> None:
         """Create or replace an object."""
         meta = manifest["metadata"]
-        self.objects[manifest["kind"], meta["namespace"], meta["name"]] = copy.deepcopy(manifest)
+        self.objects[manifest["kind"], meta["namespace"], meta["name"]] = copied(manifest)
 
     def get(self, kind: Kind, namespace: str, name: str) -> Manifest:
         """One object."""
         try:
-            return copy.deepcopy(self.objects[kind.name, namespace, name])
+            return copied(self.objects[kind.name, namespace, name])
         except KeyError:
             msg = f'{kind.plural}.lockflight.dev "{name}" not found'
             raise NotFoundError(msg) from None
@@ -65,7 +64,7 @@ class FakeApi:
         """All objects, or those with the labels ``key=value,…``."""
         wanted = dict(term.split("=") for term in selector.split(",")) if selector else {}
         return [
-            pickle.loads(pickle.dumps(o))  # noqa: S301 - several times as fast as deepcopy
+            copied(o)
             for (k, n, _), o in self.objects.items()
             if k == kind.name and namespace in (None, n) and wanted.items() <= o["metadata"].get("labels", {}).items()
         ]
@@ -74,7 +73,7 @@ class FakeApi:
         """Create an object."""
         self.before_create()
         self._maybe_refuse()
-        body = copy.deepcopy(body)
+        body = copied(body)
         name = body["metadata"].setdefault("name", body["metadata"].get("generateName", "") + "x7k2p")
         if (kind.name, namespace, name) in self.objects:
             msg = f'{kind.plural}.lockflight.dev "{name}" already exists'
@@ -131,7 +130,7 @@ class FakeApi:
             msg = f'secrets "{name}" is forbidden'
             raise CliError(msg)
         try:
-            return copy.deepcopy(self.objects[kind, namespace, name])
+            return copied(self.objects[kind, namespace, name])
         except KeyError:
             msg = f'{kind} "{name}" not found'
             raise NotFoundError(msg) from None
@@ -139,7 +138,7 @@ class FakeApi:
     def read_namespace(self, name: str) -> Manifest:
         """A Namespace."""
         try:
-            return copy.deepcopy(self.objects["Namespace", "", name])
+            return copied(self.objects["Namespace", "", name])
         except KeyError:
             msg = f'namespaces "{name}" not found'
             raise NotFoundError(msg) from None
@@ -191,6 +190,11 @@ class FakeApi:
     def _maybe_refuse(self) -> None:
         if self.refuse:
             raise self.refuse
+
+
+def copied(manifest: Manifest) -> Manifest:
+    copy: Manifest = pickle.loads(pickle.dumps(manifest))  # noqa: S301 - several times as fast as deepcopy
+    return copy
 
 
 def _merge(target: Any, patch: Any) -> Any:
