@@ -72,10 +72,11 @@ demo: name-cluster ## Promote a release to production on a local cluster, step b
 	@$(PYTHON) tools/bootstrap.py --demo --substitutes $(PROGRAMS)
 	@$(RUN) lockflight.cli.main demo $(if $(KEEP),--keep) $(if $(TOUR),--tour)
 
-test: setup ## Test every gate, every policy, and the main job on a real API server
+test: name-cluster ## Test every gate, every policy, and the main job on a real API server
+	@$(PYTHON) tools/bootstrap.py --quick $(PROGRAMS)
 	@$(RUN) pytest $(PARALLEL) $(WORKERS) $(TESTS) --part quick $(ONLY) $(ARGS)
 
-test-core: setup ## Run the long scenarios that every change has to pass
+test-core: setup ## Run the other tests that every change has to pass
 	@$(RUN) pytest $(PARALLEL) $(WORKERS) $(TESTS) --part core $(ONLY) $(ARGS)
 
 test-slow: setup ## Run all other long scenarios, or a part of them: SHARD=1/3
@@ -93,7 +94,7 @@ test-image: setup ## Start all five processes from the built image, as the chart
 times: setup ## Print the processor time and clock time of each module of `make test` and `make test-core`
 	@$(RUN) pytest $(PARALLEL) $(WORKERS) -q --times -p no:randomly --part quick --part core $(ARGS)
 
-test-fast: setup ## Run the tests that need no cluster, for example before a commit
+test-fast: setup ## Run the tests of `make test` that need no cluster, for example before a commit
 	@$(RUN) pytest $(PARALLEL) auto -m 'not cluster and not slow' $(ARGS)
 
 test-integration: setup ## Run the tests against a real API server

@@ -86,7 +86,59 @@ SLOW = (
 )
 """Patterns for the paths of modules."""
 
-EXCEPT = ("tests/e2e/test_main_job.py",)
+BROAD = (
+    # The whole engine in memory.
+    "tests/simulation/*",
+    "tests/stored/*",
+    "tests/workflow/*",
+    # The CRDs, the charts, and the web pages.
+    "tests/integration/admission/test_accepted.py",
+    "tests/integration/api/*",
+    "tests/unit/charts/*",
+    "tests/unit/cli/test_adopt_habits.py",
+    "tests/unit/web/*",
+    # It needs a program that ``make test`` does not compile.
+    "tests/unit/admission/test_old_servers.py",
+)
+"""Patterns for ``make test-core``, apart from what is ``SLOW``. New scenarios thus stay out of ``make test``."""
+
+EXCEPT = (
+    "tests/e2e/test_main_job.py",
+    # Short scenarios of the gates.
+    "tests/workflow/test_access_ladder.py",
+    "tests/workflow/test_authorized.py",
+    "tests/workflow/test_automatic.py",
+    "tests/workflow/test_calendars.py",
+    "tests/workflow/test_data_policy.py",
+    "tests/workflow/test_decisions.py",
+    "tests/workflow/test_drift.py",
+    "tests/workflow/test_duties.py",
+    "tests/workflow/test_emergency.py",
+    "tests/workflow/test_failed_evidence_after_approval.py",
+    "tests/workflow/test_freezes.py",
+    "tests/workflow/test_going_back.py",
+    "tests/workflow/test_governance.py",
+    "tests/workflow/test_health.py",
+    "tests/workflow/test_hotfix.py",
+    "tests/workflow/test_images.py",
+    "tests/workflow/test_provenance.py",
+    "tests/workflow/test_ratifications.py",
+    "tests/workflow/test_requires.py",
+    "tests/workflow/test_reviews.py",
+    "tests/workflow/test_revoked_permissions.py",
+    "tests/workflow/test_rollbacks.py",
+    "tests/workflow/test_scenarios.py",
+    "tests/workflow/test_sealing.py",
+    "tests/workflow/test_selftest.py",
+    "tests/workflow/test_sources.py",
+    "tests/workflow/test_standard.py",
+    "tests/workflow/test_start_on_facts.py",
+    "tests/workflow/test_starting_together.py",
+    "tests/workflow/test_train.py",
+    "tests/workflow/test_unplanned_objects.py",
+    "tests/workflow/test_urgent_change_with_ticket.py",
+    "tests/workflow/test_withdrawal.py",
+)
 """Modules that stay in ``make test`` although a pattern matches."""
 
 CORE = (
@@ -120,7 +172,7 @@ CORE = (
     "tests/workflow/test_train_steps.py",
     "tests/workflow/test_waves.py",
 )
-"""The slow modules of ``make test-core``, which every change has to pass. The others are left to ``make test-slow``."""
+"""The ``SLOW`` modules that every change has to pass in ``make test-core``. ``make test-slow`` has the others."""
 
 PARTS = ("quick", "core", "slow")
 """What ``make test``, ``make test-core``, and ``make test-slow`` run."""
@@ -129,11 +181,15 @@ PARTS = ("quick", "core", "slow")
 @cache
 def is_slow(module: str) -> bool:
     """Whether ``make test`` leaves out a module, given by its path in the checkout."""
-    return module not in EXCEPT and any(fnmatchcase(module, pattern) for pattern in SLOW)
+    return module not in EXCEPT and _matches(module, (*SLOW, *BROAD))
 
 
 def part_of(module: str) -> str:
     """The one of ``PARTS`` that a module belongs to."""
     if not is_slow(module):
         return "quick"
-    return "core" if module in CORE else "slow"
+    return "slow" if _matches(module, SLOW) and module not in CORE else "core"
+
+
+def _matches(module: str, patterns: tuple[str, ...]) -> bool:
+    return any(fnmatchcase(module, pattern) for pattern in patterns)

@@ -28,7 +28,7 @@ from provision.advice import advice_for
 from provision.browser import prepare_browser
 from provision.environment import DEVELOPMENT_LOCK, RUNTIME_LOCK, Environment
 from provision.golang import GoBuild
-from provision.programs import COSIGN, NAMES, NOT_FOR_DEMO, VERIFIER, Programs, download_kubernetes
+from provision.programs import COSIGN, NAMES, NOT_FOR_DEMO, NOT_FOR_QUICK, VERIFIER, Programs, download_kubernetes
 from provision.steps import ProvisionError
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -38,7 +38,8 @@ WORK = ROOT / ".tools"
 def main() -> int:
     """Prepare the requested programs. Returns exit code 1 after an error, with advice."""
     arguments = read_arguments()
-    names = arguments.only or [name for name in NAMES if not (arguments.demo and name in NOT_FOR_DEMO)]
+    left_out = NOT_FOR_DEMO if arguments.demo else NOT_FOR_QUICK if arguments.quick else ()
+    names = arguments.only or [name for name in NAMES if name not in left_out]
     if arguments.venv_only:
         names = []
     began = time.monotonic()
@@ -82,7 +83,7 @@ def prepare_checkout(arguments: argparse.Namespace, names: list[str]) -> bool:
     programs.build(names)
     verifier.build(names)
     cosign.build(names)
-    if not (arguments.demo or arguments.venv_only or arguments.only):
+    if not (arguments.demo or arguments.quick or arguments.venv_only or arguments.only):
         did |= prepare_browser(environment.python)
     return did
 
@@ -121,6 +122,7 @@ def read_arguments() -> argparse.Namespace:
     parser.add_argument(
         "--demo", action="store_true", help="only what `make demo` needs: nothing for tests and linting"
     )
+    parser.add_argument("--quick", action="store_true", help="only what `make test` needs: no cosign, and no browser")
     parser.add_argument(
         "--substitutes", action="store_true", help="download older versions from conda-forge instead of compiling"
     )

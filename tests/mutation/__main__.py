@@ -135,7 +135,15 @@ def main() -> int:
     folders += [f"--ignore={targets.ROOT / each}" for each in targets.TOO_SLOW]
     plugins = [f"-pno:{name}" for name in ("randomly", "cacheprovider")]
     with tempfile.TemporaryDirectory(prefix="lockflight-mutation-") as scratch:
-        arguments = ["--part=quick", "-m", "not cluster", "-qq", "--capture=sys", f"--basetemp={scratch}/tests"]
+        arguments = [
+            "--part=quick",
+            "--part=core",
+            "-m",
+            "not cluster",
+            "-qq",
+            "--capture=sys",
+            f"--basetemp={scratch}/tests",
+        ]
         return pytest.main([*folders, *arguments, *plugins], plugins=[_Run(options)])
 
 

@@ -10,16 +10,27 @@ from lockflight.admission.shipped import policies
 from lockflight.api import reasons
 from tests.documents import ROOT
 from tests.integration.admission.attacks import ATTACKS
-from tests.slow import CORE, EXCEPT, PARTS, SLOW, is_slow, part_of
+from tests.slow import BROAD, CORE, EXCEPT, PARTS, SLOW, is_slow, part_of
 
 
 def in_make_test(module: Path) -> bool:
     return not is_slow(module.relative_to(ROOT).as_posix())
 
 
-@pytest.mark.parametrize("pattern", [*SLOW, *EXCEPT, *CORE])
+@pytest.mark.parametrize("pattern", [*SLOW, *BROAD, *EXCEPT, *CORE])
 def test_the_list_of_slow_modules_names_only_what_exists(pattern: str) -> None:
     assert any(ROOT.glob(pattern))
+
+
+def test_a_new_scenario_runs_for_every_change_but_not_in_make_test() -> None:
+    assert {part_of(f"tests/{folder}/test_new.py") for folder in ("workflow", "workflow/histories")} == {"core"}
+
+
+def test_make_test_uses_no_program_that_it_does_not_set_up() -> None:
+    uses = re.compile(r'TOOLS / "cosign"|\$ cosign|bin/celcheck|^from (playwright|tests\.browser)', re.MULTILINE)
+    folders = ("contract", "e2e", "integration", "surface", "unit", "workflow")
+    modules = [each for folder in folders for each in (ROOT / "tests" / folder).rglob("test_*.py")]
+    assert [each.name for each in modules if in_make_test(each) and uses.search(each.read_text())] == ["test_ci.py"]
 
 
 def test_make_test_has_all_tests_of_the_gates() -> None:

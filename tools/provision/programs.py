@@ -36,6 +36,9 @@ NAMES = (*PACKAGES, *VERIFIER, *COSIGN)
 NOT_FOR_DEMO = ("celcheck", "helm-engine", "sigstore-verifier", "cosign")
 """Programs that the demo can do without."""
 
+NOT_FOR_QUICK = ("celcheck", "cosign")
+"""Programs that no test of `make test` starts."""
+
 
 class Programs:
     """A folder of programs, and a note of what each was made from: when that changes, the program is made again."""
