@@ -1468,6 +1468,9 @@ spec:
                         emergency:
                           description: 'true: the rollback or removal had an emergency change.'
                           type: boolean
+                        ended:
+                          description: 'true: the hold has ended.'
+                          type: boolean
                         environment:
                           description: Where it happened.
                           maxLength: 253
@@ -1486,7 +1489,7 @@ spec:
                           maxLength: 253
                           type: string
                         release:
-                          description: Name of the release.
+                          description: Name of the release. For LeftGroup and PredecessorRejected, that of the other release.
                           maxLength: 253
                           type: string
                         role:
@@ -1497,6 +1500,10 @@ spec:
                           type: string
                         stack:
                           description: Namespace of the release. Absent if it is about a bulk change.
+                          maxLength: 253
+                          type: string
+                        train:
+                          description: 'For a hold: the release train that it is for.'
                           maxLength: 253
                           type: string
                         type:
@@ -1520,6 +1527,9 @@ spec:
                           - SignOffWithdrawn
                           - SignedOff
                           - Unreadable
+                          - TrainHeld
+                          - LeftGroup
+                          - PredecessorRejected
                           type: string
                       required:
                       - type
@@ -1534,6 +1544,13 @@ spec:
                     description: Number of events not listed, apart from sign-offs.
                     format: int64
                     type: integer
+                  together:
+                    description: spec.together as it was last seen, to notice a release that leaves the group.
+                    items:
+                      maxLength: 253
+                      type: string
+                    maxItems: 64
+                    type: array
                 type: object
                 x-kubernetes-map-type: atomic
               howToAcceptLoss:

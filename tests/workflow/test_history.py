@@ -104,7 +104,7 @@ async def test_each_of_several_deleted_rejections_is_told_once(fake: FakeWorld) 
 
 async def test_another_release_is_not_blamed(fake: FakeWorld) -> None:
     await rejected(fake)
-    await fake.change("second", await fake.release("1.0.1"))
+    await fake.change("second", await fake.release("0.9.0"))
     assert to_discuss(await read(fake, "second")) == ()
 
 
@@ -187,6 +187,8 @@ async def test_a_failed_attempt_stays_after_its_promotion_was_deleted(fake: Fake
     await deployed(fake, "1.0.0", "Uninstall")
     fake.helm.fail("payments-app")
     release = await deployed(fake, "1.1.0")
+    waits_for = (await read(fake, "chg-1.1.0")).status.waits_for
+    assert waits_for == f"in implementation; promotion {release}-production was backed out in production"
     await fake.delete("Promotion", f"{release}-production")
     await fake.change("again", release, "HelmRollback")
 
@@ -199,7 +201,28 @@ async def test_a_hold_is_told_after_it_has_ended(fake: FakeWorld) -> None:
     await fake.edit("Release", release, hold={"reason": "CVE-1"})
     await fake.settle()
     await fake.edit("Release", release, hold=None)
+    assert await told(fake, "first") == ("No longer on hold. Put on hold: CVE-1",)
+    assert to_discuss(await read(fake, "first"))
+
+    await fake.edit("Release", release, hold={"reason": "CVE-1"})
     assert await told(fake, "first") == ("Put on hold: CVE-1",)
+
+
+@pytest.mark.parametrize("when", ["before", "afterward", "and deleted"])
+async def test_the_rejection_of_a_release_that_it_contains_is_told(fake: FakeWorld, when: str) -> None:
+    await raised(fake)
+    if when == "afterward":
+        await fake.change("second", await fake.release("1.1.0"))
+        assert await told(fake, "second") == ()
+    await fake.approve("first", "alice", "Rejected", comment="Pen test open")
+    await fake.settle()
+    if when == "and deleted":
+        await fake.delete("ChangeRequest", "first")
+    if when != "afterward":
+        await fake.change("second", await fake.release("1.1.0"))
+
+    (topic,) = to_discuss(await read(fake, "second"))
+    assert topic.startswith("Contains payments-1.0.0, which was rejected by alice: Pen test open (in change first, ")
 
 
 async def test_a_hold_from_before_the_change_is_told(fake: FakeWorld) -> None:

@@ -75,6 +75,38 @@ async def test_a_hold_stops_the_train_and_a_release_that_was_taken_off_stays_off
     assert "web-1.1.0-production-2" not in phases(fleet, "Promotion") | phases(fleet, "ChangeRequest")
 
 
+async def on_agenda(fleet):
+    """What the board is told about each change, and why it has to be discussed."""
+    changes = json.loads(await fleet.run("alice", "cab agenda -A -o json"))["changes"]
+    return {each["release"]: (each["facts"].get("History", ""), each["toDiscuss"]) for each in changes}
+
+
+async def test_the_board_learns_of_a_hold_and_of_a_drop_and_approves_a_resumed_train_together(fleet):
+    await fleet.run("jo", f"{RAISE} -A --together")
+    await fleet.run("rita", "train hold -A --reason 'No go'")
+    held = "Train 2027.02 put on hold by rita: No go"
+    assert all(history.startswith(held) for history, _ in (await on_agenda(fleet)).values())
+
+    await fleet.run("rita", "train unhold -A")
+    resumed = (await on_agenda(fleet)).values()
+    assert [(history.startswith(f"No longer on hold. {held}"), topics) for history, topics in resumed] == [
+        (True, [])
+    ] * 4
+    assert "left out" not in await fleet.run("alice", "cab approve --role cab --yes")
+
+    await fleet.run("rita", "train drop web --reason 'Not ready'")
+    agenda = await on_agenda(fleet)
+    (topic,) = agenda["api-1.1.0"][1][-1:]
+    assert topic.startswith("web-1.1.0 was taken out of its group by rita: Not ready")
+    assert agenda["issuer-1.1.0"][1] == []
+    assert "web-1.1.0 was taken out of its group" in await fleet.run(
+        "bob", "approve ledger-1.1.0-production --role cab"
+    )
+
+    await fleet.run("jo", "change edit api-1.1.0-production --together web-1.1.0 --together ledger-1.1.0")
+    assert "taken out" not in (await on_agenda(fleet))["api-1.1.0"][0]
+
+
 async def test_a_train_moves_once_that_is_approved_and_keeps_its_cut_off(fleet):
     await fleet.to_production()
     assert "would overtake" in await fleet.run("petra", "train move --to 2027-04-20T09:00 --reason x", exit_code=1)

@@ -31,6 +31,9 @@ class EventType(StrEnum):
     SIGN_OFF_WITHDRAWN = "SignOffWithdrawn"
     SIGNED_OFF = "SignedOff"
     UNREADABLE = "Unreadable"
+    TRAIN_HELD = "TrainHeld"
+    LEFT_GROUP = "LeftGroup"
+    PREDECESSOR_REJECTED = "PredecessorRejected"
 
 
 class HistoryEvent(Schema):
@@ -38,7 +41,9 @@ class HistoryEvent(Schema):
 
     type: EventType
     stack: ObjectName | None = Field(None, description="Namespace of the release. Absent if it is about a bulk change.")
-    release: ObjectName | None = Field(None, description="Name of the release.")
+    release: ObjectName | None = Field(
+        None, description="Name of the release. For LeftGroup and PredecessorRejected, that of the other release."
+    )
     environment: ObjectName | None = Field(None, description="Where it happened.")
     clusters: Annotated[tuple[Label, ...], Field(max_length=16)] | None = Field(
         None, description="In an environment with several clusters: those in which it happened."
@@ -54,6 +59,8 @@ class HistoryEvent(Schema):
     outcome: Annotated[str, Field(max_length=32)] | None = Field(None, description="For a review: its outcome.")
     automatic: bool | None = Field(None, description="true: the operator rolled back after a failed watch period.")
     emergency: bool | None = Field(None, description="true: the rollback or removal had an emergency change.")
+    train: ObjectName | None = Field(None, description="For a hold: the release train that it is for.")
+    ended: bool | None = Field(None, description="true: the hold has ended.")
 
 
 class ChangeHistory(Schema):
@@ -65,6 +72,9 @@ class ChangeHistory(Schema):
     more_events: int | None = Field(None, description="Number of events not listed, apart from sign-offs.")
     incomplete: Annotated[str, Field(max_length=512)] | None = Field(
         None, description="What could not be read, so that events may be missing."
+    )
+    together: Annotated[tuple[ObjectName, ...], Field(max_length=64)] | None = Field(
+        None, description="spec.together as it was last seen, to notice a release that leaves the group."
     )
 
 

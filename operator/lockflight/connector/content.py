@@ -77,6 +77,7 @@ def history_name(change: ChangeRequest) -> str | None:
     events = [each.event for each in concerns if not (each.is_own and each.event.type is EventType.REJECTED)]
     # Their order changes when an event gets its time.
     text = repr(sorted(repr((each.type.value, each.change, each.promotion, each.by, each.comment)) for each in events))
+    text += "ended" * sum(bool(each.ended) for each in events)
     # Mild findings change every day, and are not worth a comment.
     findings = [(each.environment, each.blocking, each.waivers) for each in change.status.scans or ()]
     text += "".join(_answers(change)) + (repr(findings) if scan_topics(change) else "")

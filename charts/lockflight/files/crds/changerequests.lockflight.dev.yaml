@@ -1593,6 +1593,9 @@ spec:
                           description: 'true: the rollback or removal had an emergency
                             change.'
                           type: boolean
+                        ended:
+                          description: 'true: the hold has ended.'
+                          type: boolean
                         environment:
                           description: Where it happened.
                           maxLength: 253
@@ -1613,7 +1616,8 @@ spec:
                           maxLength: 253
                           type: string
                         release:
-                          description: Name of the release.
+                          description: Name of the release. For LeftGroup and PredecessorRejected,
+                            that of the other release.
                           maxLength: 253
                           type: string
                         role:
@@ -1625,6 +1629,10 @@ spec:
                         stack:
                           description: Namespace of the release. Absent if it is about
                             a bulk change.
+                          maxLength: 253
+                          type: string
+                        train:
+                          description: 'For a hold: the release train that it is for.'
                           maxLength: 253
                           type: string
                         type:
@@ -1648,6 +1656,9 @@ spec:
                           - SignOffWithdrawn
                           - SignedOff
                           - Unreadable
+                          - TrainHeld
+                          - LeftGroup
+                          - PredecessorRejected
                           type: string
                       required:
                       - type
@@ -1662,6 +1673,14 @@ spec:
                     description: Number of events not listed, apart from sign-offs.
                     format: int64
                     type: integer
+                  together:
+                    description: spec.together as it was last seen, to notice a release
+                      that leaves the group.
+                    items:
+                      maxLength: 253
+                      type: string
+                    maxItems: 64
+                    type: array
                 type: object
                 x-kubernetes-map-type: atomic
               howToAcceptLoss:

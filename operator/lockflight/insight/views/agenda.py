@@ -249,13 +249,13 @@ def risk(change: ChangeRequest) -> str:
 
 def to_discuss(change: ChangeRequest) -> tuple[str, ...]:
     """Why the board should discuss a change instead of deciding on it together with others."""
-    return (*topics_of(change), *history_beside_topics(change).warnings())
+    return (*topics_of(change), *history_beside_topics(change).topics())
 
 
 def from_history(change: ChangeRequest, zone: tzinfo = UTC) -> tuple[str, ...]:
     """What happened before that nobody may approve without having seen it."""
     checks = (*describe_replacements(change), *custody_to_discuss(change), *findings_to_discuss(change))
-    return (*story_of(change).warnings(zone), *checks, *route_topics(change), *_undone_topics(change))
+    return (*story_of(change).topics(zone), *checks, *route_topics(change), *_undone_topics(change))
 
 
 def _undone_topics(change: ChangeRequest) -> Iterator[str]:

@@ -34,7 +34,9 @@ _TONES: Final = {
     EventType.CONDITION: Tone.PEOPLE,
     EventType.SIGN_OFF_DEFERRED: Tone.PEOPLE,
     EventType.HELD: Tone.HELD,
+    EventType.TRAIN_HELD: Tone.HELD,
     EventType.RESUMED: Tone.HELD,
+    EventType.LEFT_GROUP: Tone.PEOPLE,
     EventType.BACKED_OUT: Tone.ROLLBACK,
     EventType.ROLLED_BACK: Tone.ROLLBACK,
     EventType.REMOVED: Tone.ROLLBACK,
@@ -176,7 +178,7 @@ def vulnerabilities(change: ChangeRequest) -> list[str]:
 
 def tone_of(concern: Concern) -> str:
     """The class of an event on a page."""
-    return _TONES.get(concern.event.type, Tone.BAD).value
+    return (Tone.QUIET if concern.event.ended else _TONES.get(concern.event.type, Tone.BAD)).value
 
 
 def why_not_ready(change: ChangeRequest) -> str:

@@ -15,7 +15,7 @@ from lockflight.api.change_records import ReviewOutcome
 from lockflight.api.changerequest import ENDED, ChangePhase, ChangeRequest, Use
 from lockflight.api.common import ChangeType, find
 from lockflight.api.environment_rules import REVIEW
-from lockflight.api.promotion import Phase, Promotion
+from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.analysis.watch import is_watched
 from lockflight.policy.approvals.conditions import CONDITION as CONDITION
@@ -58,6 +58,11 @@ from lockflight.policy.terms.undone_text import awaiting_acceptance
 from lockflight.policy.terms.verdicts import Verdict
 
 _P = ChangePhase
+_FAILURES: Final[Mapping[Phase | None, str]] = {
+    Phase.FAILED: "failed",
+    Phase.ROLLED_BACK: "was backed out",
+    Phase.ABORTED: "was aborted",
+}
 
 TRANSITIONS: Final[Mapping[ChangePhase, frozenset[ChangePhase]]] = {
     _P.NEW: frozenset({_P.ASSESS, _P.AUTHORIZE, _P.ON_HOLD, _P.EXPIRED, _P.CANCELED}),
@@ -388,7 +393,9 @@ def _used(  # noqa: PLR0913
     # A canceled change cannot be used again, but what was deployed still needs a review.
     continues = bool(remaining) and change.spec.cancel is None and (count.complete or not is_over)
     if continues or any(map(_delays_review, promotions)):
-        return _in_implementation(change, count, remaining, until, now, continues=continues)
+        return _in_implementation(
+            change, count, _describe_remaining(remaining, promotions), until, now, continues=continues
+        )
     setbacks = "; ".join((*_setbacks(uses), *_doubts(change, uses)))
     has_succeeded = is_over and not remaining and not setbacks
     if has_succeeded and change.spec.type is ChangeType.STANDARD:
@@ -414,7 +421,7 @@ def _delays_review(promotion: Promotion) -> bool:
 def _in_implementation(
     change: ChangeRequest,
     count: Count,
-    remaining: Sequence[str],
+    remaining: str,
     until: datetime | None,
     now: datetime,
     *,
@@ -423,10 +430,22 @@ def _in_implementation(
     message = "in implementation"
     if remaining:
         prefix = f"on hold ({change.spec.hold.reason}); " if change.spec.hold and continues else ""
-        message = f"{prefix}in implementation; not deployed yet: {', '.join(remaining)}"
+        message = f"{prefix}in implementation; {remaining}"
     retry_at = min((time for time in (until, count.until) if time is not None and time > now), default=None)
     approved = True if count.complete or not remaining else None
     return ChangeState(ChangePhase.IMPLEMENT, reasons.IN_IMPLEMENTATION, message, retry_at, approved=approved)
+
+
+def _describe_remaining(remaining: Sequence[str], promotions: Sequence[Promotion]) -> str:
+    """What became of the last attempt in each environment that still lacks the release."""
+    started = [(p.status.execution.started_at, p) for p in promotions if p.status.execution]
+    deployments = (p for _, p in sorted(started, key=lambda each: each[0]) if p.spec.action is not Action.ROLLBACK)
+    last = {p.spec.environment_ref.name: p for p in deployments}
+    failed = {name: last[name] for name in remaining if name in last and last[name].status.phase in _FAILURES}
+    texts = [f"promotion {p.metadata.name} {_FAILURES[p.status.phase]} in {name}" for name, p in failed.items()]
+    if others := [name for name in remaining if name not in failed]:
+        texts.append(f"not deployed yet: {', '.join(others)}")
+    return "; ".join(texts)
 
 
 def _describe_outcome(setbacks: str, remaining: Sequence[str]) -> str:

@@ -24,6 +24,7 @@ from lockflight.policy.terms.progress import failed_watch
 
 _MAX_NAME: Final = 253
 _UNDATED: Final = datetime.max.replace(tzinfo=UTC)
+_HOLDS: Final = (EventType.HELD, EventType.TRAIN_HELD)
 _DECISIONS: Final = {"Rejected": EventType.REJECTED, "Deferred": EventType.DEFERRED}
 _SIGN_OFFS: Final = {
     "Approved": EventType.SIGNED_OFF,
@@ -73,12 +74,13 @@ class Past:
         for promotion in promotions:
             self._promotions[promotion.metadata.namespace, promotion.spec.release_ref.name].append(promotion)
 
-    def history(self, change: ChangeRequest, recorded: Iterable[HistoryEvent] = ()) -> ChangeHistory:
-        """The history of a change. ``recorded`` is what the audit trail adds."""
+    def history(
+        self, change: ChangeRequest, recorded: Iterable[HistoryEvent] = (), current: Iterable[HistoryEvent] = ()
+    ) -> ChangeHistory:
+        """The history of a change. ``recorded`` is what the audit trail adds, ``current`` what other objects do."""
         related = (other for subject in subjects_of(change) for other in self._changes.get(subject, ()))
         others = {other.metadata.uid: other for other in related if other.metadata.uid != change.metadata.uid}
-        # Of two accounts of one event, the later one counts.
-        events = [*recorded, *_remembered(change, others.values()), *_holds(change)]
+        recorded, events = list(recorded), [*_holds(change), *current]
         for other in others.values():
             events += (*decision_events(other), *_bad_reviews(other), *_holds(other))
         for name in releases_of(change):
@@ -88,9 +90,26 @@ class Past:
             candidates = self._changes.get((change.metadata.namespace, replaces.release, "Deploy"), ())
             decisions = (event for each in candidates for event in decision_events(each))
             events += (each for each in decisions if each.type is EventType.CONDITION)
+        standing, changes = set(map(_identity, (*recorded, *events))), (change, *others.values())
+        remembered = (
+            each.with_fields(
+                ended=(_identity(each) not in standing and self._can_tell_end(each, changes)) or each.ended
+            )
+            for each in _remembered(change, others.values())
+        )
         own = set(map(_identity, decision_events(change)))
-        distinct = {identity: event for event in events if (identity := _identity(event)) not in own}
-        return _limited(_without_vague(list(distinct.values())))
+        # Of two accounts of one event, the later one counts.
+        accounts = (*recorded, *remembered, *events)
+        distinct = {identity: event for event in accounts if (identity := _identity(event)) not in own}
+        return _limited(_without_vague(list(distinct.values()))).with_fields(together=change.spec.together or None)
+
+    def _can_tell_end(self, event: HistoryEvent, changes: Iterable[ChangeRequest]) -> bool:
+        """Whether it is a hold in an object that still exists: deleting that ends none."""
+        if event.type not in _HOLDS:
+            return False
+        if event.change is not None:
+            return any(each.metadata.name == event.change for each in changes)
+        return (event.stack or "", event.release or "") in self._releases
 
     def _of_release(self, name: ReleaseName, *, removes: bool) -> Iterator[HistoryEvent]:
         release = self._releases.get(name)
@@ -100,7 +119,7 @@ class Past:
         if removes:
             return
         if release is not None and release.hold is not None:
-            by = _stamped(release.metadata.last_editor) if release.spec.hold else None
+            by = stamped(release.metadata.last_editor) if release.spec.hold else None
             yield HistoryEvent(type=EventType.HELD, stack=name[0], release=name[1], by=by, comment=release.hold.reason)
         environments = [each.spec.environment_ref.name for each in promotions]
         environments += (passage.name for passage in (release.status.environments if release else ()))
@@ -133,7 +152,7 @@ def with_history(change: ChangeRequest, past: Past, unread: Collection[str] = ()
     return change.with_fields(status=change.status.with_fields(history=history))
 
 
-def _stamped(user: str | None) -> str | None:
+def stamped(user: str | None) -> str | None:
     """A name from an annotation can be longer than a status allows."""
     return user[:_MAX_NAME] if user else None
 
@@ -218,8 +237,10 @@ def _remembered(change: ChangeRequest, others: Iterable[ChangeRequest]) -> Itera
     """What is stored in the change and in others about its releases. The objects in which it happened may be gone."""
     releases = {*releases_of(change), (change.metadata.namespace, None)}
     for other in others:
-        yield from (event for event in _lasting(other) if (event.stack, event.release) in releases)
-    yield from _lasting(change)
+        of_releases = (event for event in _lasting(other) if (event.stack, event.release) in releases)
+        yield from (event for event in of_releases if event.type is not EventType.TRAIN_HELD)
+    group = change.spec.together or ()
+    yield from (each for each in _lasting(change) if each.type is not EventType.LEFT_GROUP or each.release not in group)
 
 
 # Events in a promotion
@@ -241,7 +262,7 @@ def rollback_event(stack: str, fate: Fate, ended_by: Promotion) -> HistoryEvent:
         clusters=fate.clusters or None,
         promotion=ended_by.metadata.name,
         at=fate.at,
-        by=_stamped(fate.by),
+        by=stamped(fate.by),
         comment=fate.reason,
         automatic=fate.is_automatic or None,
         emergency=fate.is_emergency or None,
@@ -339,7 +360,7 @@ def _identity(event: HistoryEvent) -> tuple[str, ...]:
     elif event.type in (EventType.ROLLED_BACK, EventType.REMOVED, EventType.HANDED_OVER):
         details = (event.by,)
     else:
-        details = event.by, event.role, event.comment
+        details = event.by, event.role, event.comment, event.train
     return tuple(str(part or "") for part in (*place, *details))
 
 
@@ -356,7 +377,7 @@ def in_order(events: Iterable[HistoryEvent]) -> list[HistoryEvent]:
 
 def _limited(events: Sequence[HistoryEvent]) -> ChangeHistory:
     """Of too many, rejections are kept first and sign-offs last, and otherwise the latest."""
-    ranks = {EventType.REJECTED: 2, EventType.SIGNED_OFF: 0}
+    ranks = {EventType.REJECTED: 3, EventType.PREDECESSOR_REJECTED: 2, EventType.SIGNED_OFF: 0}
     ranked = sorted(in_order(events), key=lambda event: ranks.get(event.type, 1))
     left_out = sum(event.type is not EventType.SIGNED_OFF for event in ranked[:-MAX_EVENTS])
     return ChangeHistory(events=tuple(in_order(ranked[-MAX_EVENTS:])), more_events=left_out or None)

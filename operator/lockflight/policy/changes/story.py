@@ -29,6 +29,9 @@ _TITLES: Final = {
     EventType.SIGN_OFF_REJECTED: "Sign-off rejected",
     EventType.SIGN_OFF_DEFERRED: '"Not yet"',
     EventType.SIGN_OFF_WITHDRAWN: "Sign-off withdrawn",
+    EventType.TRAIN_HELD: "Train {train} put on hold",
+    EventType.LEFT_GROUP: "{release} was taken out of its group",
+    EventType.PREDECESSOR_REJECTED: "Contains {release}, which was rejected",
     EventType.UNREADABLE: "Something may speak against it",
 }
 _OUTCOMES: Final = {"WithIssues": "with issues", "BackedOut": "as backed out", "Failed": "as failed"}
@@ -62,12 +65,18 @@ class Concern:
             return fate.describe(zone, now)
         if event.type is EventType.CONDITION:
             return f"Condition of {event.by or 'an unknown user'}"
-        title = _TITLES[event.type]
+        title = _TITLES[event.type].format(train=event.train, release=event.release)
         if event.outcome in _OUTCOMES:
             title += f" {_OUTCOMES[event.outcome]}"
         elif event.type is EventType.REJECTED and self.is_ratification:
             title = "Ratification refused"
-        return f"{title} by {event.by}" if event.by else title
+        title = f"{title} by {event.by}" if event.by else title
+        return f"No longer on hold. {title}" if event.ended else title
+
+    @property
+    def needs_discussion(self) -> bool:
+        """The hold of a whole train says nothing about one release on it."""
+        return self.event.type is not EventType.TRAIN_HELD
 
     @property
     def has_time_in_title(self) -> bool:
@@ -103,8 +112,12 @@ class Story:
     """Why there may be more."""
 
     def warnings(self, zone: tzinfo | None = UTC) -> tuple[str, ...]:
-        """Why the change is not an ordinary one; empty if it is."""
+        """All that whoever decides has to know; empty for most changes."""
         return (*(concern.describe(zone) for concern in self.concerns), *self.gaps)
+
+    def topics(self, zone: tzinfo | None = UTC) -> tuple[str, ...]:
+        """The warnings that keep the change from being decided together with others."""
+        return replace(self, concerns=tuple(each for each in self.concerns if each.needs_discussion)).warnings(zone)
 
     def lines(self, zone: tzinfo | None = UTC) -> tuple[str, ...]:
         """All of it."""
@@ -113,9 +126,10 @@ class Story:
     def foremost(self, limit: int) -> list[Concern]:
         """Where space is limited: rejections first, then the conditions of this change, then the latest."""
 
-        def rank(concern: Concern) -> tuple[bool, bool]:
+        def rank(concern: Concern) -> tuple[bool, ...]:
             event_type = concern.event.type
-            return event_type is EventType.REJECTED, concern.is_own and event_type is EventType.CONDITION
+            is_rejection = event_type in (EventType.REJECTED, EventType.PREDECESSOR_REJECTED)
+            return is_rejection, concern.is_own and event_type is EventType.CONDITION, concern.needs_discussion
 
         return sorted(self.concerns, key=rank)[::-1][:limit]
 

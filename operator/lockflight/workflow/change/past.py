@@ -6,10 +6,15 @@ from itertools import product
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest, ChangeRequestStatus
 from lockflight.api.environment import Environment
+from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.history import EventType, HistoryEvent
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
+from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.approvals.lasting import rejection_subject
+from lockflight.policy.calendar.aboard import stops_in_force
+from lockflight.policy.calendar.boarding import UnknownTrain
+from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.change_route import route_of_change
 from lockflight.policy.changes.past import (
     Past,
@@ -19,8 +24,16 @@ from lockflight.policy.changes.past import (
     releases_of,
     subjects_of,
 )
+from lockflight.policy.changes.surroundings import (
+    covered_versions,
+    former_companions,
+    lost_companions,
+    rejected_predecessors,
+    train_holds,
+)
+from lockflight.policy.terms.companions import is_open
 from lockflight.ports.errors import PortError
-from lockflight.workflow.audit.adverse_events import later_rollbacks
+from lockflight.workflow.audit.adverse_events import later_rollbacks, shown_events
 from lockflight.workflow.audit.release_record import adverse_events, names_of
 from lockflight.workflow.change.context import records_of
 from lockflight.workflow.runtime.deps import Deps
@@ -43,16 +56,67 @@ async def with_past(deps: Deps, change: ChangeRequest, status: ChangeRequestStat
     ]
     status = status.with_fields(route=route_of_change(planned, releases, promotions))
     recorded, problem = list[HistoryEvent](), None
+    current = [*_train_holds(deps, planned, releases), *_lost_companions(deps, planned)]
     try:
         for release in () if change.spec.removes else releases:
             recorded += await _adverse_events(deps, change, release)
         if not change.spec.removes and await _needs_trail(deps, change, releases):
             # Of two accounts of one event, the later one counts.
             recorded = [*await _recorded_events(deps, planned, releases), *recorded]
+        current += await _rejected_predecessors(deps, planned, releases)
     except PortError as error:
         problem = truncate(f"the audit trail cannot be read: {error}", 512)
-    history = _past(deps, change, releases).history(planned, recorded).with_fields(incomplete=problem)
+    history = _past(deps, change, releases).history(planned, recorded, current).with_fields(incomplete=problem)
     return status.with_fields(history=history)
+
+
+def _stops(deps: Deps, stack: str) -> list[FreezeWindow]:
+    return list(stops_in_force(deps.store.list_cached(FreezeWindow, stack, deps.options.root_namespace)))
+
+
+def _train_holds(deps: Deps, change: ChangeRequest, releases: Sequence[Release]) -> Iterator[HistoryEvent]:
+    """Those in force, if it waits for a train, or has told of a hold of that."""
+    status = change.status
+    told = [each for each in status.history.events if each.train] if status.history else []
+    waits_for_train = status.train is not None and not status.used_by and is_open(change)
+    for release in releases if waits_for_train or told else ():
+        stops = _stops(deps, release.metadata.namespace)
+        calendars = (deps.store.get(ReleaseCalendar, *row.calendar.split("/", 1)) for row in release.status.trains)
+        for calendar in filter(None, calendars if stops else ()):
+            try:
+                yield from train_holds(release, calendar, stops, names_of(deps, release), deps.clock.now())
+            except (InvalidTime, UnknownTrain):
+                # Gate Cadence says what is wrong with the calendar. That ends no hold.
+                yield from told
+
+
+def _lost_companions(deps: Deps, change: ChangeRequest) -> Iterator[HistoryEvent]:
+    if former := former_companions(change):
+        stack = change.metadata.namespace
+        members = (deps.store.get(Release, stack, name) for name in (*former, *(change.spec.together or ())))
+        applications = {each.metadata.name: each.spec.application for each in members if each is not None}
+        yield from lost_companions(change, applications, _stops(deps, stack), deps.clock.now())
+
+
+async def _rejected_predecessors(deps: Deps, change: ChangeRequest, releases: Sequence[Release]) -> list[HistoryEvent]:
+    """Raises PortError."""
+    found: list[HistoryEvent] = []
+    for release in () if change.spec.removes or change.status.used_by else releases:
+        stack, application = release.metadata.namespace, release.spec.application
+        if not (covered := covered_versions(change, release)):
+            continue
+        events = dict((await deps.audit.release_records(stack)).adverse_events(application))
+        with deps.store.without_tracking():
+            siblings = [
+                each for each in deps.store.siblings(stack, application).values() if each.spec.version in covered
+            ]
+        # The objects may be ahead of the audit trail.
+        for each in siblings:
+            if deps.store.by_index(ChangeRequest, Index.CHANGES_NAMING, stack, each.metadata.name):
+                with deps.store.without_tracking():
+                    events |= {event.id: event for event in shown_events(deps, each)}
+        found += rejected_predecessors(change, release, siblings, events.values())
+    return found
 
 
 async def _adverse_events(deps: Deps, change: ChangeRequest, release: Release) -> list[HistoryEvent]:

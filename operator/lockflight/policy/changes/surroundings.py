@@ -1,0 +1,78 @@
+"""What has happened around the release of a change: to its train, its group, and the releases that it contains."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import datetime
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.history import EventType, HistoryEvent
+from lockflight.api.release import Release
+from lockflight.api.release_record import AdverseEvent
+from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.policy.calendar.aboard import is_drop, place_of, stops_in_force
+from lockflight.policy.changes.past import stamped
+
+
+def train_holds(
+    release: Release, calendar: ReleaseCalendar, stops: Sequence[FreezeWindow], names: Sequence[str], now: datetime
+) -> Iterator[HistoryEvent]:
+    """The holds that keep the release and its train waiting. Raises like ``assign_train``."""
+    for hold in place_of(release, calendar, now, stops, names).holds:
+        yield HistoryEvent(
+            type=EventType.HELD if hold.spec.applications else EventType.TRAIN_HELD,
+            stack=release.metadata.namespace,
+            release=release.metadata.name,
+            train=hold.spec.train.name if hold.spec.train else None,
+            at=hold.metadata.creation_timestamp,
+            by=stamped(hold.metadata.creator),
+            comment=hold.spec.reason,
+        )
+
+
+def former_companions(change: ChangeRequest) -> list[str]:
+    """The releases that its group had when its history was last written, and has no longer."""
+    before = change.status.history.together if change.status.history else None
+    return sorted({*(before or ())} - {change.spec.release, *(change.spec.together or ())})
+
+
+def lost_companions(
+    change: ChangeRequest, applications: Mapping[str, str], stops: Iterable[FreezeWindow], now: datetime
+) -> Iterator[HistoryEvent]:
+    """The ``former_companions`` for which no other version stands in. ``applications`` are by release."""
+    remaining = {applications.get(name) for name in change.spec.together or ()} - {None}
+    drops = {name: each for each in stops_in_force(stops) if is_drop(each) for name in each.spec.applications}
+    for name in former_companions(change):
+        if applications.get(name) not in remaining:
+            drop = drops.get(applications.get(name, ""))
+            yield HistoryEvent(
+                type=EventType.LEFT_GROUP,
+                stack=change.metadata.namespace,
+                release=name,
+                at=now,
+                by=stamped(drop.metadata.creator if drop else change.metadata.last_editor),
+                comment=drop.spec.reason if drop else None,
+            )
+
+
+def covered_versions(change: ChangeRequest, release: Release) -> set[str]:
+    """The versions that the release brings besides its own."""
+    stack = f"{release.metadata.namespace}/"
+    covers = (each for each in change.status.covers if change.spec.release or each.environment.startswith(stack))
+    return {version for each in covers for version in each.versions} - {release.spec.version}
+
+
+def rejected_predecessors(
+    change: ChangeRequest, release: Release, siblings: Iterable[Release], events: Iterable[AdverseEvent]
+) -> Iterator[HistoryEvent]:
+    """The rejections among the ``events`` of its application that are about what it brings along."""
+    covered, by_digest = covered_versions(change, release), {each.status.digest: each for each in siblings}
+    for each in events:
+        if each.event.type is not EventType.REJECTED or each.release_digest == release.status.digest:
+            continue
+        rejected = by_digest.get(each.release_digest)
+        name = rejected.metadata.name if rejected else each.event.release or ""
+        # Of a release that was deleted, only the name tells the version.
+        version = rejected.spec.version if rejected else name.removeprefix(f"{each.application}-")
+        if version in covered:
+            place = {"stack": release.metadata.namespace, "release": name}
+            yield each.event.with_fields(type=EventType.PREDECESSOR_REJECTED, plan_digest=None, **place)
