@@ -4,8 +4,9 @@ import json
 
 import pytest
 
-from lockflight.cli.commands import UnreachableError
+from lockflight.cli.commands import ForbiddenError, UnreachableError
 from tests.unit.cli.fakes import Clock, FakeApi, run
+from tests.workflow.bank import BOARD
 from tests.workflow.fleet import RAISE, Fleet, small_fleet
 
 OLD = {"api": "1.0.0", "ledger": "1.0.0", "web": "1.0.0", "issuer": "1.0.0"}
@@ -73,6 +74,49 @@ async def test_a_hold_stops_the_train_and_a_release_that_was_taken_off_stays_off
         assert "web" not in await fleet.run("jo", step)
     assert fleet.in_production() == {**NEW, "web": "1.0.0"}
     assert "web-1.1.0-production-2" not in phases(fleet, "Promotion") | phases(fleet, "ChangeRequest")
+
+
+async def test_an_approver_is_warned_of_reviewing_and_a_release_manager_is_not(fleet):
+    await fleet.to_production()
+    await fleet.until("2027-02-23")
+    warning = "! you approved this change, so the audit lists your review as an exception"
+    assert warning in await fleet.run(BOARD[0], "train review api --role cab --summary Fine")
+    single = "change review web-1.1.0-production --role cab --outcome Successful --summary Fine"
+    assert warning in await fleet.run(BOARD[0], single)
+    said = await fleet.run("rita", "train review -A --role release-manager --summary Fine")
+    assert "exception" not in said
+    assert "2 done, 2 done before" in said
+
+
+@pytest.mark.parametrize(
+    ("line", "missing"),
+    [
+        ("train move --to 2027-03-02T09:00 --reason late", "patch releasecalendars in lockflight-system"),
+        ("train drop web --reason late", "patch promotions in shop"),
+    ],
+)
+async def test_what_the_person_may_not_do_is_not_offered(fleet, line, missing):
+    await fleet.run("jo", "train promote --env production")
+    api, clock = as_api(fleet)
+    api.holds = {"cab": {("patch", "freezewindows", "*")}}
+
+    result = run(api, *line.split(), "--yes", clock=clock)
+
+    assert f"not possible  you may not {missing}" in result.output
+    assert (result.exit_code, api.writes) == (1, [])
+
+
+async def test_an_environment_that_is_reserved_for_promoters_is_not_offered(fleet):
+    def forbid(*_):
+        raise ForbiddenError("you cannot promote to production")
+
+    api, clock = as_api(fleet)
+    api.try_create = forbid
+    said = run(api, "train", "promote", "--env", "production", "--yes", clock=clock).output
+
+    assert "shop reserves production for its promoters" in said
+    assert "this is only for shop, not for other stacks on the train" in said
+    assert api.writes == []
 
 
 async def on_agenda(fleet):

@@ -129,6 +129,13 @@ class App:
         """The operator's namespace: from the option, else from the variable, else from the cluster."""
         return self.chosen_root or self.whereabouts.root
 
+    def visible_stacks(self) -> list[str]:
+        """The stacks for -A, with a note if there may be others. Raises CliError."""
+        names = self.whereabouts.visible_stacks
+        if not self.whereabouts.sees_all:
+            self.note(f"you may not read all stacks, so this is only for {', '.join(names)}")
+        return names
+
     def note(self, text: str) -> None:
         """Print a note to standard error."""
         note(text)

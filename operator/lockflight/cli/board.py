@@ -39,7 +39,7 @@ _UNREADABLE_HEADERS = ("kind", "namespace", "name", "problem")
 
 
 @click.command(cls=Command)
-@click.option("-A", "--all-namespaces", is_flag=True, help="All stacks.")
+@click.option("-A", "--all-namespaces", is_flag=True, help="All stacks that you may see.")
 @click.option("--by-cluster", is_flag=True, help="List what runs in each cluster.")
 @root_option
 @command_options
@@ -84,7 +84,9 @@ def _read_board(app: App, namespace: str | None) -> _Contents:
     try:
         contents = _read(app, [namespace])
     except ForbiddenError:
-        if not (own_stacks := _readable_stacks(app, namespace)):
+        if namespace is None and not app.whereabouts.sees_all:
+            return _read(app, app.visible_stacks())
+        if namespace is None or not (own_stacks := _readable_stacks(app, namespace)):
             raise
     else:
         if namespace is None or contents.objects or not (own_stacks := _readable_stacks(app, namespace)):
@@ -92,10 +94,10 @@ def _read_board(app: App, namespace: str | None) -> _Contents:
     return _read(app, own_stacks)
 
 
-def _readable_stacks(app: App, instead_of: str | None) -> Sequence[str | None]:
+def _readable_stacks(app: App, instead_of: str) -> Sequence[str | None]:
     whereabouts = app.whereabouts
-    names = whereabouts.stacks if instead_of is None else whereabouts.stacks_instead_of(instead_of)
-    if instead_of is not None and names and whereabouts.sees_all:
+    names = whereabouts.stacks_instead_of(instead_of)
+    if names and whereabouts.sees_all:
         return [None]
     return [name for name in names if whereabouts.may_read(name)]
 

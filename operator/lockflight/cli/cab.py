@@ -1,7 +1,8 @@
 """``cab``: agenda, decisions, and minutes of a meeting of the change advisory board."""
 
 import shlex
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
 from datetime import date, datetime, time, timedelta
 from typing import Any
 from zoneinfo import ZoneInfo
@@ -53,7 +54,7 @@ def _meeting(function: Callable[..., Any]) -> Callable[..., Any]:
     )(function)
 
 
-_everywhere = click.option("-A", "--all-namespaces", is_flag=True, help="All stacks.")
+_everywhere = click.option("-A", "--all-namespaces", is_flag=True, help="All stacks that you may see.")
 
 
 @cab.command()
@@ -123,13 +124,20 @@ def _show(items: view.Agenda, now: datetime) -> None:
 
 
 def _agenda(app: App, meeting: datetime | None, selector: str | None, root: str, *, everywhere: bool) -> view.Agenda:
-    zone, stack = _zone(app, root), ALL_NAMESPACES if everywhere else app.namespace
-    return read_agenda(ServerListing(app, selector), (stack,), root, _day(app, meeting, zone), zone)
+    stacks = app.visible_stacks() if everywhere else [app.namespace]
+    zone, places = _zone(app, root, stacks), [ALL_NAMESPACES] if everywhere and app.whereabouts.sees_all else stacks
+    return read_agenda(ServerListing(app, selector), places, root, _day(app, meeting, zone), zone)
 
 
-def _zone(app: App, root: str) -> ZoneInfo:
-    environments = list_all(app, Environment, app.namespace)
-    return zone_of_calendars(calendars_of_stack(app, None, root, environments))
+def _zone(app: App, root: str, stacks: Sequence[str]) -> ZoneInfo:
+    """That of the current stack, or else of the first one that follows a calendar."""
+    current = app.chosen_namespace or app.api.namespace
+    sessions = (replace(app, chosen_namespace=name) for name in sorted(stacks, key=lambda name: name != current))
+    return zone_of_calendars(
+        calendar
+        for each in sessions
+        for calendar in calendars_of_stack(each, None, root, list_all(each, Environment, each.namespace))
+    )
 
 
 def _day(app: App, meeting: datetime | None, zone: ZoneInfo) -> date:
@@ -137,7 +145,10 @@ def _day(app: App, meeting: datetime | None, zone: ZoneInfo) -> date:
 
 
 def _stacks(app: App, *, everywhere: bool) -> str:
-    return "All stacks" if everywhere else f"Stack {app.namespace}"
+    if everywhere and app.whereabouts.sees_all:
+        return "All stacks"
+    names = app.whereabouts.visible_stacks if everywhere else [app.namespace]
+    return f"Stack{'s' if names[1:] else ''} {', '.join(names)}"
 
 
 @cab.command()
@@ -282,9 +293,12 @@ def _with_archived_changes(
     app: App, root: str, items: view.Agenda, archive: Archive, *, everywhere: bool
 ) -> view.Agenda:
     begin = datetime.combine(items.day, time(0), items.zone)
+    stacks: Iterable[str] = [app.namespace]
+    if everywhere:
+        stacks = archived_stacks(archive) if app.whereabouts.sees_all else app.whereabouts.visible_stacks
     archived = [
         each
-        for stack in (archived_stacks(archive) if everywhere else [app.namespace])
+        for stack in stacks
         for each in pruned_files(app, root, stack, archive).objects(
             lambda entry: bool(entry.changes) and overlaps(entry, begin, begin + timedelta(days=1))
         )

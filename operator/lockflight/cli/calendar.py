@@ -176,7 +176,7 @@ def _grid(entries: Sequence[Entry], zone: ZoneInfo, month: date) -> None:
 
 @click.group(cls=TrainGroup)
 @click.argument("day", cls=DayArgument, required=False, metavar="[DAY|TRAIN]")
-@click.option("-A", "--all-namespaces", is_flag=True, help="All stacks.")
+@click.option("-A", "--all-namespaces", is_flag=True, help="All stacks that you may see.")
 @root_option
 @command_options
 @pass_app

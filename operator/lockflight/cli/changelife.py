@@ -35,7 +35,7 @@ from lockflight.cli.options import (
 from lockflight.insight.views.drift import drift_lines
 from lockflight.operations import changes
 from lockflight.operations.decisions import Assessment, Decider, change_of
-from lockflight.operations.matters import REVIEW
+from lockflight.operations.matters import REVIEW, review_warning
 from lockflight.operations.reading import releases_behind, zone_of_stack
 from lockflight.policy.changes.automatic import promotion_name
 from lockflight.policy.changes.emergency import SETTLED_BY_REVIEW, acceptance
@@ -131,6 +131,8 @@ def review(
         for line in drift_lines(drift) if drift else ():
             output.line(f"to revert: {line}", 2)
     _note_remaining_debts(change_request, accepts)
+    if warning := review_warning(change_request, decider.name):
+        output.note(f"! {warning}")
     if not confirm(app, f"Review {change} as {assessment.role}: {outcome}?", yes=yes):
         output.note(f"{change}: nothing was changed")
         return

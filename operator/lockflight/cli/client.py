@@ -143,6 +143,10 @@ class Server:
         strict = "&fieldValidation=Strict" if "removal" in body.get("spec", ()) else ""
         return self._call("POST", _path(kind, namespace) + _MANAGER + strict, body)
 
+    def try_create(self, kind: Kind, namespace: str, body: Manifest) -> None:
+        """The same without storing anything."""
+        self.dry_run(_path(kind, namespace), body)
+
     def merge(self, kind: Kind, namespace: str, name: str, patch: Mapping[str, Any]) -> Manifest:
         """Apply a merge patch (RFC 7386)."""
         return self._call("PATCH", _path(kind, namespace, name) + _MANAGER, dict(patch), MERGE)

@@ -8,13 +8,10 @@ from typing import Any
 
 import click
 
-from lockflight.api.environment import Environment
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import CliError, Command, Group, UnreachableError
-from lockflight.cli.objects import list_all
 from lockflight.cli.options import confirm, root_option, yes_option
-from lockflight.operations.errors import ForbiddenError
 from lockflight.operations.train.listing import Item, Listing, Outcome, Question, Result, Step, carry_out, read_listing
 from lockflight.operations.train.steps import STEPS
 
@@ -56,16 +53,7 @@ class TrainGroup(Group):
 
 def stack_names(app: App, root: str, *, everywhere: bool) -> list[str]:
     """The chosen stack, or all that the person may read."""
-    if not everywhere:
-        return [app.namespace]
-    try:
-        return sorted({each.metadata.namespace for each in list_all(app, Environment, None)} - {root})
-    except ForbiddenError:
-        own = sorted(name for name in app.whereabouts.stacks if app.whereabouts.may_read(name))
-        if not own:
-            raise
-    output.note(f"you may not read all stacks, so this is only for {', '.join(own)}")
-    return own
+    return [name for name in app.visible_stacks() if name != root] if everywhere else [app.namespace]
 
 
 def _option(question: Question) -> Callable[[Any], Any]:
@@ -87,7 +75,7 @@ def _command(step: Step) -> click.Command:
         root_option,
         yes_option,
         click.option("--except", "left_out", multiple=True, metavar="NAME", help="Leave this one out; repeat."),
-        click.option("-A", "--all-namespaces", is_flag=True, help="All stacks."),
+        click.option("-A", "--all-namespaces", is_flag=True, help="All stacks that you may see."),
         click.option(
             "--train", "day", metavar="DAY|TRAIN", help="The train. [default: the one in production, or the next one]"
         ),
@@ -124,6 +112,10 @@ def _take(
     chosen = [each for each in items if step.is_preselected(each) or (names and each.act is not None)]
     if not app.as_data:
         _show(listing, items, chosen)
+    else:
+        for item in chosen:
+            for warning in item.warnings:
+                output.note(f"warning: {item.key}: {warning}")
     results = [
         Result(item=each, outcome=Outcome.DONE_BEFORE if each.is_done else Outcome.REFUSED, text=each.text)
         for each in items
@@ -139,7 +131,18 @@ def _take(
             output.line(
                 f"{result.item.key}: {'' if result.outcome is Outcome.DONE else f'{result.outcome}: '}{result.text}"
             )
-    _conclude(app, results, [each for each in items if each.act is not None and each not in chosen])
+    if not all_namespaces and not step.is_for_calendar:
+        _note_other_stacks(app, listing)
+    _conclude(app, stacks, results, [each for each in items if each.act is not None and each not in chosen])
+
+
+def _note_other_stacks(app: App, listing: Listing) -> None:
+    """A calendar in the operator's namespace is there for several stacks."""
+    is_shared = any(view.calendar.partition("/")[0] != app.namespace for view in listing.views)
+    if is_shared and not (app.whereabouts.sees_all and app.whereabouts.visible_stacks == [app.namespace]):
+        output.note(
+            f"this is only for {app.namespace}, not for other stacks on the train: -A covers all that you may see"
+        )
 
 
 def _named(listing: Listing, names: Sequence[str]) -> list[Item]:
@@ -166,12 +169,12 @@ def _show(listing: Listing, items: Sequence[Item], chosen: Sequence[Item]) -> No
         else:
             state = "yes" if item in chosen else "to discuss"
         rows.append((item.stack, item.name, state, item.text))
-        rows += [("", "", "", f"! {topic}") for topic in item.topics]
+        rows += [("", "", "", f"! {text}") for text in (*item.topics, *item.warnings)]
     if rows:
         output.show_table(output.table(("stack", "name", "chosen", "what"), rows))
 
 
-def _conclude(app: App, results: Sequence[Result], to_discuss: Sequence[Item]) -> None:
+def _conclude(app: App, stacks: Sequence[str], results: Sequence[Result], to_discuss: Sequence[Item]) -> None:
     """Raises CliError if an item was refused, and UnreachableError if the cluster did not answer."""
     if app.as_data:
         outcomes = [
@@ -181,7 +184,7 @@ def _conclude(app: App, results: Sequence[Result], to_discuss: Sequence[Item]) -
         data = [
             {"namespace": i.stack, "name": i.name, "result": result, "message": text} for i, result, text in outcomes
         ]
-        output.show_data(app, {"items": data})
+        output.show_data(app, {"stacks": list(stacks), "items": data})
     counts = Counter(each.outcome for each in results)
     output.note(", ".join(f"{counts[each]} {each}" for each in Outcome if counts[each]) or "nothing was done")
     if to_discuss:

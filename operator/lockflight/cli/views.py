@@ -16,7 +16,7 @@ from lockflight.cli.why import why as why
 
 @click.command(cls=Command)
 @click.argument("name", required=False, metavar="[RELEASE|PROMOTION]", shell_complete=complete_releases)
-@click.option("-A", "--all-namespaces", is_flag=True, help="All stacks.")
+@click.option("-A", "--all-namespaces", is_flag=True, help="All stacks that you may see.")
 @root_option
 @command_options
 @pass_app

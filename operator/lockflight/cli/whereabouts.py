@@ -38,6 +38,16 @@ class Whereabouts:
         return sorted({*stacks_in(self._review(self.root)), *(self._with_environments(None) or ())} - {self.root})
 
     @property
+    def visible_stacks(self) -> list[str]:
+        """What -A means: the stacks that the caller may read. Raises ForbiddenError if that is forbidden for all."""
+        if (all_stacks := self._with_environments(None)) is not None:
+            return sorted(all_stacks - {self.root})
+        if own := [name for name in self.stacks if self.may_read(name)]:
+            return own
+        msg = "you may not list the environments of all stacks, and no stack names you among its people"
+        raise ForbiddenError(msg, advice="choose a stack with -n, or ask for access")
+
+    @property
     def sees_all(self) -> bool:
         """Whether the caller may read all stacks."""
         return self._with_environments(None) is not None

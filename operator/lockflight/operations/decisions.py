@@ -30,7 +30,7 @@ from lockflight.insight.decisions import (
     drift_of_record,
     review_fields,
 )
-from lockflight.operations.errors import CliError, ForbiddenError, InputError, NotFoundError, UnreachableError
+from lockflight.operations.errors import CliError, ForbiddenError, InputError, NotFoundError
 from lockflight.operations.manifests import Manifest
 from lockflight.operations.matters import (
     APPROVED,
@@ -47,6 +47,7 @@ from lockflight.operations.matters import (
     why_closed,
 )
 from lockflight.operations.objects import get, list_all, parse
+from lockflight.operations.permissions import may
 from lockflight.operations.session import Session
 from lockflight.policy.approvals.required import same_person, why_barred
 from lockflight.policy.changes.review import owes_security_impact
@@ -311,12 +312,7 @@ class Decider:
         """None if the API server does not tell. It still checks the decision itself."""
         key = (verb, resource, name)
         if key not in self._rights:
-            try:
-                self._rights[key] = self._app.api.can_i(verb, resource, self._app.namespace, name)
-            except UnreachableError:
-                raise
-            except CliError:
-                self._rights[key] = None
+            self._rights[key] = may(self._app, verb, resource, name)
         return self._rights[key]
 
 

@@ -11,7 +11,7 @@ from lockflight.api.common import (
     EDITORS_ANNOTATION,
     LAST_EDIT_ANNOTATION,
 )
-from lockflight.api.kinds import DELEGATION, LIVING, RELEASE, AnyObject, Kind
+from lockflight.api.kinds import DELEGATION, LIVING, PROMOTION, RELEASE, AnyObject, Kind
 
 Manifest = dict[str, Any]
 """Unlike ``api.common.Manifest``, it may be edited."""
@@ -34,6 +34,13 @@ def manifest(
         "metadata": {**metadata, "namespace": namespace},
         "spec": spec,
     }
+
+
+def trial_promotion(environment: str, user: str) -> Manifest:
+    """For a dry run, which tells whether the user may promote there."""
+    metadata = {"generateName": "dry-run-", "annotations": {CREATOR_ANNOTATION: user}}
+    spec = {"releaseRef": {"name": "dry-run"}, "environmentRef": {"name": environment}}
+    return {"apiVersion": API_VERSION, "kind": PROMOTION.name, "metadata": metadata, "spec": spec}
 
 
 def creator_annotations(kind: Kind, user: str, groups: Sequence[str]) -> dict[str, str]:

@@ -186,6 +186,22 @@ class Matter:
         return entry if is_current and entry.generation == self.subject.metadata.generation else None
 
 
+def review_warning(change: ChangeRequest, user: str) -> str | None:
+    """That the audit will list this person's review, because their approval has counted for a start."""
+    approvals = change.status.approvals
+    # An older operator has not recorded which ones counted.
+    counted = {
+        n for use in change.status.used_by for n in (range(len(approvals)) if use.approvals is None else use.approvals)
+    }
+    approvers = {
+        each.on_behalf_of or each.by for n, each in enumerate(approvals) if n in counted and each.choice == APPROVED
+    }
+    if user not in approvers:
+        return None
+    reviewer = "another approver" if lacked_approval(change) else "a release manager"
+    return f"you approved this change, so the audit lists your review as an exception: leave it to {reviewer}"
+
+
 def lacked_approval(change: ChangeRequest) -> bool:
     """Whether its review stands in for what was not decided beforehand."""
     return change.spec.type is ChangeType.EMERGENCY or change.spec.unauthorized is not None

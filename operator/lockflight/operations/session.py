@@ -62,6 +62,14 @@ class StreamingApi(Protocol):
         """Like ``list``, with only one page in memory at a time."""
 
 
+@runtime_checkable
+class DryRunApi(Protocol):
+    """An ``ObjectApi`` that can ask the admission policies."""
+
+    def try_create(self, kind: Kind, namespace: str, body: Manifest) -> None:
+        """Like ``create``, without storing anything."""
+
+
 class Session(Protocol):
     """A command, or a request for a web page."""
 

@@ -318,7 +318,8 @@ async def for_freeze(visit: Visit, freeze: FreezeWindow) -> list[Offer]:
         return []
     rights = [Right(verb, FREEZE_WINDOW.plural, namespace, name) for verb in ("patch", "lift", "govern")]
     verbs = {right.verb for right in await visit.person.may_each(rights)}
-    may_lift = "patch" in verbs and (len(verbs) > 1 or freeze.spec.train is not None)
+    is_free = namespace != visit.site.root or freeze.metadata.creator == visit.person.name
+    may_lift = "patch" in verbs and (len(verbs) > 1 or (freeze.spec.train is not None and is_free))
     return [Offer("Lift", visit.link("lift", namespace, name), about=freeze.spec.reason)] if may_lift else []
 
 

@@ -20,7 +20,6 @@ from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.common import (
     API_VERSION,
     CANARY,
-    CREATOR_ANNOTATION,
     ENVIRONMENT_LABEL,
     GROUP,
     STACK_LABEL,
@@ -37,7 +36,7 @@ from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.schema import METADATA_LIST, TOO_DEEP
 from lockflight.api.standardchange import StandardChange
 from lockflight.api.unreadable import advice, stack_of_record
-from lockflight.operations.manifests import edit_patch
+from lockflight.operations.manifests import edit_patch, trial_promotion
 from lockflight.policy.audit.deliveries import DELIVERY_ACTIONS, DeliveryRecords
 from lockflight.policy.terms.rights import APPROVAL_ROLES
 from lockflight.ports.errors import GoneError, PortError, RefusedError
@@ -164,9 +163,7 @@ class Person(Rights):
         asked_at, allowed = self._promotes.get((stack, environment), (None, False))
         if asked_at is not None and self._now() - asked_at < (_PROMOTERS_FOR if allowed else _RIGHTS_FOR):
             return allowed
-        metadata = {"generateName": "dry-run-", "annotations": {CREATOR_ANNOTATION: self.name}}
-        spec = {"releaseRef": {"name": "dry-run"}, "environmentRef": {"name": environment}}
-        body = {"apiVersion": API_VERSION, "kind": PROMOTION.name, "metadata": metadata, "spec": spec}
+        body = trial_promotion(environment, self.name)
         try:
             async with self._asking:
                 await self._client.write("POST", _path(PROMOTION, stack), body, query={"dryRun": "All"})

@@ -88,6 +88,10 @@ class PersonApi:
         """Create an object. Raises AlreadyExistsError."""
         return self._write(kind, "POST", _path(kind, namespace), body, "application/json")
 
+    def try_create(self, kind: Kind, namespace: str, body: Manifest) -> None:
+        """The same without storing anything."""
+        self._wait(self._person.client.write("POST", _path(kind, namespace), body, query={"dryRun": "All"}))
+
     def merge(self, kind: Kind, namespace: str, name: str, patch: Mapping[str, Any]) -> Manifest:
         """Apply a merge patch (RFC 7386)."""
         if self._is_dry_run and "spec" not in patch:

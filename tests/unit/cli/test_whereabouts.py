@@ -109,6 +109,13 @@ def test_whoami_shows_all_stacks_of_the_caller() -> None:
     assert [each["stack"] for each in data(run(api, "whoami", "-o", "json"))["stacks"]] == ["loans", "payments"]
 
 
+@pytest.mark.parametrize("command", ["board", "status", "train", "train unhold", "cab agenda", "cab minutes"])
+def test_all_stacks_are_those_that_the_caller_may_see(command: str) -> None:
+    said = run(Company("cards", "loans", "payments", member_of=["loans", "payments"]), *command.split(), "-A").output
+    assert "you may not read all stacks, so this is only for loans, payments" in said
+    assert not any(words in said for words in ("forbidden", "cards", "All stacks"))
+
+
 def test_a_command_for_all_stacks_needs_none() -> None:
     result = run(Company("loans", "payments"), "cab", "agenda", "-A")
     assert (result.exit_code, "your" in result.stderr) == (0, False)

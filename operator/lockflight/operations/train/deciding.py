@@ -10,7 +10,14 @@ from lockflight.api.promotion import Phase, Promotion
 from lockflight.insight.views.headline import not_yet
 from lockflight.operations.decisions import Assessment, Decider, Vote, require_valid
 from lockflight.operations.errors import CliError, InputError, UnreachableError
-from lockflight.operations.matters import APPROVED, REVIEW, SIGN_OFFS, foreseen_refusal, offered_outcomes
+from lockflight.operations.matters import (
+    APPROVED,
+    REVIEW,
+    SIGN_OFFS,
+    foreseen_refusal,
+    offered_outcomes,
+    review_warning,
+)
 from lockflight.operations.train.deploying import on_board
 from lockflight.operations.train.listing import Answers, Item, Member, Train
 from lockflight.operations.train.topics import health_topics, topics_of
@@ -108,6 +115,8 @@ def _review(member: Member, change: ChangeRequest, item: Item, decider: Decider,
         return replace(item, text="you have reviewed it", is_done=True)
     outcome = offered_outcomes(change, [passenger.fate] if passenger.fate else [])[0]
     role = decider.check(matter, Vote(APPROVED, role)).role
+    if refusal := foreseen_refusal(matter, decider.name):
+        raise CliError(refusal)
 
     def act(answers: Answers, _chosen: Sequence[Item]) -> str:
         current = decider.read(CHANGE_REQUEST, item.name, REVIEW)
@@ -124,4 +133,6 @@ def _review(member: Member, change: ChangeRequest, item: Item, decider: Decider,
     if debts := open_debts(change):
         topics.append(f"still owes {', '.join(dict.fromkeys(each.gate for each in debts))}")
     basis = (change.metadata.uid, change.metadata.generation, len(change.status.used_by))
-    return replace(item, text=f"review as {role}: {outcome}", act=act, topics=tuple(topics), basis=basis)
+    warnings = tuple(filter(None, [review_warning(change, decider.name)]))
+    text = f"review as {role}: {outcome}"
+    return replace(item, text=text, act=act, topics=tuple(topics), warnings=warnings, basis=basis)

@@ -6,6 +6,7 @@ from functools import partial
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
+from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.insight.views.train import Standing
@@ -55,7 +56,8 @@ def _promotion(member: Member, environment: str) -> Item:
         return f"promotion {promotion['metadata']['name']} {result}"
 
     basis = (member.release.metadata.uid, member.release.status.digest)
-    return replace(member.item(f"promote to {environment}"), act=act, topics=tuple(topics), basis=basis)
+    item = member.item(f"promote to {environment}")
+    return replace(item, act=act, topics=tuple(topics), basis=basis, promotes_to=environment)
 
 
 def _why_retired(member: Member, environment: str) -> str | None:
@@ -206,7 +208,9 @@ def _rollback(member: Member, environment: str) -> Item:
         ("no change covers its rollback anymore, so a new one has to be approved",) if needs_change else ()
     )
     topics += (retreat.warning,) if retreat.warning else ()
-    return replace(item(text), act=act, topics=topics, basis=(running.promotion_uid, release.metadata.uid))
+    basis = (running.promotion_uid, release.metadata.uid)
+    rights = (("create", CHANGE_REQUEST.plural),) if needs_change else ()
+    return replace(item(text), act=act, topics=topics, basis=basis, rights=rights, promotes_to=environment)
 
 
 def _rollback_under_way(member: Member, environment: str) -> Promotion | None:

@@ -13,7 +13,7 @@ from typing import Final
 from pydantic import ValidationError
 
 from lockflight.api.freezewindow import FreezeWindow, FreezeWindowSpec
-from lockflight.api.kinds import FREEZE_WINDOW
+from lockflight.api.kinds import FREEZE_WINDOW, RELEASE
 from lockflight.insight.views.train import Standing, TrainView
 from lockflight.operations.freezes import END_OF_HOLD, hold_release, let_go, wall_clock
 from lockflight.operations.objects import create, edit_by_name, invalid, list_all, parse
@@ -147,7 +147,7 @@ def _unhold(member: Member, members: Sequence[Member], usual_reasons: set[str]) 
     if not reasons:
         return replace(member.item("is not on hold"), is_done=True)
     if for_all := next((each for each in stops if each.metadata.namespace != app.namespace), None):
-        return member.item(f"{describe_stop(for_all)}; that is for all stacks, so run {lift_command(for_all)}")
+        return member.item(_for_all_stacks(for_all))
 
     def act(_answers: Answers, chosen: Sequence[Item]) -> str:
         hold_release(app, member.name, None)
@@ -163,14 +163,19 @@ def _unhold(member: Member, members: Sequence[Member], usual_reasons: set[str]) 
     topics = (*([member.passenger.why] if is_dropped else own_reason), *objections_to(member))
     text = "take the drop back" if is_dropped else f"end the hold: {'; '.join(sorted(reasons))}"
     basis = (member.release.metadata.uid, member.release.metadata.generation, *(each.metadata.uid for each in stops))
-    return replace(member.item(text), act=act, topics=topics, basis=basis)
+    rights = (("patch", RELEASE.plural),) if member.release.hold else ()
+    return replace(member.item(text), act=act, topics=topics, basis=basis, rights=rights)
+
+
+def _for_all_stacks(stop: FreezeWindow) -> str:
+    return f"{describe_stop(stop)}; that is for all stacks, so they or the CAB have to run {lift_command(stop)}"
 
 
 def _end(app: Session, stop: FreezeWindow, members: Sequence[Member]) -> Item:
     name, page = stop.metadata.name, ("rules", app.namespace, FREEZE_WINDOW.plural, stop.metadata.name)
     item = Item(stack=app.namespace, name=name, text=f"end this: {describe_stop(stop)}", page=page)
     if app.namespace == app.root:
-        return replace(item, text=f"{describe_stop(stop)}; that is for all stacks, so run {lift_command(stop)}")
+        return replace(item, text=_for_all_stacks(stop))
 
     def act(_answers: Answers, chosen: Sequence[Item]) -> str:
         kept = _end_for_chosen(app, stop, members, chosen)

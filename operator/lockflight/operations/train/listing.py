@@ -4,13 +4,14 @@ A step keeps no state. Its list says what is done already, so it can be taken ag
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
-from functools import cached_property
+from functools import cache, cached_property
 from typing import Final
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
+from lockflight.api.kinds import RELEASE_CALENDAR
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.insight.stack_objects import StackObjects
@@ -18,9 +19,11 @@ from lockflight.insight.trains import train_views
 from lockflight.insight.views.train import Passenger, TrainView
 from lockflight.operations.builds import train_scope
 from lockflight.operations.errors import CliError, InputError, NotFoundError, UnreachableError
+from lockflight.operations.permissions import may, may_promote
 from lockflight.operations.session import Session
 from lockflight.operations.stacks import read_stack
 from lockflight.policy.terms.digests import canonical_digest
+from lockflight.policy.terms.rights import APPROVAL_ROLES
 
 Answers = Mapping[str, str]
 """By the name of the question."""
@@ -62,6 +65,12 @@ class Item:
     """What else the person relies on, as JSON."""
     page: tuple[str, ...] = ()
     """The path of the page that shows more."""
+    warnings: tuple[str, ...] = ()
+    """What the person should know first, although it is chosen."""
+    rights: tuple[tuple[str, str], ...] = ()
+    """The verbs and resources that ``act`` needs besides that of its step."""
+    promotes_to: str = ""
+    """The environment, if ``act`` creates a promotion."""
 
     @property
     def key(self) -> str:
@@ -147,6 +156,13 @@ class Step:
     is_dangerous: bool = False
     is_for_empty_train: bool = False
     """Whether it also concerns stacks that have no release on the train yet."""
+    usual_right: tuple[str, str] | None = None
+    """What most of its items need, too, so that no button offers it without."""
+
+    @property
+    def is_for_calendar(self) -> bool:
+        """Whether it edits the calendar, and so affects all stacks that follow that."""
+        return self.right[1] == RELEASE_CALENDAR.plural
 
     def is_preselected(self, item: Item) -> bool:
         """Whether the item is chosen unless the person says otherwise."""
@@ -207,7 +223,31 @@ def read_listing(
         if (release := objects[each.stack].store.get(Release, each.stack, each.release)) is not None
     }
     train = Train(views=views, members=[members[key] for key in sorted(members)], in_namespace=in_namespace)
-    return Listing(views=views, items=[*step.items(train, answers), *unread])
+    return Listing(views=views, items=[*_permitted(step, step.items(train, answers), in_namespace), *unread])
+
+
+def _permitted(step: Step, items: Iterable[Item], in_namespace: Callable[[str], Session]) -> Iterator[Item]:
+    """The items, of which those that the API server would forbid cannot be done. Decisions check their own roles."""
+
+    @cache
+    def is_forbidden(stack: str, verb: str, resource: str) -> bool:
+        return resource != APPROVAL_ROLES and may(in_namespace(stack), verb, resource) is False
+
+    @cache
+    def is_reserved(stack: str, environment: str) -> bool:
+        return bool(environment) and not may_promote(in_namespace(stack), environment)
+
+    def refusal(item: Item) -> str | None:
+        for verb, resource in (step.right, *item.rights):
+            if is_forbidden(item.stack, verb, resource):
+                return f"you may not {verb} {resource} in {item.stack}: ask a release manager"
+        if is_reserved(item.stack, item.promotes_to):
+            return f"{item.stack} reserves {item.promotes_to} for its promoters: ask one of them"
+        return None
+
+    for item in items:
+        text = refusal(item) if item.act is not None else None
+        yield item if text is None else replace(item, act=None, text=text, topics=(), warnings=())
 
 
 def carry_out(current: Listing, shown: Mapping[str, str], answers: Answers) -> Iterator[Result]:

@@ -95,6 +95,7 @@ _STEPS: Final = (
         items=stopping.to_drop,
         right=_HOLD,
         questions=(_REASON,),
+        usual_right=("patch", CHANGE_REQUEST.plural),
         preselects=False,
         is_dangerous=True,
     ),

@@ -8,7 +8,7 @@ from pydantic import ValidationError
 
 from lockflight.api.changerequest import ENDED, ChangeRequest
 from lockflight.api.in_force import as_written
-from lockflight.api.kinds import RELEASE_CALENDAR
+from lockflight.api.kinds import CHANGE_REQUEST, PROMOTION, RELEASE_CALENDAR
 from lockflight.api.releasecalendar import MovedTrain, ReleaseCalendar
 from lockflight.insight.views.train import Standing, TrainView
 from lockflight.operations.changes import cancel_change, edit_change
@@ -105,7 +105,9 @@ def _drop(member: Member) -> Item:
                 edit_change(app, shown, {"together": sorted(left)})
         return "taken off; it is offered for the next train"
 
-    return replace(member.item(", ".join(effects)), act=act, basis=(member.release.metadata.uid,))
+    edited_kinds = ((PROMOTION, promotions), (CHANGE_REQUEST, changes or others))
+    rights = tuple(("patch", kind.plural) for kind, objects in edited_kinds if objects)
+    return replace(member.item(", ".join(effects)), act=act, rights=rights, basis=(member.release.metadata.uid,))
 
 
 def to_move(train: Train, answers: Answers) -> Iterator[Item]:

@@ -23,7 +23,15 @@ from lockflight.insight.views.agenda import HIGH_RISK, risk, topics_of
 from lockflight.insight.views.change import subject
 from lockflight.insight.views.drift import FINDING_HEADERS, drift_lines, finding_rows
 from lockflight.operations.agenda import read_histories
-from lockflight.operations.matters import APPROVALS, REVIEW, SETBACKS, Matter, actual_outcome, offered_outcomes
+from lockflight.operations.matters import (
+    APPROVALS,
+    REVIEW,
+    SETBACKS,
+    Matter,
+    actual_outcome,
+    offered_outcomes,
+    review_warning,
+)
 from lockflight.policy.changes.answers import rejecting_entry
 from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.emergency import owes_ratification
@@ -89,6 +97,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         withdrawal=await decisions.withdrawal(visit, matter) if _can_start(change) else None,
         has_ratified=own_index is not None and decision_words(change)[own_index] == RATIFIED,
         ratifies=owes_ratification(change),
+        review_warning=review_warning(change, visit.person.name),
         review=await _review_panel(visit, objects, replace(matter, field=REVIEW)) if is_in_review else None,
         setback=SETBACKS.get(actual_outcome(change)),
         offered_outcomes=offered_outcomes(change, fates),

@@ -8,14 +8,13 @@ from aiohttp import web
 
 from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
-from lockflight.api.kinds import RELEASE_CALENDAR
 from lockflight.insight.roles import required_roles
 from lockflight.insight.views.headline import who_acts
 from lockflight.insight.views.train import TrainView
 from lockflight.insight.views.train_cause import cause
 from lockflight.operations.train.listing import Step
 from lockflight.operations.train.steps import STEPS
-from lockflight.policy.terms.rights import APPROVAL_ROLES
+from lockflight.policy.terms.rights import APPROVAL_ROLES, RELEASE_MANAGER
 from lockflight.web.forms import Line
 from lockflight.web.pages.calendar import followed_calendars
 from lockflight.web.person import Right
@@ -58,19 +57,20 @@ async def _offers(visit: Visit, readable: ReadableObjects, view: TrainView) -> l
     """The steps that the person may take in any stack of the train. Raises PortError."""
     with_releases, offers = sorted({each.stack for each in view.passengers}), []
     environments = readable.all(Environment, (*with_releases, visit.site.root))
-    roles = sorted({role for each in environments for role in required_roles(each.spec.dump())})
+    roles = sorted({RELEASE_MANAGER, *(role for each in environments for role in required_roles(each.spec.dump()))})
 
     async def may(step: Step, namespace: str) -> bool:
         verb, resource = step.right
         if resource == APPROVAL_ROLES:
             return bool(await visit.person.roles(verb, namespace, roles))
-        return await visit.person.may(Right(verb, resource, namespace))
+        rights = filter(None, (step.right, step.usual_right))
+        return all([await visit.person.may(Right(*each, namespace)) for each in rights])
 
     for step in STEPS.values():
         stacks = sorted(view.stacks) if step.is_for_empty_train else with_releases
         if not stacks:
             continue
-        is_for_calendar = step.right[1] == RELEASE_CALENDAR.plural
+        is_for_calendar = step.is_for_calendar
         namespaces = [view.calendar.partition("/")[0]] if is_for_calendar else stacks
         answers = await asyncio.gather(*(may(step, each) for each in namespaces))
         allowed = [each for each, answer in zip(namespaces, answers, strict=True) if answer]
