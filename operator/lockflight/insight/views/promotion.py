@@ -51,7 +51,7 @@ _CORRECT_TOOL = "the platform team corrects Argo CD or Flux as the message says;
 _GIT_SERVER = "wait: it continues automatically when the Git server has answered; an emergency change can skip that"
 
 _BY_REASON = {
-    reasons.TOO_MANY_TARGETS: "the platform team creates another stack, with lockflight stack init",
+    reasons.TOO_MANY_TARGETS: "the platform team creates another stack for further applications",
     **dict.fromkeys(reasons.WAITS_FOR_COMPANIONS, "do what the message says; it starts by itself when its turn comes"),
     **dict.fromkeys(
         (
