@@ -55,6 +55,7 @@ SLOW = (
     "tests/ticket_systems/*",
     "tests/workflow/test_accepted_values.py",
     "tests/workflow/histories/test_advice.py",
+    "tests/workflow/histories/test_breaches.py",
     "tests/simulation/test_long_twins.py",
     "tests/workflow/histories/test_year.py",
     "tests/workflow/histories/test_year_twins.py",
@@ -161,6 +162,7 @@ CORE = (
     # The generated process works in ordinary use.
     "tests/pasts/test_sample.py",
     "tests/workflow/histories/test_advice.py",
+    "tests/workflow/histories/test_breaches.py",
     "tests/workflow/histories/test_year.py",
     # Only these run some lines of gates, approvals, or the audit trail.
     "tests/unit/policy/test_change_life.py",

@@ -216,6 +216,13 @@ class KubeApi:
         found = self.bound.get(namespace, []) if namespace else [{"name": name} for name in self.bound]
         return web.json_response({"metadata": {}, "items": [{"metadata": meta} for meta in found]})
 
+    async def _nothing(self, request: web.Request) -> web.Response:
+        """A list of a kind of Kubernetes."""
+        who, resource = self._user_of(request), request.match_info["plural"]
+        if not who.may("list", resource, "", request.match_info.get("namespace")):
+            raise _refused(web.HTTPForbidden, 403, f"{who.name} cannot read {resource}")
+        return web.json_response({"metadata": {}, "items": []})
+
     async def _who_am_i(self, request: web.Request) -> web.Response:
         who = self._user_of(request)
         return web.json_response({"status": {"userInfo": {"username": who.name, "groups": list(who.groups)}}})
@@ -260,6 +267,8 @@ class KubeApi:
                 web.patch(GROUP + "/namespaces/{namespace}/{plural}/{name}", self._write),
                 web.delete(GROUP + "/namespaces/{namespace}/{plural}/{name}", self._write),
                 web.get("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/{name}", self._lease),
+                web.get("/apis/{group:rbac.authorization|admissionregistration}.k8s.io/v1/{plural}", self._nothing),
+                web.get("/apis/rbac.authorization.k8s.io/v1/namespaces/{namespace}/{plural}", self._nothing),
                 web.get("/api/v1/namespaces", self._metadata),
                 web.get("/api/v1/namespaces/{namespace}/secrets", self._metadata),
                 web.post("/apis/authentication.k8s.io/v1/selfsubjectreviews", self._who_am_i),

@@ -29,12 +29,13 @@ from lockflight.cli.notes import warn_of_file
 from lockflight.cli.objects import first_problem, list_all
 from lockflight.cli.process_schema import validate
 from lockflight.cli.rights import RBAC, subjects_with_right
-from lockflight.cli.stack import render_stack
+from lockflight.cli.stack import render_roles, render_stack
 from lockflight.insight.process.conflicts import Finding, Holder
 from lockflight.insight.process.rules import RULE_MODELS, Rule, RuleKey, key_of, name_of
 from lockflight.memory import files
 from lockflight.operations.errors import USAGE, CliError, ForbiddenError, NotFoundError
 from lockflight.policy.changes.ticket_roles import how_to_name_members, unprovable_roles
+from lockflight.policy.plans.replacing import selector_matches
 from lockflight.policy.plans.typed_file import Document, describe_mistake, describe_repeated_keys, read_json, read_yaml
 from lockflight.policy.plans.yaml import YamlError, read_document, read_documents
 
@@ -262,7 +263,7 @@ def _boards(values: Mapping[str, Any]) -> Iterator[Manifest]:
             role_ref = {"kind": "ClusterRole", "name": name}
             yield {"kind": "ClusterRoleBinding", "metadata": {"name": name}, "roleRef": role_ref, "subjects": subjects}
         if roles := (values.get("roles") or {}).get(board):
-            rule = {"resources": ["approvalroles"], "resourceNames": roles, "verbs": ["approve"]}
+            rule = {"apiGroups": [GROUP], "resources": ["approvalroles"], "resourceNames": roles, "verbs": ["approve"]}
             yield {"kind": "ClusterRole", "metadata": {"name": name}, "rules": [rule]}
 
 
@@ -390,6 +391,30 @@ def rules_after_applying(cluster: Source | None, sources: Sequence[Source], now:
             metadata = stored.metadata.with_fields(generation=stored.metadata.generation + 1)
             rules[key] = stored.with_fields(metadata=metadata, spec=rule.spec)
     return list(rules.values())
+
+
+def rbac_after_applying(sources: Sequence[Source], root: str, helm: str) -> list[Manifest] | None:
+    """The roles and bindings of the files and of the chart lockflight; None if Helm cannot render that."""
+    chart = Source("the chart lockflight")
+    try:
+        for manifest in filter(None, read_documents(render_roles(helm, root))):
+            _add(chart, manifest)
+    except click.ClickException:
+        return None
+    objects = {key: manifest for source in (chart, *sources) for key, manifest in source.rbac.items()}
+    roles = [each for each in objects.values() if each["kind"] == "ClusterRole"]
+    return [_aggregated(each, roles) if "aggregationRule" in each else each for each in objects.values()]
+
+
+def _aggregated(role: Manifest, roles: Sequence[Manifest]) -> Manifest:
+    """With the rules that the cluster would fill in."""
+    selectors = role["aggregationRule"].get("clusterRoleSelectors") or ()
+    parts = (
+        each
+        for each in roles
+        if any(selector_matches(selector, each["metadata"].get("labels") or {}) for selector in selectors)
+    )
+    return {**role, "rules": [rule for part in parts for rule in part.get("rules") or ()]}
 
 
 class Roles:

@@ -22,6 +22,7 @@ from lockflight.cli.process_sources import (
     InvalidFileError,
     contradictions,
     helm_option,
+    rbac_after_applying,
     read_files,
     rules_after_applying,
 )
@@ -45,6 +46,7 @@ from lockflight.insight.maturity import Maturity, Thresholds, TrainMetrics, coun
 from lockflight.insight.process.rules import Process
 from lockflight.insight.pruned import with_archived
 from lockflight.insight.strategy.document import PERIOD, SIGNATURES, strategy_document
+from lockflight.insight.strategy.installation import Installation
 from lockflight.operations.documents import Sources
 from lockflight.operations.pruned import pruned_files
 from lockflight.operations.reports import CHANGE_SIGNATURES, change_document
@@ -124,9 +126,11 @@ def environment(
 def _process(app: App, *, paths: Sequence[str], delivery: Delivery, helm: str) -> None:
     """Generate the environment and release strategy: the rules in sentences, to be signed.
 
-    It has the environments, the promotion flow, the cadence with the next twelve months, the change types, and who
-    approved which version. Without PATH, it describes the rules in force in the cluster: of the stack in -n, or else of
-    all. With PATH, it is a draft from those files, such as the folder of process init, and needs no cluster.
+    It says for each control whether a breach is prevented, is detected, rests on somebody's word, or is not checked.
+    Then come the environments, the promotion flow, the cadence, the change types, who approved which version, and who
+    holds which role. Without PATH, it describes the rules in force in the cluster: of the stack in -n, or else of all.
+    What you may not read is marked as unknown; auditors may read all. With PATH, it is a draft from those files, such
+    as the folder of process init, and needs no cluster.
     """
     if paths:
         document, zone = _draft(app, paths, helm)
@@ -148,7 +152,8 @@ def _draft(app: App, paths: Sequence[str], helm: str) -> tuple[Document, ZoneInf
         msg = f"{', '.join(paths)} has no environments of {stack or 'a stack'}: name the files of the teams, too"
         raise InvalidFileError(msg)
     systems = {name: system for source in sources for name, system in source.change_systems.items()}
-    return strategy_document(process, systems.values(), files=", ".join(paths))
+    installation = Installation(rbac=rbac_after_applying(sources, root, helm))
+    return strategy_document(process, systems.values(), files=", ".join(paths), installation=installation)
 
 
 _DEFAULT = Thresholds()

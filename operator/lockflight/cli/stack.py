@@ -52,16 +52,17 @@ class _Tiers(click.ParamType[list[Tier]]):
 
 def render_stack(helm: str, namespace: str, values: dict[str, Any]) -> str:
     """The manifests of the chart lockflight-stack. Raises click.ClickException."""
-    command = [
-        helm,
-        "template",
-        values["stack"],
-        str(asset("charts/lockflight-stack")),
-        "--namespace",
-        namespace,
-        "--values",
-        "-",
-    ]
+    return _render(helm, [values["stack"], str(asset("charts/lockflight-stack")), "--namespace", namespace], values)
+
+
+def render_roles(helm: str, namespace: str) -> str:
+    """The roles of the chart lockflight with its default values. Raises click.ClickException."""
+    chart = str(asset("charts/lockflight"))
+    return _render(helm, ["lockflight", chart, "--namespace", namespace, "--show-only=templates/roles.yaml"], {})
+
+
+def _render(helm: str, arguments: list[str], values: dict[str, Any]) -> str:
+    command = [helm, "template", *arguments, "--values", "-"]
     try:
         result = subprocess.run(command, input=yaml.safe_dump(values), capture_output=True, text=True, check=True)
     except FileNotFoundError:

@@ -305,12 +305,12 @@ def records_of_change(records: Iterable[AuditRecord], namespace: str, change: st
 def rules_on(records: Iterable[AuditRecord], instant: datetime) -> tuple[AuditRecord, ...]:
     """The version of each rule object that was in force at ``instant``, by kind, namespace and name."""
     latest: dict[tuple[str, str, str], AuditRecord] = {}
-    for r in _versions_that_took_effect(records, instant):
+    for r in versions_that_took_effect(records, instant):
         latest[r.spec.subject.kind, r.spec.subject.namespace, r.spec.subject.name] = r
     return tuple(r for _, r in sorted(latest.items()) if r.spec.key != DELETED_RULE_KEY)
 
 
-def _versions_that_took_effect(records: Iterable[AuditRecord], instant: datetime) -> list[AuditRecord]:
+def versions_that_took_effect(records: Iterable[AuditRecord], instant: datetime) -> list[AuditRecord]:
     """The records of rules until ``instant`` in their order, without the edits that were not approved by then."""
     actions = (AuditAction.RULES_CHANGED, AuditAction.TOOK_EFFECT)
     known = [r for r in records if r.spec.action in actions and r.spec.instant <= instant]
@@ -487,7 +487,7 @@ def _state(record: AuditRecord, decisions: Sequence[Mapping[str, Any]], needs: M
 def _required(record: AuditRecord, records: Iterable[AuditRecord], instant: datetime) -> dict[str, int]:
     """The approvals that rules needed at that time, by role, from the governance of baselines and environments."""
     latest: dict[str, Mapping[str, Any]] = {}
-    for other in _versions_that_took_effect(records, instant):
+    for other in versions_that_took_effect(records, instant):
         spec = other.spec
         if spec.subject.kind == "Environment":
             latest[spec.subject.uid] = spec.facts.get("spec") or {}

@@ -70,6 +70,14 @@ class DryRunApi(Protocol):
         """Like ``create``, without storing anything."""
 
 
+@runtime_checkable
+class ClusterApi(Protocol):
+    """An ``ObjectApi`` that also lists the kinds of Kubernetes."""
+
+    def items(self, path: str) -> Sequence[Manifest]:
+        """All objects at an API path."""
+
+
 class Session(Protocol):
     """A command, or a request for a web page."""
 

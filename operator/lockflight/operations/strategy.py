@@ -1,19 +1,30 @@
-"""Reads the rules in force for the document of the release process."""
+"""Reads the rules in force, and what is installed around them, for the document of the release process."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final, TypeVar
 from zoneinfo import ZoneInfo
 
+from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.changesystem import ChangeSystem
+from lockflight.api.common import Manifest
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.documents.model import Document
 from lockflight.insight.process.rules import Process, Rule
+from lockflight.insight.record_choice import about_rules
 from lockflight.insight.strategy.document import strategy_document
+from lockflight.insight.strategy.installation import Installation
 from lockflight.operations.errors import ForbiddenError, NotFoundError
 from lockflight.operations.objects import T, list_all
-from lockflight.operations.session import Session
+from lockflight.operations.session import ClusterApi, Session
+from lockflight.operations.trail import read_trail
+from lockflight.policy.access.guard import namespace_of
+
+_RBAC: Final = "/apis/rbac.authorization.k8s.io/v1"
+_POLICY_BINDINGS: Final = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicybindings"
+_Read = TypeVar("_Read")
 
 
 def process_document(app: Session, stacks: Sequence[str] = ()) -> tuple[Document, ZoneInfo]:
@@ -42,12 +53,56 @@ def process_document(app: Session, stacks: Sequence[str] = ()) -> tuple[Document
     if not process.stages:
         msg = f"{', '.join(stacks) or 'the cluster'} has no environments: name a stack with -n, or a folder with rules"
         raise NotFoundError(msg)
+    reader = _Reader(app, sorted({stage.stack for stage in process.stages}))
     controls = (stage.effective.spec.change_control for stage in process.stages)
-    systems, unread = list[ChangeSystem](), list[str]()
+    systems = None
     if any(control and control.change_system_ref for control in controls):
+        systems = reader.if_allowed("the ticket systems", lambda: list_all(app, ChangeSystem, app.root))
+    installation = reader.installation()
+    unread = [*(f"{kind} {namespace}/{name}" for kind, namespace, name in app.unreadable), *reader.damaged]
+    return strategy_document(process, systems or (), unread=unread, installation=installation)
+
+
+class _Reader:
+    """Reads what the person may read, and notes the rest."""
+
+    def __init__(self, app: Session, stacks: Sequence[str]) -> None:
+        self._app, self._stacks = app, stacks
+        self._forbidden: list[str] = []
+        self.damaged: list[str] = []
+
+    def if_allowed(self, what: str, read: Callable[[], _Read]) -> _Read | None:
         try:
-            systems += list_all(app, ChangeSystem, app.root)
+            return read()
         except ForbiddenError:
-            unread.append("the ticket systems")
-    unread += [f"{kind} {namespace}/{name}" for kind, namespace, name in app.unreadable]
-    return strategy_document(process, systems, unread=unread)
+            self._forbidden.append(what)
+        except NotFoundError:
+            self.damaged.append(what)
+        return None
+
+    def installation(self) -> Installation:
+        api = self._app.api
+        records = self.if_allowed("the audit trail", self._records)
+        if not isinstance(api, ClusterApi):
+            return Installation(records=records, forbidden=self._forbidden)
+        return Installation(
+            rbac=self.if_allowed("who holds which role", lambda: list(self._rbac(api))),
+            policy_bindings=self.if_allowed("the admission policies", lambda: api.items(_POLICY_BINDINGS)),
+            namespaces=self.if_allowed(
+                "the namespaces", lambda: [namespace_of(each["metadata"]) for each in api.items("/api/v1/namespaces")]
+            ),
+            records=records,
+            forbidden=self._forbidden,
+        )
+
+    def _records(self) -> list[AuditRecord]:
+        trail = read_trail(self._app, self._app.root, None, self._stacks, about_rules, subjects=())
+        self.damaged += [f"AuditRecord {each.record}" for each in trail.unreadable]
+        return [record for chain in trail.chains.values() for record in chain]
+
+    def _rbac(self, api: ClusterApi) -> Iterator[Manifest]:
+        lists = [(kind, _RBAC) for kind in ("ClusterRole", "ClusterRoleBinding")]
+        for namespace in (self._app.root, *self._stacks):
+            lists += [(kind, f"{_RBAC}/namespaces/{namespace}") for kind in ("Role", "RoleBinding")]
+        for kind, path in lists:
+            yield from ({**each, "kind": kind} for each in api.items(f"{path}/{kind.lower()}s"))

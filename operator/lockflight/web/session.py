@@ -84,6 +84,10 @@ class PersonApi:
                 return
             query["continue"] = token
 
+    def items(self, path: str) -> Sequence[Manifest]:
+        """All objects at an API path, for kinds that are not Lockflight's."""
+        return items_of(self._wait(self._person.client.get(path)))
+
     def create(self, kind: Kind, namespace: str, body: Manifest) -> Manifest:
         """Create an object. Raises AlreadyExistsError."""
         return self._write(kind, "POST", _path(kind, namespace), body, "application/json")

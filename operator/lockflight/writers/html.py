@@ -4,6 +4,8 @@ from collections.abc import Iterable, Iterator
 from html import escape
 
 from lockflight.insight.documents.model import (
+    BREACH,
+    BREACH_COLORS,
     MARK_COLORS,
     Block,
     Document,
@@ -53,6 +55,7 @@ table { font-size: 13.5px; } table.facts { width: 100%; } table.facts th { white
 table.planner { table-layout: fixed; font-size: 10px; break-inside: avoid; }
 table.planner th, table.planner td { padding: .25rem 0; text-align: center; }
 table.planner tr > :first-child { width: 4.5rem; } table.planner td.none { border: 0; }
+nav ul { list-style: none; padding: 0; } nav a { color: #2f5d8a; } td.breach { font-weight: 600; white-space: nowrap; }
 .legend span { padding: 0 .35rem; border: 1px solid #d0d7de; }
 * { print-color-adjust: exact; }
 @page { size: A4 portrait; margin: 16mm; }
@@ -66,11 +69,7 @@ def write(document: Document) -> str:
     """The document as a whole page."""
     style = _STYLE + (_PROSE_STYLE if document.is_prose else "")
     cover = "\n".join(_block(document.cover)) if document.cover else ""
-    body = "\n".join(
-        line
-        for section in document.sections
-        for line in (f"<h2>{escape(section.title)}</h2>", *(part for b in section.blocks for part in _block(b)))
-    )
+    body = "\n".join(_sections(document))
     return (
         '<!doctype html>\n<html lang="en">\n<head>\n<meta charset="utf-8">\n'
         '<meta name="viewport" content="width=device-width, initial-scale=1">\n'
@@ -82,6 +81,17 @@ def write(document: Document) -> str:
     )
 
 
+def _sections(document: Document) -> Iterator[str]:
+    numbered = list(enumerate(document.sections, 1))
+    if document.is_prose:
+        links = "".join(f'<li><a href="#part-{number}">{escape(each.title)}</a></li>' for number, each in numbered)
+        yield f"<nav><h2>Contents</h2><ul>{links}</ul></nav>"
+    for number, section in numbered:
+        anchor = f' id="part-{number}"' if document.is_prose else ""
+        yield f"<h2{anchor}>{escape(section.title)}</h2>"
+        yield from (line for block in section.blocks for line in _block(block))
+
+
 def _block(block: Block) -> Iterator[str]:
     match block:
         case Facts(rows):
@@ -91,7 +101,7 @@ def _block(block: Block) -> Iterator[str]:
         case Table(headers, rows):
             heads = "".join(f'<th scope="col">{escape(header)}</th>' for header in headers)
             yield f"<table><thead><tr>{heads}</tr></thead><tbody>"
-            yield from (_table_row(row) for row in rows)
+            yield from (_table_row(headers, row) for row in rows)
             yield "</tbody></table>"
         case Paragraph(text):
             yield f"<p>{escape(text)}</p>"
@@ -131,8 +141,13 @@ def _marked(tag: str, marks: str) -> str:
     return f"<{tag}{style}>{escape(marks)}</{tag}>"
 
 
-def _table_row(cells: Iterable[str]) -> str:
-    return f"<tr>{''.join(map(_cell, cells))}</tr>"
+def _table_row(headers: Iterable[str], row: Iterable[str]) -> str:
+    cells = (_breach(text) if header == BREACH else _cell(text) for header, text in zip(headers, row, strict=False))
+    return f"<tr>{''.join(cells)}</tr>"
+
+
+def _breach(text: str) -> str:
+    return f'<td class="breach" style="background: rgb{BREACH_COLORS[text]}">{escape(text)}</td>'
 
 
 def _cell(text: str) -> str:

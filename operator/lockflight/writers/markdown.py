@@ -19,11 +19,19 @@ def write(document: Document) -> str:
     """The document, with a line break at its end."""
     lines = [f"# {_escaped(document.title)}", "", _escaped(document.subtitle), ""]
     lines += [*_block(document.cover), ""] if document.cover else []
+    if document.is_prose:
+        lines += ["## Contents", "", *(f"- {_link(section.title)}" for section in document.sections), ""]
     for section in document.sections:
         lines += [f"## {_inline(section.title)}", ""]
         for block in section.blocks:
             lines += [*(_clauses(block) if document.is_prose and isinstance(block, Facts) else _block(block)), ""]
     return "\n".join(lines)
+
+
+def _link(heading: str) -> str:
+    """To the anchor that GitHub and GitLab give a heading."""
+    anchor = re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
+    return f"[{_inline(heading)}](#{anchor})"
 
 
 def _block(block: Block) -> Iterator[str]:

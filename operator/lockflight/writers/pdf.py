@@ -15,9 +15,12 @@ from typing import Any, Final
 from fpdf import FPDF
 from fpdf.enums import DocumentCompliance, MethodReturnValue, TableBordersLayout
 from fpdf.fonts import FontFace, TTFFont
+from fpdf.outline import OutlineSection
 
 from lockflight.insight.documents.cover import SIGNATURE
 from lockflight.insight.documents.model import (
+    BREACH,
+    BREACH_COLORS,
     MARK_COLORS,
     Block,
     Document,
@@ -91,6 +94,8 @@ def write(document: Document, time: datetime, font: Path | None = None) -> bytes
     else:
         pdf.words(document.title, 15, bold=True)
         pdf.words(document.subtitle, 8, color=_GREY)
+    if document.is_prose:
+        pdf.insert_toc_placeholder(lambda _, outline: pdf.contents(outline))
     for index, section in enumerate(document.sections):
         if document.cover is not None and index == 1 and not document.is_prose:
             # The first one explains how to read the document.
@@ -176,6 +181,12 @@ def _widest_reduced(widths: Sequence[float], room: float) -> list[float]:
             return [min(each, limit) for each in widths]
         room -= width
     return list(widths)
+
+
+def _style(headers: Sequence[str], column: int, text: str) -> FontFace | None:
+    if not headers:
+        return None if column else FontFace(emphasis="BOLD", fill_color=_NAMES)
+    return FontFace(emphasis="BOLD", fill_color=BREACH_COLORS.get(text)) if headers[column] == BREACH else None
 
 
 class _Pdf(FPDF):
@@ -270,6 +281,21 @@ class _Pdf(FPDF):
             self.set_font(_FONT, size=11)
             self.set_text_color(*_INK)
             self.multi_cell(0, 8, self.shown(value), align="L", new_x="LMARGIN", new_y="NEXT")
+
+    def contents(self, outline: Sequence[OutlineSection]) -> None:
+        """The table of contents, on one page. It has the headings inside sections only if all fit."""
+        self.ln(5)
+        self.words("Contents", 14, bold=True, color=_BLUE)
+        fits = not self.will_page_break(len(outline) * _PROSE_LINE + 2 * sum(not each.level for each in outline))
+        for entry in (each for each in outline if fits or not each.level):
+            self.ln(0 if entry.level else 2)
+            self.set_font(_FONT, "" if entry.level else "B", self._size)
+            self.set_text_color(*_INK)
+            name = entry.name if len(entry.name) <= 90 else f"{entry.name[:89]}…"
+            self._shape_for(name)
+            self.set_x(self.l_margin + 5 * entry.level)
+            self.cell(self.epw - 12 - 5 * entry.level, _PROSE_LINE, name)
+            self.cell(12, _PROSE_LINE, str(entry.page_number), align="R", new_x="LMARGIN", new_y="NEXT")
 
     def words(self, text: str, size: float | None = None, *, bold: bool = False, color: Sequence[int] = _INK) -> None:
         """A paragraph."""
@@ -442,8 +468,7 @@ class _Pdf(FPDF):
                 for part in self._split(cells, widths):
                     row = grid.row()
                     for column_index, cell in enumerate(part):
-                        is_row_name = not headers and column_index == 0
-                        row.cell(cell, style=FontFace(emphasis="BOLD", fill_color=_NAMES) if is_row_name else None)
+                        row.cell(cell, style=_style(headers, column_index, cell))
 
     def _widths(self, rows: Sequence[Sequence[str]], *, bold: bool) -> list[float]:
         """Column widths: those of the texts if they fit, else at least those of the longest words."""

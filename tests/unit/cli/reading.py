@@ -63,8 +63,10 @@ def pdf_text(data: bytes) -> str:
     """The text of a PDF in its order, without blanks and without the line at the foot of each page."""
     pages = [page.extract_text().splitlines() for page in PdfReader(BytesIO(data)).pages]
     for number, lines in enumerate(pages, 1):
-        assert lines[-1].endswith(f"{number} / {len(pages)}")
-    return squeezed("".join(line for lines in pages for line in lines[:-1]))
+        # The contents are written after the foot of their page.
+        foot = lines.pop(lines.index("Contents") - 1 if "Contents" in lines else -1)
+        assert foot.endswith(f"{number} / {len(pages)}")
+    return squeezed("".join(line for lines in pages for line in lines))
 
 
 def squeezed(text: str) -> str:

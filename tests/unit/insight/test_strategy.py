@@ -1,11 +1,14 @@
 """The rules in sentences: every field has one, or is left out on purpose, and approvers see every edit."""
 
+import io
 import json
+import re
 from datetime import UTC, datetime
 from functools import cache
 from itertools import islice
 
 import pytest
+from pypdf import PdfReader
 
 from lockflight.insight.documents.model import clean
 from lockflight.insight.process.rules import Process
@@ -145,14 +148,23 @@ def test_what_stacks_have_in_common_is_said_once_and_the_others_are_named():
     assert "- **Start (shop).** Somebody has to ask for the promotion. An automatic promotion that fails" in written
 
 
+MARKUP = "<script>x</script> | [a](b) {nb} **bold**"
+
+
+@cache
+def _with_markup():
+    document, _ = _document(reason=f"{MARKUP}\n# Heading\n```")
+    return document, pdf.write(document, NOW)
+
+
 def test_text_from_rules_stays_text_in_each_format():
-    text = "<script>x</script> | [a](b) {nb} **bold**"
-    document, _ = _document(reason=f"{text}\n# Heading\n```")
-    assert not html_tags(html.write(document))[0] & {"script", "a"}
+    document, as_pdf = _with_markup()
+    page = html.write(document)
+    assert not html_tags(page[page.index("</nav>") :])[0] & {"script", "a"}
     written = markdown.write(document)
     assert r"&lt;script&gt;x&lt;/script&gt; \| \[a\]\(b) \{nb\} \*\*bold\*\* \# Heading \`\`\`" in written
     assert ("<script>" in written, written.count("```")) == (False, 2)
-    assert squeezed(text) in squeezed(pdf_text(pdf.write(document, NOW)))
+    assert squeezed(MARKUP) in squeezed(pdf_text(as_pdf))
 
 
 @pytest.mark.parametrize(
@@ -167,6 +179,36 @@ def test_text_from_rules_stays_text_in_each_format():
 )
 def test_a_recurrence_is_said_completely_or_quoted(rule, words):
     assert recurrence(rule) == words
+
+
+@pytest.mark.parametrize(
+    ("spec", "words"),
+    [
+        (
+            {"recurrence": {"rrule": "FREQ=MONTHLY;BYDAY=-1FR", "duration": "72h"}},
+            "It first begins on November 27, 2026 at 18:00 (Europe/Berlin).",
+        ),
+        ({"recurrence": {"rrule": "FREQ=WEEKLY", "duration": "1h"}}, "It first begins on November 1, 2026 at 18:00"),
+        ({"start": "2027-03-28T02:30:00"}, "It lasts from March 28, 2027 at 03:30 (Europe/Berlin) until it is lifted."),
+        ({"timeZone": "Europe/Bonn"}, "are invalid"),
+    ],
+)
+def test_a_freeze_begins_when_its_gate_closes(spec, words):
+    written = {"reason": "Closing", "timeZone": "Europe/Berlin", "start": "2026-11-01T18:00:00", **spec}
+    (when,) = (each.text for each in describe(_rule("FreezeWindow", written).spec) if each.subject == "When")
+    assert words in when
+
+
+def test_each_format_has_contents_that_lead_to_the_sections():
+    document, as_pdf = _with_markup()
+    titles = [section.title for section in document.sections]
+    assert "- [6. Roles and access](#6-roles-and-access)" in markdown.write(document)
+    page = html.write(document)
+    assert re.findall(r'<a href="#(.*?)">(.*?)</a>', page) == re.findall(r'<h2 id="(.*?)">(.*?)</h2>', page) != []
+    first, *pages = (each.extract_text() for each in PdfReader(io.BytesIO(as_pdf)).pages)
+    for title in titles:
+        number = int(re.search(rf"^{re.escape(title)} (\d+)$", first, re.MULTILINE)[1])
+        assert title in pages[number - 2].splitlines()
 
 
 def test_durations_and_offsets():

@@ -51,6 +51,7 @@ async def test_the_audit_page_offers_the_process_as_files(opened: Open) -> None:
             f".{form}"[-3:],
         )
         assert "releases of the stack payments reach production" in await answer.text()
+        assert "had no right to read who holds which role" in await answer.text()
     assert (await vera.get(f"{BASE}/audit/process.exe")).status == 404
 
 

@@ -23,7 +23,7 @@ from tests.unit.web.test_pages import CHANGE, SIGN_OFF, decide, text
             {"promotesFrom": []},
             ["Order: A release need not pass another one first. Before: A release must have passed uat."],
         ),
-        ({"entry": {"branches": ["main"]}}, {}, ["Source, removed: It must be built from branch main."]),
+        ({"entry": {"branches": ["main"]}}, {}, ["Source, removed: It must name the branch main."]),
         ({}, {"drift": {}}, ["Drift: set, with its defaults"]),
         ({"values": {"maxConn": 1}}, {"values": {"maxConn": True}}, ["Values, maxConn: true instead of 1"]),
         ({"values": {"on": "true"}}, {"values": {"on": True}}, ['Values, on: true instead of "true"']),

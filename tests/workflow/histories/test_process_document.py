@@ -50,7 +50,7 @@ async def test_a_folder_gives_a_draft_with_the_same_sentences(company: Company) 
     assert "It is a draft" in draft.stdout
 
     def rules(text: str) -> str:
-        return text[text.index("## 1.") : text.index("## 5.")]
+        return text[text.index("\n## 1.") : text.index("\n## 5.")]
 
     assert rules(draft.stdout) == rules(_document(company))
 

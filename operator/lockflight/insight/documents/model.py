@@ -103,6 +103,15 @@ MARK_COLORS: Final = {
     "·": (232, 235, 238),
 }
 """For the marks of a Planner."""
+BREACH: Final = "A breach is"
+BREACH_COLORS: Final = {
+    "Prevented": MARK_COLORS["P"],
+    "Detected": MARK_COLORS["U"],
+    "Declared": MARK_COLORS["C"],
+    "Not checked": MARK_COLORS["F"],
+    "Unknown": MARK_COLORS["·"],
+}
+"""For the cells of the column ``BREACH``."""
 
 Block = Facts | Table | Paragraph | Listed | Heading | Flow | Planner
 
@@ -125,7 +134,7 @@ class Document:
     cover: Facts | None = None
     """What the cover says, beside title and subtitle; None: there is no cover."""
     is_prose: bool = field(default=False, kw_only=True)
-    """It is read from the beginning, and explains itself: upright pages, larger type, and no guide to records."""
+    """It is read from the beginning, and explains itself: contents, upright pages, and no guide to records."""
 
     def data(self) -> dict[str, Any]:
         """The document as data for JSON and YAML."""

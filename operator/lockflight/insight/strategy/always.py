@@ -11,8 +11,12 @@ TERMS: Final = {
     "acceptance test.",
     "Promotion": "The deployment of a release to an environment. The release has passed there once its checks and "
     "sign-offs are complete.",
-    "Role": "A named right to approve, sign off, or report, such as cab for the change advisory board. The cluster's "
-    "access control says who holds it.",
+    "Role": "A named right to approve, sign off, or report, such as cab for the change advisory board. Section 6 says "
+    "who holds it.",
+    "Level": "How much access somebody has to what runs, from View to Admin. Section 6 explains each.",
+    "Gate": "A condition that Lockflight checks before it deploys.",
+    "Guard": "A policy in the Kubernetes API server, through which every write passes. It keeps people from changing "
+    "what runs.",
     "Train, candidate": "A train is a date on which releases go to production. An application's release on it is its "
     "candidate.",
     "Change": "A request to deploy. It is of type normal, standard, or emergency.",
@@ -32,10 +36,9 @@ ACCESS_LEVELS: Final = (
 )
 
 EVERY_PROMOTION: Final = (
-    "A release moves on unchanged: its charts and images are those that passed the environment before, unless an "
-    "environment lists further images.",
     "A required test result that has failed stops the release, until its author replaces it and gives a reason.",
-    "A release whose sign-off was rejected goes no further. Nobody may sign off a release that they created or wrote.",
+    "A release whose sign-off was rejected goes no further, unless it is deployed there again and signed off. Nobody "
+    "may sign off a release that they created or wrote.",
     "Production takes no lower version than the one that it runs, except as a rollback.",
     "After a hotfix, production takes only releases that contain it.",
 )
@@ -64,7 +67,7 @@ CHANGES: Final = {
         "What it never skips": "It never gets past a failed test, a rejection, or the rules on data and access. In the "
         "environments that it passes, it waits for the automated verifications after its deployment. "
         "It passes a freeze only as that freeze allows.",
-        "Overdue work": "While its ratification, its review, or anything that it skipped is overdue, only emergency "
-        "changes can deploy that application there.",
+        "Overdue work": "An overdue ratification stops other changes, as an overdue review does (control 4.6). Overdue "
+        "tests let only a release pass that has all its own tests, a rollback, or a removal.",
     },
 }

@@ -1,11 +1,12 @@
 """What calendars and freezes say, with their defaults."""
 
 from collections.abc import Iterator
-from datetime import date
+from datetime import date, datetime, timedelta
+from typing import Final
 
 from lockflight.api import releasecalendar as api
-from lockflight.api.common import ChangeType, parse_duration
-from lockflight.api.freezewindow import Exempt, FreezeWindowSpec, OnRunning, Override, Selector, TrainStop
+from lockflight.api.common import ChangeType, Meta, parse_duration
+from lockflight.api.freezewindow import Exempt, FreezeWindow, FreezeWindowSpec, OnRunning, Override, Selector, TrainStop
 from lockflight.insight.strategy.words import (
     Sentences,
     Statement,
@@ -21,6 +22,10 @@ from lockflight.insight.strategy.words import (
     statements,
     written_time,
 )
+from lockflight.policy.calendar.times import InvalidTime, load_time_zone, parse_wall_time, wall_time_to_instant
+from lockflight.policy.calendar.windows import freeze_for_critical_date, freeze_occurrences
+
+_UNNAMED: Final = Meta(name="described", namespace="")
 
 
 def describe_calendar(spec: api.ReleaseCalendarSpec) -> Iterator[Statement]:
@@ -29,7 +34,9 @@ def describe_calendar(spec: api.ReleaseCalendarSpec) -> Iterator[Statement]:
     yield from statements(Topic.CADENCE, _trains(spec))
     yield from statements(Topic.CADENCE, _board(spec.cab) if spec.cab else ())
     yield from statements(Topic.CADENCE, (("Change windows", _window(each)) for each in spec.change_windows))
-    yield from statements(Topic.FREEZE, ((f"Freeze {each.name}", _critical(each)) for each in spec.critical_dates))
+    yield from statements(
+        Topic.FREEZE, ((f"Freeze {each.name}", _critical(spec, each)) for each in spec.critical_dates)
+    )
     yield from statements(Topic.HOTFIX, _hotfix(spec.hotfix))
 
 
@@ -103,30 +110,35 @@ def _window(window: api.ChangeWindow) -> str:
     )
 
 
-def _critical(critical: api.CriticalDate) -> str:
+def _critical(spec: api.ReleaseCalendarSpec, critical: api.CriticalDate) -> str:
     *year, month, day = map(int, critical.date.split("-"))
     name = written_time(critical.date) if year else f"{date(2000, month, 1):%B} {day}"
     before, after = critical.freeze.before, critical.freeze.after
     first = f"{span(before)} before {name}" if before else name
     last = f"{span(after)} after {name}" if after else name
-    if not year:
-        first, last = _yearly_day(month, day, before, -1) or first, _yearly_day(month, day, after, 1) or last
+    if not year and not any(each.endswith("bd") for each in (before, after) if each):
+        first, last = _yearly_days(spec, critical, month, day) or (first, last)
     when = f"from {first} through {last}" if before or after else f"on {name}"
     around = "" if year else " of every year"
     frozen = f"tier {series(critical.tiers)}" if critical.tiers else "the environments that follow this calendar"
     return f"Nothing is deployed to {frozen} {when}{around}. {describe_exceptions(critical.exempt, critical.override)}"
 
 
-def _yearly_day(month: int, day: int, distance: str | None, direction: int) -> str | None:
-    """The day at a distance from a yearly date, if that is the same in all years."""
-    if distance is None or distance.endswith("bd"):
-        return None
+def _yearly_days(
+    spec: api.ReleaseCalendarSpec, critical: api.CriticalDate, month: int, day: int
+) -> tuple[str, str] | None:
+    """The first and last day of the gate's freeze around a yearly date, if they are the same in all years."""
+    calendar = api.ReleaseCalendar(metadata=_UNNAMED, spec=spec)
     try:
-        days = [date(year, month, day) + direction * parse_duration(distance) for year in (2023, 2024, 2025)]
+        freezes = [freeze_for_critical_date(calendar, critical, date(year, month, day)) for year in (2023, 2024, 2025)]
     except ValueError:
         return None
-    names = {f"{each:%B} {each.day}" for each in days}
-    return names.pop() if len(names) == 1 else None
+    periods = set()
+    for freeze in freezes:
+        first = parse_wall_time(freeze.spec.start)
+        last = parse_wall_time(freeze.spec.end or "") - timedelta(days=1)
+        periods.add((f"{first:%B} {first.day}", f"{last:%B} {last.day}"))
+    return periods.pop() if len(periods) == 1 else None
 
 
 def _hotfix(hotfix: api.HotfixRule | None) -> Sentences:
@@ -172,18 +184,39 @@ def _describe_stop(train: TrainStop) -> str:
     return f"It concerns only what would leave with train {train.name}, which {what}{excluded}."
 
 
+def _when(spec: FreezeWindowSpec) -> str:
+    """The first period is the gate's, which need not begin at ``start``."""
+    rule = spec.recurrence
+    recurs = f"It recurs {recurrence(rule.rrule)}, for {duration(rule.duration)} each time." if rule else ""
+    try:
+        zone = load_time_zone(spec.time_zone)
+        before = wall_time_to_instant(parse_wall_time(spec.start), zone) - timedelta(seconds=1)
+        first = freeze_occurrences(FreezeWindow(metadata=_UNNAMED, spec=spec)).around(before).next
+    except InvalidTime as error:
+        times = series(filter(None, (spec.start, spec.end, spec.time_zone)))
+        return f"Its times ({times}) are invalid, so it applies at all times: {error}. {recurs}".rstrip()
+
+    def local(when: datetime) -> str:
+        return written_time(when.astimezone(zone).replace(tzinfo=None).isoformat())
+
+    start = written_time(spec.start)
+    if first is None:
+        return f"{recurs} Counted from {start} ({spec.time_zone}), that never happens."
+    if rule is None:
+        end = local(first.end) if spec.end else "it is lifted"
+        return f"It lasts from {local(first.start)} ({spec.time_zone}) until {end}."
+    origin = "" if local(first.start) == start else f" Its rule counts from {start}."
+    return f"{recurs} It first begins on {local(first.start)} ({spec.time_zone}).{origin}"
+
+
 def describe_freeze(spec: FreezeWindowSpec) -> Iterator[Statement]:
     """All that a FreezeWindow says."""
     applications = f"No release of {series(spec.applications, 'or')}" if spec.applications else "Nothing"
-    if spec.recurrence:
-        end = f"and then {recurrence(spec.recurrence.rrule)}, for {duration(spec.recurrence.duration)} each time"
-    else:
-        end = f"until {written_time(spec.end)}" if spec.end else "until it is lifted"
     running = "are canceled and rolled back" if spec.on_running is OnRunning.ABORT else "may finish"
     sentences = [
         ("Reason", f"Its reason is {quoted(spec.reason)}."),
         ("What is frozen", f"{applications} is deployed to {describe_selector(spec.environments or Selector())}."),
-        ("When", f"It lasts from {written_time(spec.start)} ({spec.time_zone}) {end}."),
+        ("When", _when(spec)),
         ("Exceptions", describe_exceptions(spec.exempt, spec.override)),
         ("Running deployments", f"Deployments that are running when it starts {running}."),
         *([("Train", _describe_stop(spec.train))] if spec.train else ()),

@@ -30,6 +30,11 @@ from lockflight.insight.documents.model import (
 )
 from lockflight.insight.process.rules import Process, Stage, key_of
 from lockflight.insight.strategy import always
+from lockflight.insight.strategy.controls import describe_controls
+from lockflight.insight.strategy.history import describe_history
+from lockflight.insight.strategy.holders import Holders, describe_holders
+from lockflight.insight.strategy.installation import Installation
+from lockflight.insight.strategy.places import Place
 from lockflight.insight.strategy.rules import LEFT_OUT, describe
 from lockflight.insight.strategy.stages import ANY_STACK, NOT_ACCEPTED, common_facts, describe_stage, flow_of, in_order
 from lockflight.insight.strategy.words import Statement, Topic, long_date, people, series
@@ -53,20 +58,27 @@ _ByStack = dict[str, list[Statement]]
 
 
 def strategy_document(
-    process: Process, systems: Iterable[ChangeSystem] = (), *, files: str | None = None, unread: Sequence[str] = ()
+    process: Process,
+    systems: Iterable[ChangeSystem] = (),
+    *,
+    files: str | None = None,
+    unread: Sequence[str] = (),
+    installation: Installation | None = None,
 ) -> tuple[Document, ZoneInfo]:
     """The document, and the time zone of its times.
 
     ``files`` names where the rules come from, unless that is a cluster. ``unread`` is what could not be read.
     """
-    strategy = _Strategy(process, systems, files, unread)
+    strategy = _Strategy(process, systems, files, unread, installation or Installation())
     sections = (
         section("About this document", *strategy.about()),
-        section("1. Environments", *strategy.environments()),
+        section("Controls", *strategy.controls()),
+        section("1. Environments", *strategy.by_environment(Topic.PLACE)),
         section("2. Promotion flow", *strategy.flow()),
         section("3. Release cadence", *strategy.cadence()),
         section("4. Change types", *strategy.changes()),
         section("5. Approval of these rules", *strategy.approvals()),
+        section("6. Roles and access", *strategy.holders()),
         section("Appendix: deployment settings", *strategy.by_environment(Topic.DEPLOYMENT)),
     )
     day = long_date(process.now.astimezone(strategy.zone))
@@ -83,9 +95,15 @@ class _Strategy:
     """Writes the sections."""
 
     def __init__(
-        self, process: Process, systems: Iterable[ChangeSystem], files: str | None, unread: Sequence[str]
+        self,
+        process: Process,
+        systems: Iterable[ChangeSystem],
+        files: str | None,
+        unread: Sequence[str],
+        installation: Installation,
     ) -> None:
-        self._process, self._files, self._unread = process, files, unread
+        self._process, self._files, self._unread, self._installation = process, files, unread, installation
+        self._holders = None if installation.rbac is None else Holders(installation.rbac, process.root)
         by_stack: dict[str, list[Stage]] = {}
         for stage in process.stages:
             by_stack.setdefault(stage.stack, []).append(stage)
@@ -131,7 +149,8 @@ class _Strategy:
         stacks = f"the stack{'s' if len(self._stacks) > 1 else ''} {series(self._stacks)}"
         yield text(
             f"This document says how releases of {stacks} reach production. Lockflight, which controls their "
-            "deployment, wrote it from its rules, and lets no deployment start against them."
+            "deployment, wrote it from its rules. The controls say what it enforces, and what it does not. The "
+            "numbered sections have the rules in full."
         )
         if self._files:
             yield text("It is a draft: it shows neither whether these rules were applied, nor who approved them.")
@@ -139,6 +158,12 @@ class _Strategy:
             yield text("It shows the version of each rule that is in force, and no edit that waits for approval.")
         if len(self._stacks) > 1:
             yield text(f"A rule holds for all stacks unless it names some. {ANY_STACK} stands for the name of each.")
+        if forbidden := self._installation.forbidden:
+            yield text(
+                f"It is incomplete, because whoever generated it had no right to read {series(forbidden)}. What "
+                "depends on that is marked as unknown. Auditors with the ClusterRole lockflight-auditor for the whole "
+                "cluster get the complete document."
+            )
         if self._unread:
             yield text(f"It is incomplete, because these could not be read: {series(self._unread)}.")
         if closed := [line for stage in self._stages for line in self._why_closed(stage)]:
@@ -176,11 +201,22 @@ class _Strategy:
         stacks = self._said[name, tier]
         return f"{name} (in {series(stacks)})" if len(stacks) < len(self._stacks) else name
 
-    def environments(self) -> Iterator[Block]:
-        yield text(always.DATA)
-        yield text("Access to what runs in an environment has three levels:")
-        yield facts(*always.ACCESS_LEVELS)
-        yield from self.by_environment(Topic.PLACE)
+    def controls(self) -> Iterator[Block]:
+        places = [
+            Place(
+                stage=stage,
+                stack=self._stacks[stage.stack],
+                process=self._process,
+                installation=self._installation,
+                holders=self._holders,
+                is_draft=bool(self._files),
+            )
+            for stage in self._stages
+        ]
+        return describe_controls(places)
+
+    def holders(self) -> Iterator[Block]:
+        return describe_holders(self._stacks, self._holders, is_draft=bool(self._files))
 
     def flow(self) -> Iterator[Block]:
         flows: dict[Flow, list[str]] = {}
@@ -264,6 +300,8 @@ class _Strategy:
             )
         else:
             yield text("No environment requires an approval of its rules: an edit takes effect at once.")
+        omitted = series(name for of_kind in LEFT_OUT.values() for name in of_kind)
+        yield text(f"Approvals also cover what this document leaves out: {omitted}.")
         baselines = {
             key_of(each.effective.baseline): each.effective.baseline for each in self._stages if each.effective.baseline
         }
@@ -288,8 +326,8 @@ class _Strategy:
             if waiting := tuple(map(clean, edits)):
                 yield Heading(text="Edits that are not in force")
                 yield Listed(waiting)
-        omitted = series(name for of_kind in LEFT_OUT.values() for name in of_kind)
-        yield text(f"Approvals also cover what this document leaves out: {omitted}.")
+            namespaces = {self._process.root, *self._stacks}
+            yield from describe_history(self._installation.records, namespaces, self._process.now)
 
     def _needs(self, rule: Rule) -> Sequence[RoleCount]:
         return () if isinstance(rule, ChangeSystem) else self._process.rule_approvals.get(key_of(rule), ())

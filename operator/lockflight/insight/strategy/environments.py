@@ -35,9 +35,9 @@ from lockflight.insight.strategy.words import (
 
 _PURPOSES: Final = {
     None: "",
-    "OnCall": " As on-call staff, they may have more than the limit, unless they can create releases. Without a "
+    "OnCall": " As on-call staff, they may exceed the tier's limit, unless they can create releases. Without a "
     "change, they may restart and scale applications, delete a pod, and run a scheduled job now.",
-    "Operations": " As operations staff, they may have more than the limit, unless they can create releases.",
+    "Operations": " As operations staff, they may exceed the tier's limit, unless they can create releases.",
     "Administration": " As administrators of the cluster, they may have any further rights.",
 }
 _IMAGES: Final = {
@@ -46,9 +46,9 @@ _IMAGES: Final = {
     ImagePolicy.ANY: "Images may have any tag.",
 }
 _DRIFT: Final = {
-    DriftMode.OFF: "What runs is not compared with what was deployed.",
-    DriftMode.DETECT: "A change by hand is reported, and stops new releases until it is resolved.",
-    DriftMode.CORRECT: "A change by hand is reported, stops new releases, and is undone automatically.",
+    DriftMode.OFF: "A difference between what runs and what was deployed stops no release.",
+    DriftMode.DETECT: "A difference between what runs and what was deployed stops new releases until it is resolved.",
+    DriftMode.CORRECT: "A difference between what runs and what was deployed stops new releases, and is undone.",
 }
 _FAILURES: Final = {
     OnFailure.ROLLBACK: "If the deployment or a check fails, the release is rolled back",
@@ -99,11 +99,11 @@ def _access(entry: Access) -> str:
 
 def _drift(drift: DriftRules) -> Sentences:
     if drift.mode:
-        yield "Changes by hand", _DRIFT[drift.mode]
+        yield "Drift", _DRIFT[drift.mode]
     if drift.interval:
-        yield "Changes by hand", f"Comparisons are {duration(drift.interval)} apart."
+        yield "Drift", f"Comparisons are {duration(drift.interval)} apart."
     if drift.ignore is not None:
-        yield "Changes by hand", f"Others may change these fields: {series(drift.ignore) or 'none'}."
+        yield "Drift", f"Others may change these fields: {series(drift.ignore) or 'none'}."
 
 
 def _way_in(spec: EnvironmentSpec) -> Sentences:
@@ -145,17 +145,17 @@ def _entry(entry: Entry, tier: Tier) -> Sentences:
 
 def _source(entry: Entry, tier: Tier) -> Sentences:
     if entry.repositories:
-        yield "Source", f"It must come from the repository {series(entry.repositories, 'or')}."
+        yield "Source", f"It must name the repository {series(entry.repositories, 'or')}."
     if entry.branches is not None:
         branches = series(entry.branches, "or")
-        yield "Source", f"It must be built from branch {branches}." if branches else "It may be built from any branch."
+        yield "Source", f"It must name the branch {branches}." if branches else "It may name any branch."
     if entry.fix_branches:
         fixes = "A hotfix, an emergency, a standard change, or a late fix" if tier.rank >= Tier.UAT.rank else "It"
-        yield "Source", f"{fixes} may also come from {series(entry.fix_branches, 'or')}."
+        yield "Source", f"{fixes} may also name {series(entry.fix_branches, 'or')}."
     elif entry.fix_branches is not None:
         yield "Source", "There are no further branches for fixes."
     if entry.tagged_only is not None:
-        yield "Source", f"It {'needs a' if entry.tagged_only else 'needs no'} Git tag that names its version."
+        yield "Source", f"It {'must' if entry.tagged_only else 'need not'} name the Git tag of its version."
 
 
 def _reviews(reviews: Reviews) -> Sentences:
@@ -164,6 +164,7 @@ def _reviews(reviews: Reviews) -> Sentences:
         "Code review",
         f"Every commit since the running release must come from a merged pull request with {approvals}.",
     )
+    yield "Code review", "The Git server must confirm that, and the source that the release names."
     if reviews.exempt is not None:
         yield "Code review", f"Pull requests of these accounts need no approval: {series(reviews.exempt) or 'none'}."
     if reviews.version_files is not None:

@@ -1,12 +1,12 @@
 """The environments of all stacks as the gates see them, and the picture of their flow."""
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from lockflight.api.common import ChangeType, Tier, parse_duration
 from lockflight.api.environment import ChangeControl, EnvironmentSpec, Independence, Require
-from lockflight.api.environment_rules import AccessLevel, Ratify
+from lockflight.api.environment_rules import Ratify
 from lockflight.api.reviews import DEFAULT_REVIEW_BRANCHES
 from lockflight.api.routes import RouteKind
 from lockflight.insight.documents.model import Flow, Station, clean
@@ -14,7 +14,6 @@ from lockflight.insight.process.rules import Stage
 from lockflight.insight.strategy.calendars import describe_start
 from lockflight.insight.strategy.environments import describe_environment
 from lockflight.insight.strategy.words import Statement, Topic, duration, people, series, statements
-from lockflight.policy.access.ladder import HIGHEST_LEVEL
 from lockflight.policy.approvals.evidence import required_evidence
 from lockflight.policy.approvals.train_window import DEFAULT_VALID_FOR
 from lockflight.policy.changes.standard import DEFAULT_SUSPEND_AFTER
@@ -95,13 +94,6 @@ def describe_stage(stage: Stage) -> Iterator[Statement]:
     if spec.tier is Tier.LOCAL:
         text = "It takes any build, and passing it counts for nothing."
         yield Statement(topic=Topic.ENTRY, subject="Order", text=text)
-    elif (limit := HIGHEST_LEVEL[spec.tier]) is not AccessLevel.ADMIN:
-        text = (
-            f"Releases stop while anybody has more rights there than level {limit} gives, such as those of an "
-            "administrator, or more rights than in the environment before. Only "
-            "declared staff and the cluster's own programs are exempt."
-        )
-        yield Statement(topic=Topic.PLACE, subject="Limit on access", text=text)
     for kind, topic in _TOPICS.items() if spec.change_control else ():
         if spec.change_control and kind in accepted_change_types(spec.change_control):
             yield from statements(topic, (("Start", text) for text in _start(stage, kind)))
@@ -112,16 +104,17 @@ def describe_stage(stage: Stage) -> Iterator[Statement]:
 def _start(stage: Stage, kind: ChangeType) -> Iterator[str]:
     if stage.calendar is None:
         return
-    if _has_trains(stage) and kind is ChangeType.NORMAL:
+    if has_trains(stage) and kind is ChangeType.NORMAL:
         yield "It goes with the train of its release."
-    elif _has_trains(stage) and kind is ChangeType.STANDARD:
+    elif has_trains(stage) and kind is ChangeType.STANDARD:
         routes = stage.effective.spec.routes
         has_route = routes is not None and RouteKind.STANDARD in routes.enabled
         yield "It needs no train." if has_route else "It needs no train here, but its release waits for one in UAT."
     yield from describe_start(stage.calendar.spec, kind)
 
 
-def _has_trains(stage: Stage) -> bool:
+def has_trains(stage: Stage) -> bool:
+    """Whether a regular release waits for its train there."""
     is_late_tier = stage.effective.spec.tier.rank >= Tier.UAT.rank
     return is_late_tier and stage.calendar is not None and stage.calendar.spec.sprint is not None
 
@@ -135,7 +128,7 @@ def common_facts(by_stack: Mapping[str, Sequence[Statement]], topics: Sequence[T
                 of_subject = texts.setdefault(statement.subject, {})
                 of_subject[stack] = f"{of_subject.get(stack, '')} {statement.text}".lstrip()
     for subject, by_name in texts.items():
-        for text, stacks in _variants(by_name).items():
+        for text, stacks in variants(by_name.items()).items():
             if len(stacks) == len(by_stack):
                 yield subject, text
             else:
@@ -146,16 +139,18 @@ def _of_several(subject: str, stacks: Sequence[str], text: str) -> tuple[str, st
     return f"{subject} ({stacks[0]} and {len(stacks) - 1} more)", f"In {series(stacks)}: {text}"
 
 
-def _variants(texts: Mapping[str, str]) -> dict[str, list[str]]:
+def variants(texts: Iterable[tuple[str, str]]) -> dict[str, list[str]]:
     """The stacks that have each text. Texts that differ only in the name of their stack are one."""
     exact: dict[str, list[str]] = {}
-    for stack, text in texts.items():
+    for stack, text in texts:
         exact.setdefault(text, []).append(stack)
     general: dict[str, list[str]] = {}
+    originals = {}
     for text, (stack, *others) in exact.items():
         pattern = text if others else re.sub(rf"(?<![a-z0-9]){re.escape(stack)}(?![a-z0-9])", ANY_STACK, text)
         general.setdefault(pattern, []).extend([stack, *others])
-    return {text if len(stacks) > 1 else texts[stacks[0]]: stacks for text, stacks in general.items()}
+        originals[pattern] = text
+    return {text if len(stacks) > 1 else originals[text]: stacks for text, stacks in general.items()}
 
 
 def in_order(stages: Sequence[Stage]) -> list[Stage]:
@@ -194,13 +189,15 @@ def flow_of(stages: Sequence[Stage]) -> Flow:
 def _inputs(stage: Stage, spec: EnvironmentSpec) -> Iterator[str]:
     if entry := spec.entry:
         source = f" of {series(entry.branches, 'or')}" if entry.branches else ""
-        yield from [f"a {'tagged ' if entry.tagged_only else ''}build{source}"] if source or entry.tagged_only else ()
+        if source or entry.tagged_only:
+            word = "as the Git server confirms" if entry.reviews else "as its creator says"
+            yield f"a {'tagged ' if entry.tagged_only else ''}build{source}, {word}"
         yield from [f"passed: {', '.join(required_evidence(spec))}"] if required_evidence(spec) else ()
         yield from ["signed charts and images"] if entry.artifacts else ()
         yield from ["a recent scan of its images"] if entry.scan else ()
     if spec.soak:
         yield f"{duration(spec.soak)} of running in the environment before"
-    if _has_trains(stage):
+    if has_trains(stage):
         yield "its train is due"
     if spec.change_control:
         types = sorted((each.lower() for each in accepted_change_types(spec.change_control)), key="normal".__ne__)
