@@ -119,6 +119,21 @@ async def test_an_environment_that_is_reserved_for_promoters_is_not_offered(flee
     assert api.writes == []
 
 
+async def test_why_shows_no_health_of_another_application_with_the_same_digest(fleet):
+    api, clock = as_api(fleet)
+    status = api.objects["Environment", "shop", "uat"]["status"]
+    assert len({each["digest"] for each in status["targets"]}) == 1
+    keys = ("application", "namespace", "digest", "promotionUID")
+    crashing = {"state": "Crashing", "since": status["targets"][0]["deployedAt"]}
+    status["health"] = [
+        {key: t[key] for key in keys} | crashing for t in status["targets"] if t["application"] == "web"
+    ]
+
+    for suffix in ("", "-uat"):
+        assert "keeps crashing" in run(api, "why", f"web-1.1.0{suffix}", clock=clock).output
+        assert "keeps crashing" not in run(api, "why", f"api-1.1.0{suffix}", clock=clock).output
+
+
 async def on_agenda(fleet):
     """What the board is told about each change, and why it has to be discussed."""
     changes = json.loads(await fleet.run("alice", "cab agenda -A -o json"))["changes"]
@@ -158,6 +173,9 @@ async def test_a_train_moves_once_that_is_approved_and_keeps_its_cut_off(fleet):
     move = "train move --to 2027-03-02T09:00 --reason 'Audit week'"
     assert "rule approve releasecalendar/releases" in await fleet.run("petra", move)
     assert "1 done before" in await fleet.run("petra", move)
+    waiting = await fleet.run("petra", "process check")
+    assert "until then, the approved versions of these rules apply" in waiting
+    assert "no release through" not in waiting
     await fleet.approve_rules()
     with fleet.team("shop"):
         await fleet.build("api", "1.2.0")

@@ -289,10 +289,15 @@ def _show(app: App, report: _Report) -> None:
         for command in report.commands:
             output.line(command, 2)
     if report.pending:
-        output.heading("To approve; until then, these rules let no release through:")
-        for each in report.pending:
-            missing = ", ".join(f"{need.count} {need.role}" for need in each.missing)
-            output.line(f"{name_of(each.rule)} needs {missing}", 2)
+        new = [each for each in report.pending if each.rule.status.in_force is None]
+        edited = [each for each in report.pending if each.rule.status.in_force is not None]
+        effects = ((new, "these rules let no release through"), (edited, "the approved versions of these rules apply"))
+        for rules, effect in effects:
+            if rules:
+                output.heading(f"To approve; until then, {effect}:")
+            for each in rules:
+                missing = ", ".join(f"{need.count} {need.role}" for need in each.missing)
+                output.line(f"{name_of(each.rule)} needs {missing}", 2)
         for role in dict.fromkeys(need.role for each in report.pending for need in each.missing):
             output.line(f"each approver runs: {_command(app, f'process approve --role {role}')}", 2)
 

@@ -195,9 +195,9 @@ def _dump(app: App, promotion: Promotion, fates: Fates) -> dict[str, object]:
 def _health_elsewhere(app: App, release: str, explained: Collection[str]) -> Iterator[str]:
     with suppress(ForbiddenError):
         for environment in list_all(app, Environment, app.namespace):
-            digests = {each.digest for each in environment.status.targets if each.release == release}
-            if digests and environment.metadata.name not in explained:
-                yield from health_lines(environment, digests.pop())
+            own = next((each for each in environment.status.targets if each.release == release), None)
+            if own is not None and environment.metadata.name not in explained:
+                yield from health_lines(environment, own.digest, own.application)
 
 
 def _dead_ends(app: App, release: str, root: str) -> "list[DeadEnd]":

@@ -51,10 +51,14 @@ def describe_health(health: TargetHealth) -> str:
     return ", ".join(parts)
 
 
-def health_lines(environment: Environment | None, digest: str | None) -> Iterator[str]:
-    """The health of a release in each cluster of the environment, and how to find the cause of its crashes."""
+def health_lines(environment: Environment | None, digest: str | None, application: str | None = None) -> Iterator[str]:
+    """The health of a release in each cluster of the environment, and how to find the cause of its crashes.
+
+    Releases of several applications can have one digest.
+    """
     for target in environment.status.targets if environment is not None else ():
-        if environment is None or target.digest != digest or (health := environment.health_of(target)) is None:
+        is_its = target.digest == digest and application in (None, target.application)
+        if environment is None or not is_its or (health := environment.health_of(target)) is None:
             continue
         cluster = cluster_of(target.namespace)
         yield f"health in {environment.metadata.name}{f' ({cluster})' if cluster else ''}: {describe_health(health)}"
@@ -69,9 +73,8 @@ def health_lines(environment: Environment | None, digest: str | None) -> Iterato
 def health_of_promotion(promotion: Promotion, environment: Environment | None) -> Iterator[str]:
     """The ``health_lines`` of what the promotion has deployed, for as long as that runs."""
     targets = environment.status.targets if environment is not None else ()
-    yield from health_lines(
-        environment, next((t.digest for t in targets if t.promotion_uid == promotion.metadata.uid), None)
-    )
+    if own := next((each for each in targets if each.promotion_uid == promotion.metadata.uid), None):
+        yield from health_lines(environment, own.digest, own.application)
 
 
 def health_warnings(passage: Passage) -> Iterator[str]:
