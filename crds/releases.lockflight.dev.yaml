@@ -1415,6 +1415,25 @@ spec:
                     rule: has(self.until) == (has(self.findings) && self.result == 'NotApplicable')
                 maxItems: 48
                 type: array
+              followed:
+                description: 'With routes.automatic: where the operator creates no further promotion for a change.'
+                items:
+                  description: An environment in which an open change of the release has had its promotion.
+                  properties:
+                    changeUID:
+                      description: UID of the ChangeRequest.
+                      maxLength: 64
+                      type: string
+                    environment:
+                      description: Name of the environment.
+                      maxLength: 253
+                      type: string
+                  required:
+                  - environment
+                  - changeUID
+                  type: object
+                maxItems: 64
+                type: array
               images:
                 description: Images that charts name by tag, resolved to digests once for all environments.
                 items:

@@ -95,7 +95,7 @@ spec:
             - createdAt
             type: object
           spec:
-            description: The release and the environment. Immutable, except abort.
+            description: The release and the environment. Immutable, except abort and confirmed.
             properties:
               abort:
                 description: 'true: ends the promotion and cancels a running Helm action. Cannot be undone.'
@@ -124,6 +124,10 @@ spec:
                 required:
                 - name
                 type: object
+              confirmed:
+                description: 'true: a person asks for this automatic promotion, too, so it may displace what others test.
+                  lockflight promote sets it.'
+                type: boolean
               currentValues:
                 description: 'true: a rollback applies the release with the environment''s values of today. Default: with
                   those that it had then.'
@@ -139,6 +143,24 @@ spec:
                     type: string
                 required:
                 - name
+                type: object
+              follows:
+                description: 'Set by the operator: see routes.automatic of an Environment.'
+                properties:
+                  change:
+                    description: Its name; of a bulk change, NAMESPACE/NAME.
+                    maxLength: 317
+                    type: string
+                  raisedBy:
+                    description: Who created or submitted it. Like the creator of a promotion, they cannot sign it off.
+                    items:
+                      maxLength: 1024
+                      type: string
+                    maxItems: 8
+                    type: array
+                required:
+                - change
+                - raisedBy
                 type: object
               reason:
                 description: Why its creator asks for it, such as for a rollback. Sealed in the audit trail.
@@ -220,6 +242,9 @@ spec:
               message: 'currentValues of a promotion cannot be changed: create another promotion'
               rule: has(self.currentValues) == has(oldSelf.currentValues) && (!has(self.currentValues) || self.currentValues
                 == oldSelf.currentValues)
+            - fieldPath: .follows
+              message: 'follows of a promotion cannot be changed: create another promotion'
+              rule: has(self.follows) == has(oldSelf.follows) && (!has(self.follows) || self.follows == oldSelf.follows)
             - fieldPath: .removal
               message: removal is only allowed with action Remove
               rule: '!has(self.removal) || (has(self.action) && self.action == ''Remove'')'

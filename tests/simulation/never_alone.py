@@ -96,7 +96,8 @@ NEVER_ALONE = {
         Cadence="CandidateReplaced TrainMissed",
         ChangeControl="AmbiguousChange ApprovalExpired AttemptsExhausted ChangeRejected",
         ChangeWindow="WindowTooShort",
-        Concurrency="Measuring MetricsUnavailable Overtaken QueuedBehindPromotion Unhealthy",
+        Concurrency="Measuring MetricsUnavailable Overtaken QueuedBehindPromotion TestInProgress Unhealthy "
+        "WouldDisplace",
         Drift="DriftChanged",
         Evidence="HistoryDiverged ReviewsNotRead ScanOutdated",
         Order="AlreadyManaged NeverVerifiedInEnvironment UpstreamSignOffRejected",

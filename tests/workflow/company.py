@@ -18,6 +18,7 @@ from pydantic import BaseModel
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.cli.stack import render_stack
 from lockflight.policy.approvals.external import running_verifications
+from lockflight.policy.terms.names import numbered
 from tests.documents import parsed
 from tests.fakes import RecordingMetrics
 from tests.unit.charts import helm
@@ -101,6 +102,30 @@ class Company(Bank):
         assert exit_code in (None, result.exit_code), f"{line}: exit code {result.exit_code}\n{result.output}"
         await self.settle()
         return result.output
+
+    async def promote(self, release: str, environment: str, *, name: str | None = None, **spec: Any) -> str:
+        """Like the command, this confirms the promotion that follows the release's change, if one is waiting."""
+        own = [each for each in self.cluster.everything() if isinstance(each, Promotion)]
+        own = [each for each in own if each.metadata.namespace == self.stack and each.spec.follows is not None]
+        own = [
+            each
+            for each in own
+            if (each.spec.release_ref.name, each.spec.environment_ref.name) == (release, environment)
+        ]
+        for each in own if name is None else ():
+            is_open = each.status.phase is None or not each.status.phase.final
+            if is_open and spec.items() <= each.spec.dump().items():
+                if each.status.execution is None:
+                    await self.edit("Promotion", each.metadata.name, confirmed=True)
+                return each.metadata.name
+        name = numbered(name or f"{release}-{environment}", {each.metadata.name for each in own})
+        return await super().promote(release, environment, name=name, **spec)
+
+    async def promotes_by_hand(self) -> None:
+        """As under rules without routes.automatic."""
+        routes = self.cluster.raw("Environment", ROOT, "production")["spec"]["routes"]
+        await self.edit_rule("Environment", "production", routes={**routes, "automatic": False})
+        await self.approve_rules()
 
     async def copy(self) -> Self:
         """The same company in a world of its own, with an operator that has just started."""

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:fcc8fc9f8698ca254d232b6c4923f0c07f9ecaa90598950982d2bcf993c95d76 '
+      'sha256:51fab25ef070b85b86fe7627b9d95dbbe109333b5d53b0175acb293418df3a07 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

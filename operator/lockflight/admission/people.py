@@ -288,7 +288,8 @@ LISTS = (
         phase_advice="sign-offs are possible in phase AwaitingSignOff, after deployment and verification",
         # An abort that comes too late creates a generation but does not withdraw sign-offs.
         required_standing="true",
-        involved="variables.was.?covers.?authors.orValue([]).map(a, a.name)",
+        involved="oldObject.?spec.?follows.?raisedBy.orValue([]) + "
+        "variables.was.?covers.?authors.orValue([]).map(a, a.name)",
         command=f"'sign-off ' + {_IN_ROLE} + (variables.word == 'Approved' ? '' : ' --' + {_DECIDE})",
     ),
     PeopleList(

@@ -374,6 +374,11 @@ class ExternalVerification(Schema):
     timeout: Timeout = Field(
         "72h", description="Deadline for the result after all other verifications have passed. Default 72h."
     )
+    protected_for: Timeout | None = Field(
+        None,
+        description="How long after the deployment automatic promotions of other builds wait for the result. Hotfixes "
+        "and emergencies do not wait. Default: a newer build replaces the release at once.",
+    )
 
 
 class Verification(Schema):
@@ -536,7 +541,7 @@ class EnvironmentSpec(Schema):
     auto_promote: bool | None = Field(
         None,
         description="true: releases that passed the upstream environment are promoted automatically. Default true "
-        "below tier UAT.",
+        "below tier UAT. false also keeps routes.automatic from promoting them here.",
     )
     auto_retries: Annotated[int, Field(ge=0, le=3)] | None = Field(
         None,

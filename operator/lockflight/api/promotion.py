@@ -113,8 +113,20 @@ class ChangeRef(Ref):
     )
 
 
+MAX_RAISERS = 8
+
+
+class Following(Schema):
+    """The change because of which the operator has created a promotion."""
+
+    change: Annotated[str, Field(max_length=317)] = Field(description="Its name; of a bulk change, NAMESPACE/NAME.")
+    raised_by: Annotated[tuple[Annotated[str, Field(max_length=1024)], ...], Field(max_length=MAX_RAISERS)] = Field(
+        description="Who created or submitted it. Like the creator of a promotion, they cannot sign it off."
+    )
+
+
 class PromotionSpec(WithRemovalOptions):
-    """The release and the environment. Immutable, except abort."""
+    """The release and the environment. Immutable, except abort and confirmed."""
 
     model_config = rules(
         *(
@@ -127,6 +139,7 @@ class PromotionSpec(WithRemovalOptions):
                 "reason",
                 "removal",
                 "currentValues",
+                "follows",
             )
         ),
         Cel(
@@ -168,6 +181,17 @@ class PromotionSpec(WithRemovalOptions):
         description="true: a rollback applies the release with the environment's values of today. Default: with those "
         "that it had then.",
     )
+    follows: Following | None = Field(None, description="Set by the operator: see routes.automatic of an Environment.")
+    confirmed: bool | None = Field(
+        None,
+        description="true: a person asks for this automatic promotion, too, so it may displace what others test. "
+        "lockflight promote sets it.",
+    )
+
+    @property
+    def only_follows(self) -> bool:
+        """Whether nobody has asked for it, except by raising a change."""
+        return self.follows is not None and not self.confirmed
 
 
 class Outcome(StrEnum):

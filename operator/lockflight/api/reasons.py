@@ -296,6 +296,8 @@ PROGRAM_NOT_DECLARED = "ProgramNotDeclared"
 
 TARGET_BUSY = "TargetBusy"
 QUEUED_BEHIND_PROMOTION = "QueuedBehindPromotion"
+TEST_IN_PROGRESS = "TestInProgress"
+WOULD_DISPLACE = "WouldDisplace"
 HELM_LOCKED = "HelmLocked"
 PAUSE_BETWEEN_CLUSTERS = "PauseBetweenClusters"
 OVERTAKEN = "Overtaken"

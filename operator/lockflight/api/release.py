@@ -665,6 +665,16 @@ class Refusal(Schema):
 MAX_REFUSALS = 32
 
 
+class Followed(Schema):
+    """An environment in which an open change of the release has had its promotion."""
+
+    environment: ObjectName = Field(description="Name of the environment.")
+    change_uid: Uid = Field(alias="changeUID", description="UID of the ChangeRequest.")
+
+
+MAX_FOLLOWED = 64
+
+
 class BulkChangeUse(Schema):
     """A bulk change that includes the release. The people of a stack usually may not read it."""
 
@@ -749,6 +759,9 @@ class ReleaseStatus(Schema):
     )
     refusals: Annotated[tuple[Refusal, ...], Field(max_length=MAX_REFUSALS)] | None = Field(
         None, description="Environments that refused the release. It enters them only if somebody promotes it."
+    )
+    followed: Annotated[tuple[Followed, ...], Field(max_length=MAX_FOLLOWED)] | None = Field(
+        None, description="With routes.automatic: where the operator creates no further promotion for a change."
     )
     contributions: Contributions = Field(
         (),

@@ -46,6 +46,11 @@ class RouteRules(Schema):
         "no tier and no freeze. Needed if valuesFrom names a Secret, because then a change can be approved only "
         "after its release was tested. Absent: only an emergency is tested first, and only in that case.",
     )
+    automatic: bool | None = Field(
+        None,
+        description="true: once a person has raised its change, a release is promoted to this environment and to those "
+        "before it, and passes their gates as usual. Not into an environment that sets autoPromote: false.",
+    )
 
 
 class Replacement(Schema):

@@ -242,7 +242,7 @@ def _baselines(company: Company) -> list[str]:
     board = f"[{{role: cab, count: {company.approvals}}}]"
     test_data = "data: {allowed: [Synthetic, Anonymized]}"
     fixes = "fixBranches: [hotfix/*, release/*]"
-    regression = "{name: regression, external: {role: regression}}"
+    regression = "{name: regression, external: {role: regression, protectedFor: 2h}}"
     integration = f"""\
 # Baselines: each team's environment of that tier inherits these rules, and can only be stricter.
 {head("integration")}
@@ -251,7 +251,8 @@ spec:
   entry: {{branches: [develop, main], {fixes}}}
   {test_data} ## never data from production
   # CI tests it there, then: lockflight -n STACK attest PROMOTION --step regression --role regression --result Passed
-  exit: {{verification: [{regression}]}}
+  exit: ## newer builds wait for the result, for up to two hours
+    verification: [{regression}]
 """
     system_test = f"""\
 {head("system-test")}
@@ -263,7 +264,9 @@ spec:
   # Anybody else who may change the whole cluster stops all releases. lockflight doctor names them.
   {_access(company, Tier.SYSTEM_TEST)}
   exit: ## reported as above, even in an emergency; for performance, see uat
-    verification: [{regression}, {{name: security, external: {{role: security}}}}]
+    verification:
+    - {regression}
+    - {{name: security, external: {{role: security, protectedFor: 2h}}}}
 """
     uat = f"""\
 {head("uat")}
@@ -303,6 +306,7 @@ spec:
       reviewWithin: 192h
   routes: ## only route Train waits for a train, also in UAT
     enabled: [Train, Standard, Hotfix, Emergency, Rollback, Values]
+    automatic: true ## once its change is raised, nobody has to promote a release
     replacementApprovals: [{{role: cab, count: 1}}] ## lets a fix take its candidate's place after the cut-off
 """
     return [_commented(each) for each in (integration, system_test, uat, production)]

@@ -22,7 +22,7 @@ class Comeback:
 
     displaced: Displaced
     result: str
-    """``created`` or ``unchanged`` for a promotion; otherwise ``postponed`` or ``refused``."""
+    """``created``, ``confirmed``, or ``unchanged`` for a promotion; otherwise ``postponed`` or ``refused``."""
     message: str
     promotion: str | None = None
 

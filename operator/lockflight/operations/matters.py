@@ -18,10 +18,9 @@ from lockflight.insight.roles import required_roles
 from lockflight.insight.views.rule import rejection_of
 from lockflight.policy.approvals.decisions import separates_functions
 from lockflight.policy.approvals.required import (
-    authors_of,
-    authors_of_covered,
     barred_from_approving,
     barred_from_reviewing,
+    barred_from_signing_off,
     editors_of,
     same_person,
 )
@@ -125,8 +124,7 @@ class Matter:
             approvers = emergency_approvers(subject) if self.is_ratification else ()
             return {**dict.fromkeys(approvers, APPROVER), **barred_from_approving(subject, self.release)}
         if isinstance(subject, Promotion):
-            authors = {**authors_of_covered(subject.status.covers), **authors_of(self.release)}
-            return {**editors_of(subject.metadata, "this deployment"), **authors}
+            return {**editors_of(subject.metadata, "this deployment"), **barred_from_signing_off(subject, self.release)}
         return editors_of(subject.metadata, "the rule")
 
     @property

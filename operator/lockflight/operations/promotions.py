@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from itertools import chain
 
+from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
@@ -31,6 +32,7 @@ from lockflight.operations.session import Session
 from lockflight.policy.changes.automatic import promotion_name
 from lockflight.policy.environments.fates import Fate, Fates
 from lockflight.policy.environments.way_back import changed_only_values
+from lockflight.policy.terms.names import numbered as numbered
 from lockflight.policy.terms.progress import promoted_application
 
 TRIES = 3
@@ -51,7 +53,7 @@ def ensure_promotion(  # noqa: PLR0913
     *,
     current_values: bool = False,
 ) -> tuple[Manifest, str]:
-    """Create the promotion if needed. Returns it with ``created`` or ``unchanged``.
+    """Create the promotion if needed. Returns it with ``created``, ``confirmed``, or ``unchanged``.
 
     Raises CliError, also if the operator would certainly reject it.
     """
@@ -68,11 +70,12 @@ def ensure_promotion(  # noqa: PLR0913
         spec["reason"] = reason
     for _ in range(TRIES):
         peers = list_for_application(app, Promotion, release.spec.application)
-        existing = _existing_promotion(app, peers, release, environment, action, removal, change)
+        relevant = _not_following_others(peers, change)
+        existing = _existing_promotion(app, relevant, release, environment, action, removal, change)
         if isinstance(existing, Promotion):
             _check_same_values(app, existing, current_values=current_values)
             _check_same_change(existing, change)
-            return app.api.get(PROMOTION, app.namespace, existing.metadata.name), "unchanged"
+            return _confirm(app, existing)
         if existing is not None:
             app.note(f"{release_name} already runs in {environment_name}, but {existing}")
         named = Foresight(app, release_name, environment_name, action, removal).check(change)
@@ -90,6 +93,18 @@ def ensure_promotion(  # noqa: PLR0913
     subject = f"{release_name} to {environment_name}"
     msg = f"somebody else keeps creating promotions of {subject}: check {app.command('board')}, then try again"
     raise CliError(msg)
+
+
+def _confirm(app: Session, existing: Promotion) -> tuple[Manifest, str]:
+    """Make an automatic promotion that still waits the user's own, as if they had created it."""
+    manifest, status = app.api.get(PROMOTION, app.namespace, existing.metadata.name), existing.status
+    gives_way = existing.spec.only_follows or any(each.reason == reasons.TEST_IN_PROGRESS for each in status.gates)
+    if gives_way and not existing.spec.confirmed and status.execution is None:
+        try:
+            return edit_by_name(app, PROMOTION, manifest, {"confirmed": True}), "confirmed"
+        except ForbiddenError:
+            app.note(f"you may not edit {existing.metadata.name}, so it will not displace what others test")
+    return manifest, "unchanged"
 
 
 def _change_reference(change: str | None) -> dict[str, object]:
@@ -139,11 +154,16 @@ def check_existing_promotion(
 ) -> Promotion | None:
     """The promotion that does this already, or has done it. Raises CliError if it runs under another change."""
     peers = list_for_application(app, Promotion, release.spec.application)
-    existing = _existing_promotion(app, peers, release, environment, action, removal)
+    existing = _existing_promotion(app, _not_following_others(peers, change), release, environment, action, removal)
     if not isinstance(existing, Promotion):
         return None
     _check_same_change(existing, change)
     return existing
+
+
+def _not_following_others(peers: Sequence[Promotion], change: str | None) -> list[Promotion]:
+    """A promotion that waits because of another change does not stand in the way, for example of an emergency."""
+    return [p for p in peers if not (change and p.spec.follows and not p.status.execution and change_of(p) != change)]
 
 
 def change_of(promotion: Promotion) -> str | None:
@@ -246,15 +266,6 @@ def free_name(release: str, environment: str, action: Action, taken_names: set[s
     """``<release>-<environment>``, ``…-rollback`` or ``…-remove``, then ``…-2`` and so on."""
     suffix = {Action.ROLLBACK: "-rollback", Action.REMOVE: "-remove"}.get(action, "")
     return numbered(promotion_name(release, environment) + suffix, taken_names)
-
-
-def numbered(base: str, taken_names: set[str]) -> str:
-    """``base`` if it is free, else ``…-2`` and so on."""
-    number, name = 1, base
-    while name in taken_names:
-        number += 1
-        name = f"{base}-{number}"
-    return name
 
 
 def abort_promotion(app: Session, name: str) -> tuple[Manifest, str]:

@@ -12,6 +12,7 @@ from lockflight.operations.errors import CliError
 from lockflight.operations.objects import get, list_all
 from lockflight.operations.session import Session
 from lockflight.operations.stacks import read_stack
+from lockflight.policy.changes.following import followed_destination
 from lockflight.policy.changes.replacement import obstacle_to_replacing, replaced_by, replacement_of
 from lockflight.policy.forecast.path import forecast_path
 from lockflight.policy.snapshot import Destination, Snapshot
@@ -81,7 +82,8 @@ def next_steps(app: Session, change: ChangeRequest) -> Iterator[str]:
         command = app.command(f"approve {change.metadata.name} --role {need.role}")
         yield f"for its place on train {wanted.train}, have {need.count} of role {need.role} run {command}"
     for stage in forecast_path(objects, release, environment, app.now()).stages:
-        if stage.passed is None and stage.promotion is None:
+        follows = followed_destination(stage.environment, objects.effective_environments) is not None
+        if stage.passed is None and stage.promotion is None and not follows:
             yield f"run {app.command(f'promote {release.metadata.name} --env {stage.environment}')}"
     plan = app.command(f"plan {release.metadata.name} --env {environment}")
     yield f"for the sign-offs and further approvals that it needs, see {plan}"

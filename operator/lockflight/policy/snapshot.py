@@ -368,6 +368,8 @@ class Snapshot(_WithAnswers):
     """The content that has reached UAT under the version of the release. Only the operator knows it."""
     claimed_objects: PlanProblem | None = None
     """Before the deployment: why the release cannot take over objects that it asks for."""
+    followed_change: ChangeRequest | None = None
+    """The change in the promotion's spec.follows."""
 
     @property
     def removes_without_namespace(self) -> bool:

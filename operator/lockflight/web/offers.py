@@ -4,7 +4,7 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from textwrap import shorten
 from typing import Final, Literal
@@ -23,9 +23,11 @@ from lockflight.insight.views.headline import change_waited_for
 from lockflight.operations.change_states import REQUESTER, why_not_answerable, why_not_cancelable, why_not_editable
 from lockflight.operations.freezes import requested_lift
 from lockflight.policy.changes.answers import standing_deferrals
+from lockflight.policy.changes.following import Follower, missing_change
 from lockflight.policy.changes.route_status import successor_of, takes_train
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.promotion.canaries.requests import paused_canaries
+from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.rights import APPROVAL_ROLES, ATTEST, EVIDENCE_TYPES
 from lockflight.policy.terms.versions import version_order
 from lockflight.ports.errors import RefusedError
@@ -121,7 +123,7 @@ class StackOffers:
         application = release.spec.application
         targets = [e for e in self._environments.values() if self._next_release(e, application, [release])]
         promote = (offer for target in targets for offer in self._promote(release, target))
-        return [*promote, *self._replace(release), *self._hold(release)]
+        return [*dict.fromkeys(promote), *self._replace(release), *self._hold(release)]
 
     def for_promotion(self, promotion: Promotion) -> list[Offer]:
         """For a promotion: raise its change or try again, abort it, hold its release, roll back, and an emergency."""
@@ -148,7 +150,14 @@ class StackOffers:
             is_offered = release.hold is None and environment in self._promotes_to
             if is_offered and self._was_taken_back(release, environment):
                 return [Offer(f"Promote {version} to {environment} again", link)]
-            return [Offer(f"Promote {version} to {environment}", link, "primary")] if is_offered else []
+            if is_offered and (production := self._missing_change(release, environment)) is not None:
+                link = self._visit.link("promote", self._stack, production, name)
+                return [Offer(f"Raise a change for {version}", link, "primary")]
+            offer = Offer(f"Promote {version} to {environment}", link)
+            # Nothing follows Local, so it is never the next step.
+            return [offer if target.spec.tier is Tier.LOCAL else replace(offer, tone="primary")] if is_offered else []
+        if environment in self._promotes_to and any(g.reason == reasons.WOULD_DISPLACE for g in existing.status.gates):
+            return [Offer(f"Promote {version} in place of a newer version", link)]
         lacking = {gate.reason for gate in existing.status.gates} if _RAISE in self._rights else set()
         if existing.spec.action is Action.DEPLOY and reasons.NO_MATCHING_CHANGE in lacking:
             return [Offer(f"Raise a change for {version}", link, "primary")]
@@ -159,6 +168,16 @@ class StackOffers:
             link = self._visit.link("edit", self._stack, change.metadata.name)
             return [Offer(f"Edit the change for {version}", link, "primary")]
         return []
+
+    def _missing_change(self, release: Release, environment: str) -> str | None:
+        """The environment for which the person can raise a change, with which the release moves on by itself."""
+        if _RAISE not in self._rights or release.status.bulk_changes:
+            return None
+        name, stack = release.metadata.name, (self._stack,)
+        promotions = [each for each in self._objects.all(Promotion, stack) if each.spec.release_ref.name == name]
+        changes = [each for each in self._objects.all(ChangeRequest, stack) if each.spec.release == name]
+        production = missing_change(Follower(release, self._rules, promotions, changes), environment)
+        return production if production in self._promotes_to else None
 
     def _replace(self, release: Release) -> list[Offer]:
         """For a release that has missed the cut-off of a train that has not left."""
@@ -261,6 +280,10 @@ class StackOffers:
     @cached_property
     def _environments(self) -> dict[str, Environment]:
         return {e.metadata.name: e for e in ordered(self._objects.all(Environment, (self._stack,)))}
+
+    @cached_property
+    def _rules(self) -> dict[str, EffectiveEnvironment]:
+        return {name: self._objects.rules_of(each) for name, each in self._environments.items()}
 
     @cached_property
     def _upstream(self) -> dict[str, list[Environment]]:

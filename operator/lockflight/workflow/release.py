@@ -1,6 +1,6 @@
 """Reconcile a Release: pin its charts, record which environments it passed, and create automatic promotions."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from itertools import chain
@@ -25,6 +25,7 @@ from lockflight.api.release import (
 )
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.approvals import evidence
+from lockflight.policy.approvals.chart_values import persons_in_force
 from lockflight.policy.approvals.decisions import pattern_approvals
 from lockflight.policy.approvals.failures import evidence_failures, legacy_evidence
 from lockflight.policy.approvals.lasting import (
@@ -46,6 +47,7 @@ from lockflight.policy.changes.automatic import (
     promotion_name,
 )
 from lockflight.policy.changes.bulk import part_for_stack
+from lockflight.policy.changes.following import Follower, followed_changes, following_promotions, is_followed_to
 from lockflight.policy.changes.hotfix import back_merge, back_merged_condition
 from lockflight.policy.changes.standard import check_pattern
 from lockflight.policy.promotion.dead_ends import Way, find_dead_end
@@ -270,12 +272,15 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     is_moving = rest.is_moving(release, promotions, deps.clock.now())
     status = with_losses(deps, release.with_fields(status=status), effective_environments, is_moving=is_moving)
     status = _with_refusals(deps, release.with_fields(status=status), environments, effective_environments)
+    follower = _follower(deps, release.with_fields(status=status), effective_environments, promotions)
+    status = status.with_fields(followed=followed_changes(follower) or None)
     # Guarded, because this pins the digest, and the new status is computed from the one that was read.
     written = await write_status(deps, release, status, guarded=True)
     _warn_if_back_merge_overdue(deps, release, written)
     warn_of_losses(deps, release, written)
     _warn_of_refusals(deps, release, written)
-    next_check = await _create_automatic_promotions(deps, written, effective_environments)
+    due = (*_due_promotions(deps, written, effective_environments), *following_promotions(follower))
+    next_check = await _create_automatic_promotions(deps, written, due)
     written = await set_promotable_condition(deps, written, effective_environments, promotions)
     times = (retry_at, route_ends_at, leaves_at, due_by, next_check, await draft_changes(deps, written))
     # Last, because they may need the archive, for which nothing else waits.
@@ -487,13 +492,39 @@ def _warn_of_refusals(deps: Deps, before: Release, after: Release) -> None:
             deps.events.emit(after, Severity.WARNING, reasons.AUTO_PROMOTION_REFUSED, message)
 
 
+def _follower(
+    deps: Deps, release: Release, environments: Mapping[str, EffectiveEnvironment], promotions: Sequence[Promotion]
+) -> Follower:
+    """Without a route that is followed, it has no changes, and so reads none."""
+    store, stack, root = deps.store, release.metadata.namespace, deps.options.root_namespace
+    destinations = list(filter(is_followed_to, environments.values()))
+    if not destinations:
+        return Follower(release, environments, promotions, ())
+    own = store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, release.metadata.name)
+    bulk = (store.get(ChangeRequest, root, each.name) for each in release.status.bulk_changes or ())
+    changes = (*own, *filter(None, (part_for_stack(each, stack) for each in bulk if each is not None)))
+    if all(each.status.phase and each.status.phase.ended for each in changes):
+        return Follower(release, environments, promotions, ())
+    calendars = {each.name: calendar_of(deps, stack, each) for each in destinations}
+    namespace = store.namespace(stack)
+    return Follower(
+        release,
+        environments,
+        promotions,
+        changes,
+        hotfix_rules={name: each.spec.hotfix for name, each in calendars.items() if each and each.spec.hotfix},
+        restricted=namespace.restricted if namespace else (),
+        persons=persons_in_force(deps.options.persons, store.list(Environment, root), [Tier.PRODUCTION]),
+    )
+
+
 async def _create_automatic_promotions(
-    deps: Deps, release: Release, effective_environments: Mapping[str, EffectiveEnvironment]
+    deps: Deps, release: Release, due: Iterable[AutomaticPromotion]
 ) -> datetime | None:
     """Create missing automatic promotions; returns when to try again if one could not be created."""
     retry_at: datetime | None = None
     stack = release.metadata.namespace
-    for promotion in _due_promotions(deps, release, effective_environments):
+    for promotion in due:
         if promotion.not_before is not None and promotion.not_before > deps.clock.now():
             retry_at = min(retry_at or promotion.not_before, promotion.not_before)
             continue
@@ -504,6 +535,8 @@ async def _create_automatic_promotions(
             "spec": {
                 "releaseRef": {"name": release.metadata.name},
                 "environmentRef": {"name": promotion.environment},
+                **({"changeRequestRef": promotion.change.dump()} if promotion.change else {}),
+                **({"follows": promotion.follows.dump()} if promotion.follows else {}),
             },
         }
         try:

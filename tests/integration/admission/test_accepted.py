@@ -105,6 +105,13 @@ def test_a_tester_can_sign_off_with_one_kubectl_command(cluster: ClusterLike, wo
     assert (signed["by"], signed["planDigest"], signed["generation"]) == ("quinn", digest("second"), 1)
 
 
+def test_only_others_sign_off_what_follows_a_testers_change(world: World) -> None:
+    own, other = (world.planned("promotions", follows={"change": "chg-1", "raisedBy": [by]}) for by in ("quinn", "jo"))
+    world.append_entries("quinn", other, {"role": "qa", "decision": "Approved"})
+    with pytest.raises(RefusedError, match="you cannot sign off"):
+        world.append_entries("quinn", own, {"role": "qa", "decision": "Approved"})
+
+
 def test_a_pipeline_attests_evidence_and_a_person_waives_it(cluster: ClusterLike, world: World) -> None:
     release = world.planned("releases", plan="the bytes")
     world.append_entries("robot", release, {"type": "unit-tests", "result": "Failed"})

@@ -391,6 +391,7 @@ CASES = [
             "spec.exit.verification.0.helmTest.timeout",
             "spec.exit.verification.1.job.timeout",
             "spec.exit.verification.2.external.timeout",
+            "spec.exit.verification.2.external.protectedFor",
         )
     ),
     *(
@@ -502,6 +503,14 @@ CASES = [
         instead={"spec.currentValues": DROP},
         also={},
         before={"spec.action": "Rollback", "spec.currentValues": True},
+    ),
+    _fixed(
+        "Promotion",
+        "follows",
+        _PROMOTION,
+        instead={"spec.follows": DROP},
+        also={"spec.confirmed": True},
+        before={"spec.follows": {"change": "chg-1", "raisedBy": ["jo"]}},
     ),
     Case(
         "Promotion",

@@ -116,7 +116,8 @@ def full(kind: str) -> list[Json]:
             return [*found, change(found[0], mapped), change(found[0], {"spec.type": "Jira", "spec.jira": jira})]
         case "Promotion":
             rollback = {"spec.action": "Rollback", "spec.currentValues": True}
-            return [*found, *(change(found[0], each) for each in (HANDOVER, OLD_COPY, rollback))]
+            following = {"spec.follows": {"change": "chg-1", "raisedBy": ["jo"]}, "spec.confirmed": True}
+            return [*found, *(change(found[0], each) for each in (HANDOVER, OLD_COPY, rollback, following))]
         case "Cluster":
             more = change(found[0], {"spec.mode": "Pull", "spec.kubeconfigSecretRef": DROP})
         case "Delegation":

@@ -187,7 +187,12 @@ class Team:
         unless_there: bool = False,
     ) -> str | None:
         facts = self._existing(release)
-        if facts is None or any(each.is_open for each in self._promotions(release, environment)):
+        waiting = [each for each in self._promotions(release, environment) if each.is_open] if facts else []
+        for each in waiting:
+            if "follows" in each.spec and not (each.started or each.spec.get("confirmed") or rollback):
+                await self.stage.edit(self.stage.find("Promotion", each.name), confirmed=True)
+                return f"jo confirms {each.name}"
+        if facts is None or waiting:
             return None
         target = self.model.target(facts, environment)
         if unless_there and target.runs is facts and not target.left:

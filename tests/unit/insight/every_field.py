@@ -91,7 +91,7 @@ Environment:
     verification:
     - {name: smoke, helmTest: {timeout: 4m, attempts: 2, ignoreFailure: false}}
     - {name: load, job: {timeout: 4m, attempts: 2, ignoreFailure: false, template: {spec: {template: {image: k6}}}}}
-    - {name: audit, external: {role: security, timeout: 24h}}
+    - {name: audit, external: {role: security, timeout: 24h, protectedFor: 2h}}
     - name: healthy
       metrics:
         server: main
@@ -142,7 +142,7 @@ Environment:
       destination: east
       controlPlaneNamespace: argocd
     clusters: [{<<: *tool, name: west}]
-  routes: {enabled: [Standard], replacementApprovals: *two, testBeforeApproval: true}
+  routes: {enabled: [Standard], replacementApprovals: *two, testBeforeApproval: true, automatic: true}
 ReleaseCalendar:
 - &calendar
   timeZone: Europe/Berlin

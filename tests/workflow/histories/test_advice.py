@@ -176,6 +176,7 @@ async def test_only_enabled_routes_are_offered(company):
 
 @pytest.mark.parametrize(("spec", "fits"), [(PATCH, True), ({}, False)])
 async def test_the_plan_of_a_standard_change_says_what_the_operator_has_found(company, spec, fits):
+    await company.promotes_by_hand()
     patch = await company.build("payments", "1.0.1", **spec)
     await company.ask("std", patch, "HelmRollback", type="Standard", standardChangeRef={"name": "patch-upgrade"})
     told = await company.run("jo", f"plan {patch} --env production")

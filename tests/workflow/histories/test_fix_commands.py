@@ -112,7 +112,7 @@ async def test_the_replacement_comes_back_instead_of_its_candidate(company):
     await candidate_in_uat(company)
     await hotfix_in_uat(company)
     late = await replacement(company)
-    assert await bring_back(company, "--interrupt") == {"uat": (late, "created")}
+    assert await bring_back(company, "--interrupt") == {"uat": (late, "confirmed")}
     assert await bring_back(company) == {"uat": (late, "unchanged")}
 
 

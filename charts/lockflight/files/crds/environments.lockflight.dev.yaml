@@ -201,7 +201,8 @@ spec:
                 type: object
               autoPromote:
                 description: 'true: releases that passed the upstream environment
-                  are promoted automatically. Default true below tier UAT.'
+                  are promoted automatically. Default true below tier UAT. false also
+                  keeps routes.automatic from promoting them here.'
                 type: boolean
               autoRetries:
                 description: How often the operator repeats an automatic promotion
@@ -1326,6 +1327,18 @@ spec:
                             attested on the Promotion. Other promotions can use the
                             target in the meantime.
                           properties:
+                            protectedFor:
+                              description: 'How long after the deployment automatic
+                                promotions of other builds wait for the result. Hotfixes
+                                and emergencies do not wait. Default: a newer build
+                                replaces the release at once.'
+                              maxLength: 24
+                              pattern: ^([0-9]{1,4}[wd]|[0-9]{1,6}[hms])+$
+                              type: string
+                              x-kubernetes-validations:
+                              - message: 'must be longer than 0s: use a duration such
+                                  as 10m'
+                                rule: self.matches('[1-9]')
                             role:
                               description: 'Who reports the result: people or service
                                 accounts with the permission attest on evidencetypes/<role>.'
@@ -1699,6 +1712,12 @@ spec:
                 description: The routes to this environment, which then hold in the
                   test environments before it, too.
                 properties:
+                  automatic:
+                    description: 'true: once a person has raised its change, a release
+                      is promoted to this environment and to those before it, and
+                      passes their gates as usual. Not into an environment that sets
+                      autoPromote: false.'
+                    type: boolean
                   enabled:
                     description: Releases on these routes may displace newer versions
                       in test environments. Only those on route Train wait for a train.

@@ -109,6 +109,7 @@ spec:
     expression: |-
       (
         [string(variables.creator), string(variables.requester)] + variables.editors
+        + oldObject.?spec.?follows.?raisedBy.orValue([])
         + variables.was.?covers.?authors.orValue([]).map(a, a.name)
       ).map(n, string(n)).join('\n').findAll('[^\\n]+', 100).filter(n, size(n) <= 256)
   - name: persons

@@ -13,6 +13,7 @@ from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.stack_objects import StackObjects
 from lockflight.policy.approvals.required import baseline_rule_approvals, merge_role_counts, required_rule_approvals
+from lockflight.policy.changes.following import followed_destination
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.workflow.gather.rule_lookup import calendar_of
 
@@ -39,6 +40,8 @@ class Stage:
     environment: Environment
     effective: EffectiveEnvironment
     calendar: ReleaseCalendar | None
+    follows_changes: bool = False
+    """Whether a change for production takes its release here."""
 
     @property
     def stack(self) -> str:
@@ -84,7 +87,8 @@ class Process:
         objects = StackObjects(stack, self.root, self.rules_for(stack), self.now)
         for environment in objects.store.list(Environment, stack):
             effective = objects.effective_environments[environment.metadata.name]
-            yield Stage(environment, effective, calendar_of(objects, stack, effective))
+            follows = followed_destination(effective.name, objects.effective_environments) is not None
+            yield Stage(environment, effective, calendar_of(objects, stack, effective), follows)
 
     @cached_property
     def rule_approvals(self) -> dict[RuleKey, tuple[RoleCount, ...]]:

@@ -137,6 +137,9 @@ def describe_routes(routes: RouteRules) -> Sentences:
             "as soon as its change is raised" if routes.test_before_approval else "only once its change is approved"
         )
         yield "Routes", f"In test environments, a release has its route {moment}."
+    if routes.automatic is not None:
+        who = "Once its change is raised, Lockflight promotes" if routes.automatic else "Somebody has to promote"
+        yield "Routes", f"{who} a release along its route, on which it passes all gates."
     if routes.replacement_approvals:
         yield (
             "Late fixes",

@@ -246,7 +246,9 @@ def _way_out(spec: EnvironmentSpec) -> Sentences:
 
 def _check(check: Verification) -> str:
     if check.external:
-        return f"must be reported as passed, by role {check.external.role}, within {duration(check.external.timeout)}."
+        role, within, protected = check.external.role, duration(check.external.timeout), check.external.protected_for
+        others = f" Newer builds wait for that for up to {duration(protected)}." if protected else ""
+        return f"must be reported as passed, by role {role}, within {within}.{others}"
     if check.metrics:
         return f"must be healthy in {counted(check.metrics.count, 'measurement')}: {_measurement(check.metrics)}"
     own = check.helm_test or check.job

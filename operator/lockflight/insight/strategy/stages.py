@@ -36,6 +36,8 @@ def enforced_spec(stage: Stage) -> EnvironmentSpec:
     spec = effective.spec.with_fields(promotes_from=effective.promotes_from)
     if effective.baseline is not None and effective.baseline.spec.hold is not None:
         spec = spec.with_fields(hold=effective.baseline.spec.hold)
+    if stage.follows_changes:
+        spec = spec.with_fields(auto_promote=None)
     if not (effective.promotes_from and spec.soak and parse_duration(spec.soak)):
         spec = spec.with_fields(soak=None, soak_metrics=None)
     if spec.tier is Tier.LOCAL:
@@ -91,6 +93,9 @@ def describe_stage(stage: Stage) -> Iterator[Statement]:
     """What the rules of an environment say, and what follows from its tier, or from what they leave out."""
     spec = enforced_spec(stage)
     yield from describe_environment(spec)
+    if stage.follows_changes:
+        text = "A release is promoted here once its change is raised. A second attempt is a person's decision."
+        yield Statement(topic=Topic.ENTRY, subject="Start", text=text)
     if spec.tier is Tier.LOCAL:
         text = "It takes any build, and passing it counts for nothing."
         yield Statement(topic=Topic.ENTRY, subject="Order", text=text)
@@ -174,11 +179,12 @@ def flow_of(stages: Sequence[Stage]) -> Flow:
         source = (
             f"from {series(upstream, 'or' if spec.require is Require.ANY else 'and')}" if upstream else "a new release"
         )
+        by_people = "once its change is raised" if stage.follows_changes else "when somebody promotes it"
         station = Station(
             name=clean(stage.effective.name),
             inputs=tuple(map(clean, _inputs(stage, spec))) or ("nothing further",),
             outputs=tuple(map(clean, _outputs(spec))),
-            arrow=clean(f"{source}, {'automatically' if spec.auto_promote else 'when somebody promotes it'}"),
+            arrow=clean(f"{source}, {'automatically' if spec.auto_promote else by_people}"),
             follows=previous in upstream,
         )
         stations.append(station)

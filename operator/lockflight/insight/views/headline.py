@@ -77,6 +77,8 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.SCHEDULE_NOT_STARTED: "Scheduled",
         reasons.TARGET_BUSY: "Queued",
         reasons.QUEUED_BEHIND_PROMOTION: "Queued",
+        reasons.TEST_IN_PROGRESS: "Waits for another test",
+        reasons.WOULD_DISPLACE: "Would displace a newer version",
         reasons.DEPLOYMENT_QUEUED: "Queued",
         reasons.PAUSE_BETWEEN_CLUSTERS: "Pause between clusters",
         reasons.MEASURING: "Last measurements",

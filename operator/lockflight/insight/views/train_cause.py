@@ -67,6 +67,8 @@ def _missing(stage: PathStage, waiting_for: WaitingFor, now: datetime, zone: tzi
         return f"{_closed(gate)} in {stage.environment}"
     if stage.promotion is not None:
         return f"{headline(stage.promotion, now, zone).text} in {stage.environment}"
+    if waiting_for.who == "requester":
+        return f"Needs a change to enter {stage.environment}"
     return f"Not promoted to {stage.environment} yet"
 
 

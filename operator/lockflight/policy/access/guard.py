@@ -14,6 +14,7 @@ from lockflight.api.common import (
     GUARD_CHANGED_ANNOTATION,
     GUARD_LABEL,
     GUARD_WRITERS_ANNOTATION,
+    PROMOTERS_ANNOTATION,
     STACK_LABEL,
     TIER_LABEL,
     Tier,
@@ -88,6 +89,8 @@ class TargetNamespace:
     """The labels that bind the namespace, and the users who may write there."""
     guard_changed: str = ""
     """Changes to the guard that are not in the audit trail yet, as recorded by the API server."""
+    restricted: frozenset[str] = frozenset()
+    """Of a stack's own namespace: the environments to which only certain people may promote."""
 
 
 # Changes to the guard of a target namespace.
@@ -183,4 +186,5 @@ def namespace_of(metadata: Mapping[str, Any]) -> TargetNamespace:
         break_glass=break_glass_session(annotations, metadata.get("managedFields") or ()),
         settings=guard_settings(labels, annotations),
         guard_changed=annotations.get(GUARD_CHANGED_ANNOTATION, ""),
+        restricted=frozenset(annotations.get(PROMOTERS_ANNOTATION, "").split()),
     )

@@ -28,10 +28,9 @@ from lockflight.policy.approvals.coverage import coverage_of_target, with_covera
 from lockflight.policy.approvals.in_force import with_seal
 from lockflight.policy.approvals.required import (
     RuleObject,
-    authors_of,
-    authors_of_covered,
     barred_from_approving,
     barred_from_reviewing,
+    barred_from_signing_off,
     editors_of,
     required_rule_approvals,
     rules_needing_approval,
@@ -265,7 +264,7 @@ def sign_offs(promotion: Promotion, effective: EffectiveEnvironment | None, rele
         needs=exit_rules.sign_offs if exit_rules else (),
         generation=promotion.metadata.generation,
         plan_digest=promotion.status.plan.digest if promotion.status.plan else None,
-        barred={**authors_of_covered(promotion.status.covers), **authors_of(release)},
+        barred=barred_from_signing_off(promotion, release),
         authority=Authority(namespace=promotion.metadata.namespace, verb=SIGN_OFF),
     )
 

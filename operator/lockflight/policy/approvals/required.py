@@ -19,6 +19,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.governance import Governance
 from lockflight.api.in_force import as_approved
+from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.approvals.conditions import list_conditions
@@ -303,6 +304,13 @@ def barred_from_reviewing(change: ChangeRequest, release: Release | None) -> Map
     if change.spec.implementer:
         barred[same_person(change.spec.implementer)] = "the implementer"
     return barred | {same_person(f.changed_by): "who changed it" for f in change.status.findings if f.changed_by}
+
+
+def barred_from_signing_off(promotion: Promotion, release: Release | None) -> Mapping[str, str]:
+    """People who made any release that it brings, or who set it off by raising a change."""
+    raisers = promotion.spec.follows.raised_by if promotion.spec.follows else ()
+    barred = dict.fromkeys(map(same_person, raisers), "who raised the change that this deployment follows")
+    return {**barred, **authors_of_covered(promotion.status.covers), **authors_of(release)}
 
 
 def _approved_without_submitter(change: ChangeRequest, creator: str) -> bool:

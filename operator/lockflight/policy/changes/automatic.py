@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from lockflight.api.changerequest import ChangeRequest, ChangeRequestSpec, DeclaredRisk, RollbackPlan, Strategy
 from lockflight.api.common import ChangeType, Ref, Tier
 from lockflight.api.environment import Require
-from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.promotion import Action, ChangeRef, Following, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.risk import Risk
 from lockflight.policy.changes.strategies import Reversal, advised_strategy
@@ -30,6 +30,8 @@ class AutomaticPromotion:
     environment: str
     not_before: datetime | None = None
     """For a retry: the earliest time."""
+    follows: Following | None = None
+    change: ChangeRef | None = None
 
 
 def automatic_promotions(
@@ -47,7 +49,7 @@ def automatic_promotions(
 
     ``promotions`` and ``releases`` are those that ``ApplicationHistory`` selects.
     """
-    if not _moves_by_itself(release):
+    if not moves_by_itself(release):
         return
     for name, effective in sorted(environments.items()):
         into_environment = [p for p in promotions if p.spec.environment_ref.name == name]
@@ -67,7 +69,8 @@ def automatic_promotions(
             yield retry or AutomaticPromotion(promotion_name(release.metadata.name, name), name)
 
 
-def _moves_by_itself(release: Release) -> bool:
+def moves_by_itself(release: Release) -> bool:
+    """Whether the operator may promote the release at all."""
     is_stopped = release.hold is not None or release.metadata.deletion_timestamp is not None
     return release.status.digest is not None and release.spec.adopts is None and not is_stopped
 
@@ -179,7 +182,7 @@ def environments_to_draft_for(
     No second change is drafted after one was rejected, canceled, or expired. ``promotions`` and ``releases`` are those
     that ``ApplicationHistory`` selects, ``changes`` those of the stack.
     """
-    if not _moves_by_itself(release):
+    if not moves_by_itself(release):
         return
     name = release.metadata.name
     requested = {e for change in changes if change.spec.release == name for e in change.spec.environments}

@@ -59,13 +59,13 @@ def protected_test(s: Snapshot, route: Route, now: datetime) -> Promotion | None
     """
     if s.release is None or route.kind is not RouteKind.TRAIN or not _deploys_for_test(s):
         return None
-    is_automatic = s.promotion.metadata.may_be_by_operator
+    is_automatic = s.promotion.metadata.may_be_by_operator and not s.promotion.spec.confirmed
     for peer in TargetPromotions.of(s.other_promotions).open:
         other = s.releases_by_name.get(peer.spec.release_ref.name)
         if other is None or peer.status.phase not in _UNDER_TEST or peer.spec.abort:
             continue
         if (kind := _route_under_test(other, peer)) is not None:
-            if is_automatic and s.enables(kind) and _is_on_its_way(s, other):
+            if is_automatic and s.enables(kind) and is_on_its_way(s, other):
                 return peer
         elif route.is_usual and _earlier_train(s, other, s.release, now) is not None:
             return peer
@@ -109,11 +109,12 @@ def _earlier_train(s: Snapshot, release: Release, other: Release, now: datetime)
     for destination in (each for each in s.destinations if RouteKind.TRAIN in each.routes.enabled):
         own, later = (current_train(each, destination.calendar, now) for each in (release, other))
         if own is not None and later is not None and own.production < later.production:
-            return own if _is_on_its_way(s, release) else None
+            return own if is_on_its_way(s, release) else None
     return None
 
 
-def _is_on_its_way(s: Snapshot, release: Release) -> bool:
+def is_on_its_way(s: Snapshot, release: Release) -> bool:
+    """Return whether the release may still go to production for the first time."""
     return not (has_reached_production(s, release) or is_behind_production(s, release) or replaced_by(s, release))
 
 

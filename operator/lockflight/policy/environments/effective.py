@@ -230,6 +230,7 @@ def _merge_routes(own: RouteRules | None, base: RouteRules | None) -> RouteRules
         enabled=tuple(kind for kind in base.enabled if kind in own.enabled or not own.enabled),
         replacement_approvals=merge_role_counts([needs, own.replacement_approvals or ()]) if needs else None,
         test_before_approval=False if own.test_before_approval is False else base.test_before_approval,
+        automatic=False if own.automatic is False else base.automatic,
     )
 
 

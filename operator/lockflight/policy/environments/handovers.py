@@ -76,5 +76,7 @@ def may_take_back(s: Snapshot, handover: datetime) -> bool:
 def is_automatic(s: Snapshot) -> bool:
     """Whether the operator has created the promotion."""
     meta = s.promotion.metadata
+    if s.promotion.spec.follows is not None:
+        return s.promotion.spec.only_follows
     # One that is only imagined, for a change or a forecast, has no creator either.
     return meta.may_be_by_operator and bool(meta.resource_version and s.effective and s.effective.spec.auto_promote)

@@ -24,6 +24,7 @@ _OPEN: Final = (Outcome.PASSED, Outcome.NOT_APPLICABLE)
 _TIME_GATES: Final = gates_where(lambda gate: gate.keeps_place_in_queue)
 _CALENDAR_GATES: Final = gates_where(lambda gate: gate.is_calendar)
 _TIME_REASONS: Final = (reasons.TICKET_NOT_DUE, reasons.TICKET_READING_DUE)
+_GIVING_WAY: Final = (reasons.TEST_IN_PROGRESS, reasons.WOULD_DISPLACE)
 _NEVER: Final = datetime.max.replace(tzinfo=UTC)
 
 
@@ -52,6 +53,23 @@ def superseded_by(s: Snapshot) -> Promotion | None:
         is_higher = _type(release) is _type(s.release) and version_order(release.spec.version) > own_version
         if is_higher and not _takes_later_train(s, release, s.release):
             return peer
+    return None
+
+
+def promotion_instead(s: Snapshot) -> Promotion | None:
+    """For a promotion that follows a change: another one of its release, which a person has asked for.
+
+    One under another change, such as an emergency, takes its place only by starting.
+    """
+    own = s.promotion
+    if own.spec.follows is None or own.status.execution is not None:
+        return None
+    for peer in s.other_promotions:
+        spec, status = peer.spec, peer.status
+        if spec.follows is None and spec.action is Action.DEPLOY and spec.release_ref == own.spec.release_ref:
+            is_open = not (spec.abort or (status.phase and status.phase.final))
+            if status.execution or (is_open and spec.change_request_ref in (None, own.spec.change_request_ref)):
+                return peer
     return None
 
 
@@ -146,6 +164,8 @@ def _may_run(peer: Promotion) -> bool:
 
 def _waits_only_for_time(peer: Promotion) -> bool:
     if peer.status.phase not in (Phase.WAITING, Phase.ON_HOLD) or not peer.status.gates or peer.spec.abort:
+        return False
+    if any(gate.reason in _GIVING_WAY for gate in peer.status.gates):
         return False
     return not internal_error_of(peer) and all(
         gate.outcome in _OPEN

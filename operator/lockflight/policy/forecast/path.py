@@ -25,6 +25,7 @@ from lockflight.policy.calendar.windows import FOREVER, critical_freezes, freeze
 from lockflight.policy.changes.automatic import higher_version
 from lockflight.policy.changes.base_release import is_behind_production
 from lockflight.policy.changes.expected_route import lacks_only_a_change, with_expected_route
+from lockflight.policy.changes.following import Follower, missing_change
 from lockflight.policy.changes.override import target_in
 from lockflight.policy.changes.replacement import place_in
 from lockflight.policy.changes.route import route_of
@@ -266,13 +267,18 @@ def _stage(
     reached = max(reached, pause) if pause is not None else reached
     if open_ is not None and open_.status.execution is not None and not is_between_clusters(open_):
         return _running_stage(s, name, tier, open_, takes, now, release)
-    return _coming_stage(outlook, release, open_, reached, now)
+    return _coming_stage(outlook, release, open_, reached, now, _missing_change(objects, s))
 
 
 def _coming_stage(
-    outlook: Outlook, release: Release, open_: Promotion | None, reached: datetime, now: datetime
+    outlook: Outlook,
+    release: Release,
+    open_: Promotion | None,
+    reached: datetime,
+    now: datetime,
+    needs_change_for: str | None = None,
 ) -> tuple[PathStage, Release]:
-    """Return the leg of a promotion that has yet to start, or to be created."""
+    """Return the leg of a promotion that has yet to start, or to be created: by a change, with ``needs_change_for``."""
     s = outlook.snapshot
     name, effective, takes = s.promotion.spec.environment_ref.name, s.effective, expected_duration(s)
     if s.environment is None or effective is None:
@@ -287,6 +293,11 @@ def _coming_stage(
         if is_promoted or denied or forecast.blocked
         else (*_replaces_change(s, release, now), _promotes(s.promotion))
     )
+    if promotes and needs_change_for is not None:
+        # In production, gate ChangeControl asks for the change. For a fix, so does the forecast.
+        is_asked_for = name == needs_change_for or lacks_only_a_change(s, now)
+        step = f"first raise its change: {change_command(release, needs_change_for)}"
+        promotes = () if is_asked_for else (WaitingFor(who="requester", what=step),)
     # Without its change, the promotion of a lower version may be rejected.
     first = forecast.people[:1] if lacks_only_a_change(s, now) else ()
     people = (*first, *promotes, *forecast.people, *people_to_act(uncertain))
@@ -313,7 +324,7 @@ def _closed_for_own_reasons(gates: Sequence[NamedVerdict], forecast: StartForeca
     """What waits for the environments before is settled when this one is reached, and today's queue by its train."""
     settled = {reasons.UPSTREAM_NOT_PASSED}
     if any(each.gate == reasons.CADENCE for each in forecast.delays):
-        settled.add(reasons.QUEUED_BEHIND_PROMOTION)
+        settled |= {reasons.QUEUED_BEHIND_PROMOTION, reasons.TEST_IN_PROGRESS}
     return [each for each in gates if not each.verdict.open and each.verdict.reason not in settled]
 
 
@@ -369,6 +380,17 @@ def _is_automatic(inputs: GateInput, now: datetime) -> bool:
         return False
     releases = tuple(s.releases_by_name.values())
     return higher_version(inputs.release, effective.name, s.upstream_uids, s.other_promotions, releases) is None
+
+
+def _missing_change(objects: Stack, s: Snapshot) -> str | None:
+    """The environment for which somebody has to raise a change, instead of promoting the release."""
+    if s.effective is None or s.release is None or s.changes or any(each.unused_change for each in s.destinations):
+        return None
+    if s.promotion.spec.action is not Action.DEPLOY or s.release.status.bulk_changes:
+        return None
+    return missing_change(
+        Follower(s.release, objects.effective_environments, s.upstream_promotions, ()), s.effective.name
+    )
 
 
 def _replaces_change(s: Snapshot, release: Release, now: datetime) -> tuple[WaitingFor, ...]:

@@ -7,6 +7,7 @@ from lockflight.api import reasons
 from lockflight.api.address import cluster_of, namespace_in
 from lockflight.api.common import ENVIRONMENT_LABEL, MAX_TARGETS, STACK_LABEL, TIER_LABEL, Tier
 from lockflight.api.deployer import tool_in
+from lockflight.api.promotion import WaitingFor
 from lockflight.api.routes import RouteKind
 from lockflight.policy.changes.removals import deleted_data, describe_refusal
 from lockflight.policy.changes.route import route_of
@@ -170,6 +171,7 @@ def _claimed(inputs: GateInput, subject: str, owner: str, recheck_at: datetime) 
         f"wait for its handover; if none is open, run lockflight -n {inputs.snapshot.stack} remove {owner} "
         f"--keep-running --env {inputs.effective.name}{for_change}",
         recheck_at,
+        waiting_for=[WaitingFor(who="delivery team", what=f"hand over {owner} in {inputs.effective.name}")],
     )
 
 

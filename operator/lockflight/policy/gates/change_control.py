@@ -37,6 +37,10 @@ from lockflight.policy.terms.verdicts import Verdict, denied, not_applicable, pa
 @needs_release_and_environment
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/changecontrol.md."""
+    return _followed_change_ended(inputs.snapshot) or _under_change(inputs, now)
+
+
+def _under_change(inputs: GateInput, now: datetime) -> Verdict:
     control = inputs.effective.spec.change_control
     if control is None:
         return not_applicable("this environment does not require a change")
@@ -76,6 +80,17 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     if refused_emergency is not None:
         return refused_emergency
     return _approved(inputs, change, control.normal, now, emergency)
+
+
+def _followed_change_ended(s: Snapshot) -> Verdict | None:
+    """A promotion to a test environment that nobody has asked for ends with the change that set it off."""
+    spec, change = s.promotion.spec, s.followed_change
+    if spec.follows is None or spec.confirmed or spec.change_request_ref or s.promotion.status.execution:
+        return None
+    if change is None or change.spec.cancel is not None or change.metadata.deletion_timestamp is not None:
+        message = f"it follows change {spec.follows.change}, which was canceled or deleted: create another change"
+        return denied(reasons.CHANGE_ENDED, message)
+    return _ended(change)
 
 
 def _no_change(inputs: GateInput) -> Verdict:

@@ -12,6 +12,7 @@ from lockflight.api.routes import RouteKind
 from lockflight.policy.analysis.watch import cause_of_rollback, is_watching
 from lockflight.policy.changes.back_out import undoes_installation
 from lockflight.policy.changes.emergency import is_emergency
+from lockflight.policy.changes.giving_way import gives_way
 from lockflight.policy.changes.route import Route, route_of
 from lockflight.policy.changes.route_advice import how_to_permit
 from lockflight.policy.changes.two_lines import protected_test
@@ -73,7 +74,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         waits = _watch_of_cluster(inputs, now) or _queued(s, now) or _locked(s, now) or _pause(inputs, now)
     else:
         waits = _pause(inputs, now) or _watch_of_cluster(inputs, now) or _queued(s, now) or _locked(s, now)
-    return waits or passed("nothing else is being deployed here")
+    return waits or gives_way(s, now) or passed("nothing else is being deployed here")
 
 
 def _locked(s: Snapshot, now: datetime) -> Verdict | None:

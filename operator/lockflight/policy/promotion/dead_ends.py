@@ -13,6 +13,8 @@ from lockflight.api.release import Passage, Release, ReleaseType
 from lockflight.policy.changes.automatic import higher_version, is_retried, was_deployed_to
 from lockflight.policy.changes.emergency import is_emergency
 from lockflight.policy.changes.expected_route import is_built_for_a_route
+from lockflight.policy.changes.following import Follower, following_promotions, missing_change
+from lockflight.policy.changes.route_advice import change_command
 from lockflight.policy.environments.absence import why_it_stays_away
 from lockflight.policy.environments.settings import hold_in_force
 from lockflight.policy.promotion.refusals import content_refusal
@@ -49,6 +51,14 @@ class Way:
         return {name: each.metadata.uid for name, each in self.environments.items()}
 
     @property
+    def follower(self) -> Follower:
+        """The release with its own promotions and changes."""
+        name = self.release.metadata.name
+        promotions = [each for each in self.promotions if each.spec.release_ref.name == name]
+        changes = [each for each in self.changes if each.spec.release == name]
+        return Follower(self.release, self.effective_environments, promotions, changes)
+
+    @property
     def stack(self) -> str:
         """The namespace of the release."""
         return self.release.metadata.namespace
@@ -74,7 +84,9 @@ def _dead_end(way: Way, name: str, now: datetime, visited: frozenset[str]) -> De
         message = f"environment {name} does not exist: the stack has {', '.join(sorted(way.environments)) or 'none'}"
         return DeadEnd(name, reasons.ENVIRONMENT_MISSING, message)
     own = _promotions_into(way, name)
-    if open_ := [each for each in own if not (each.status.phase and each.status.phase.final)]:
+    open_ = [each for each in own if not (each.status.phase and each.status.phase.final)]
+    # The operator may be about to create one for a new change.
+    if open_ or any(each.environment == name for each in following_promotions(way.follower)):
         needs_upstream = all(map(_waits_for_upstream, open_)) and not _may_skip_environments(way)
         return _upstream(way, name, now, visited) if needs_upstream else None
     passage = _passage_through(way, name)
@@ -181,6 +193,9 @@ def _not_automatic(way: Way, name: str, promote: str) -> DeadEnd | None:
     release, effective = way.release, way.effective_environments[name]
     if effective.problems:
         return DeadEnd(name, reasons.NOT_AUTOMATIC, f"{name} is closed: {'; '.join(effective.problems)}", final=False)
+    if (production := missing_change(way.follower, name)) is not None:
+        message = f"{name} takes it once its change is raised: run {change_command(release, production)}"
+        return DeadEnd(name, reasons.NOT_AUTOMATIC, message)
     if not effective.spec.auto_promote:
         # The command would time out long before a train.
         command = promote if effective.spec.calendar_ref is not None else f"{promote} --wait"

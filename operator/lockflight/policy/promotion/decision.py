@@ -12,7 +12,7 @@ from lockflight.api.promotion import ComponentStatus, Forecast, Outcome, Phase, 
 from lockflight.api.release import Release
 from lockflight.policy.approvals import decisions
 from lockflight.policy.environments.outage import gates_waiting_for_cluster
-from lockflight.policy.environments.queue import superseded_by
+from lockflight.policy.environments.queue import promotion_instead, superseded_by
 from lockflight.policy.environments.way_back import WayBack
 from lockflight.policy.forecast.forecast import promotion_forecast
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
@@ -97,6 +97,9 @@ def decide(s: Snapshot, verdicts: Sequence[NamedVerdict], now: datetime) -> Deci
     if s.promotion.spec.abort:
         words = "aborted between two clusters" if s.promotion.status.waves else "aborted before it started"
         return Finish(Phase.ABORTED, reasons.ABORTED, words)
+    if (other := promotion_instead(s)) is not None:
+        message = f"somebody has asked for the same deployment with promotion {other.metadata.name}"
+        return Finish(Phase.SUPERSEDED, reasons.SUPERSEDED, message)
     newer = superseded_by(s)
     if newer is not None:
         message = f"promotion {newer.metadata.name} replaces it with the higher version {newer.spec.release_ref.name}"

@@ -73,7 +73,13 @@ def describe_ways_on(release: Release, undone: Sequence[UndoneFix], change: Chan
     if refused := [each for each in undone if each.refused]:
         create = create_release_command(release.metadata.namespace, release.spec.application)
         names = " --includes ".join(name.rpartition("/")[2] for name in _fix_names(refused))
-        return f"merge it, then create a new version with {create} --includes {names}"
+        steps = f"merge it, then create a new version with {create} --includes {names}"
+        is_candidate = release.status.trains and release.status.route is None
+        return (
+            f"{steps}; after the cut-off, raise its change with --replaces {release.metadata.name}"
+            if is_candidate
+            else steps
+        )
     waiting = [each for each in undone if each.roles]
     roles = " or ".join(dict.fromkeys(role for each in waiting for role in each.roles or ()))
     accept = accept_command(change, waiting) if change else f"they approve its change with {_options(waiting)}"

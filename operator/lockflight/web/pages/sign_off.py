@@ -22,6 +22,7 @@ from lockflight.policy.approvals.evidence import evidence_failed_by
 from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.changes.automatic import higher_version_promoted
 from lockflight.policy.changes.decision_request import DecisionRequest
+from lockflight.policy.changes.following import followed_destination
 from lockflight.policy.changes.lifecycle import asked_to_sign_off
 from lockflight.policy.changes.route_status import describe_route, route_warnings, takes_train
 from lockflight.policy.environments.settings import hold_in_force
@@ -126,12 +127,19 @@ def _following(objects: ReadableObjects, promotion: Promotion, release: Release)
     for rules in (each for each in following if not each.spec.retired):
         if _moves_by_itself(objects, rules, release):
             sentences.append(f"Once it is accepted, it moves on to {rules.name}, unless something holds it back there.")
+        elif followed_destination(rules.name, _rules_of_stack(objects, release)) and not release.status.followed:
+            sentences.append(f"Once it is accepted, and the team has raised its change, it moves on to {rules.name}.")
         else:
             sentences.append(f"Once it is accepted, the team can move it on to {rules.name}. It does not go by itself.")
         # Other routes may be exempt from some of them.
         if takes_train(release) and (conditions := list(_conditions(rules, here))):
             sentences.append(f"Before that, {', and '.join(conditions)}.")
     return sentences
+
+
+def _rules_of_stack(objects: ReadableObjects, release: Release) -> dict[str, EffectiveEnvironment]:
+    environments = objects.all(Environment, (release.metadata.namespace,))
+    return {each.metadata.name: objects.rules_of(each) for each in environments}
 
 
 def _moves_by_itself(objects: ReadableObjects, rules: EffectiveEnvironment, release: Release) -> bool:

@@ -126,6 +126,7 @@ def build_snapshot(context: ReadContext, objects: Objects) -> Snapshot:
         environment_changes=_changes_of_promotions(context, (promotion, *other_promotions.open)),
         changes_with_debts=changes_with_debts(context.store, stack, name, release),
         hotfix_changes=objects.hotfix_changes if bulk_change is None else (),
+        followed_change=_find_change(context, stack, follows.change) if (follows := promotion.spec.follows) else None,
         production_environments=frozenset(each.metadata.name for each in production),
         running_in_clusters=_verified_in_clusters(production),
         upstream_uids={e.metadata.name: e.metadata.uid for e in objects.environments},

@@ -379,6 +379,7 @@ def _release(release: Release) -> object:
         status.environments,
         status.trains,
         status.route,
+        status.followed,
         status.back_merge,
         status.source,
         (ready.status, ready.reason, ready.message) if ready else None,

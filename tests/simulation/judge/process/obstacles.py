@@ -129,6 +129,7 @@ class Case:
         if self.environment not in PATH:
             return
         yield from self._queue()
+        yield from self._following()
         if self.promotion.is_rollback:
             yield from self._way_back()
         elif self.promotion.is_adoption:
@@ -218,7 +219,26 @@ class Case:
             elif self.is_strict and self._may_go_first(other):
                 yield Obstacle(17, "doubt", f"{other.name} may go first")
 
+    def _following(self) -> Iterator[Obstacle]:
+        """For a promotion that nobody has asked for, except by raising a change."""
+        promotion, there = self.promotion, self.target.runs
+        if "follows" not in promotion.spec or promotion.started:
+            return
+        if any(each.release is self.release for each in self.target.started):
+            yield Obstacle(17, "an automatic return", "its release has been there before")
+        if self.is_production or promotion.spec.get("confirmed"):
+            return
+        change = self.facts.changes.get(promotion.spec["follows"]["change"])
+        if why := self.reading.why_ended(change) if change else "it was deleted":
+            yield Obstacle(17, "an ended change", f"the change that it follows has ended: {why}")
+        if there is not None and there.order > self.release.order:
+            yield Obstacle(17, "an automatic displacement", f"nobody has asked it to displace {there.name}")
+        elif self.is_strict and there is not None and self.facts.changes_for(there):
+            yield Obstacle(17, "doubt", f"{there.name} may still need its test or soak")
+
     def _may_go_first(self, other: Promotion) -> bool:
+        if self.promotion.is_automatic and other.phase == "AwaitingVerification":
+            return True
         if other.started:
             # What waits for its test or sign-off keeps out only releases that are due later.
             has_route = self.routes.keys() & {"Hotfix", "Emergency"} and self.release is not other.release

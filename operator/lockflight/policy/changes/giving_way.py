@@ -1,0 +1,89 @@
+"""When an automatic promotion leaves a test environment to the release that is there. See ADR 0362 and ADR 0363."""
+
+from collections.abc import Iterator
+from datetime import datetime
+
+from lockflight.api import reasons
+from lockflight.api.common import Tier, parse_duration
+from lockflight.api.promotion import Action, Phase, Promotion, WaitingFor
+from lockflight.api.release import Release, ReleaseType
+from lockflight.policy.approvals.external import external_verifications, running_verifications
+from lockflight.policy.changes.route import route_of
+from lockflight.policy.changes.two_lines import displaced_release, is_on_its_way
+from lockflight.policy.environments.handovers import is_automatic
+from lockflight.policy.environments.soak_time import soak_ends_at
+from lockflight.policy.snapshot import Snapshot, TargetPromotions
+from lockflight.policy.terms.commands import promote_command
+from lockflight.policy.terms.verdicts import Verdict, format_utc, waiting
+
+_UNDER_TEST = (Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
+
+
+def gives_way(s: Snapshot, now: datetime) -> Verdict | None:
+    """Return a verdict while the promotion would cut short what others test, and no person has asked for it."""
+    spec, release = s.promotion.spec, s.release
+    if release is None or s.effective is None or s.effective.spec.tier is Tier.PRODUCTION:
+        return None
+    if not is_automatic(s) or spec.confirmed or spec.action is not Action.DEPLOY or s.promotion.status.execution:
+        return None
+    command = promote_command(s.stack, release.metadata.name, s.effective.name)
+    if spec.follows is not None and (higher := displaced_release(s)) is not None:
+        person = WaitingFor(who="delivery team", what=f"decide whether it displaces {higher.metadata.name}: {command}")
+        message = f"it would displace {higher.metadata.name}, which is a person's decision: run {command}"
+        return waiting(reasons.WOULD_DISPLACE, message, waiting_for=[person])
+    tests = _tests_for_changes(s, release, now) if spec.follows else _protected_verifications(s, release, now)
+    for other, until in tests:
+        end = f", at most until {format_utc(until)}" if until else ""
+        message = f"{other} is being tested here{end}: wait, or displace it with {command}"
+        return waiting(reasons.TEST_IN_PROGRESS, message, until)
+    return None
+
+
+def _tests(s: Snapshot) -> Iterator[Promotion]:
+    for peer in TargetPromotions.of(s.other_promotions).open:
+        if peer.status.phase in _UNDER_TEST and not peer.spec.abort:
+            yield peer
+
+
+def _protected_verifications(s: Snapshot, release: Release, now: datetime) -> Iterator[tuple[str, datetime | None]]:
+    """The releases whose results are awaited, each with the end of its protection. No fix waits for them."""
+    if s.effective is None:
+        return
+    for peer in _tests(s):
+        awaited, since = (
+            {each.name for each in running_verifications(peer.status.verification)},
+            peer.status.deployed_at,
+        )
+        checks = external_verifications(peer, s.effective)
+        periods = [
+            parse_duration(each.protected_for) for name, each in checks if each.protected_for and name in awaited
+        ]
+        if since is not None and periods and now < since + max(periods):
+            route = route_of(s, now)
+            if route.is_usual and route.request is None and release.spec.type is not ReleaseType.HOTFIX:
+                yield peer.spec.release_ref.name, since + max(periods)
+
+
+def _tests_for_changes(s: Snapshot, release: Release, now: datetime) -> Iterator[tuple[str, datetime | None]]:
+    """The releases with an open change that still need their verification, sign-off, or soak here."""
+    environment = s.promotion.spec.environment_ref.name
+    under_test = {each.spec.release_ref.name for each in _tests(s)}
+    running = (each.release for each in s.environment.targets_of(release.spec.application)) if s.environment else ()
+    replaced = {each.spec.replaces.release for each in s.route_changes if each.spec.replaces}
+    for name in sorted({*under_test, *running} - {release.metadata.name, *replaced}):
+        other = s.releases_by_name.get(name)
+        if other is None or not other.status.followed or not is_on_its_way(s, other):
+            continue
+        if name in under_test:
+            yield name, None
+        elif (end := _end_of_soak(s, other, environment)) is not None and now < end:
+            yield name, end
+
+
+def _end_of_soak(s: Snapshot, release: Release, environment: str) -> datetime | None:
+    soaks = [each.effective.spec.soak for each in s.destinations if environment in each.effective.promotes_from]
+    required = max(map(parse_duration, filter(None, soaks)), default=None)
+    passage = next((each for each in release.status.environments if each.name == environment and each.signed), None)
+    if not required or passage is None or passage.running_since is None:
+        return None
+    return soak_ends_at(passage, passage.running_since, required)

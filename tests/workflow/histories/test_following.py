@@ -1,0 +1,211 @@
+"""Once its change is raised, a release follows its route by itself, and people only decide."""
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from tests.workflow.company import Company, beginning, live
+
+NORMAL = "--assessment small --security-impact none"
+PATCH = {"values": {"app": {"greeting": "1.0.0", "image": "registry.example/app@sha256:" + "b" * 64}}}
+HOTFIX = {"type": "Hotfix", "basedOn": {"name": "payments-1.0.0"}}
+
+
+async def promotions(company: Company, release: str) -> dict[str, str]:
+    """The phases of its promotions to uat and production, by the rest of their names."""
+    names = (raw["metadata"]["name"] for raw in company.cluster.all_raw() if raw["kind"] == "Promotion")
+    own = (name for name in names if name.startswith((f"{release}-uat", f"{release}-production")))
+    return {name.removeprefix(f"{release}-"): await company.phase(name) for name in own}
+
+
+@beginning
+async def raised(company: Company) -> str:
+    """1.1.0 has passed system-test, and rita has raised its change."""
+    release = await company.build("payments", "1.1.0")
+    await company.sign_off(f"{release}-system-test", "quinn", "qa")
+    await company.run("rita", f"change new --release {release} --env production {NORMAL}")
+    return release
+
+
+@beginning
+async def in_uat(company: Company) -> str:
+    release = await raised(company)
+    await company.until("2027-02-16")
+    return release
+
+
+@pytest.mark.parametrize(
+    ("version", "spec", "change", "days", "steps"),
+    [
+        ("1.1.0", {}, NORMAL, ("2027-02-16", "2027-02-23"), 6),
+        ("1.0.1", HOTFIX, f"--hotfix PAY-7 {NORMAL}", ("2027-02-02", "2027-02-04"), 6),
+        ("1.0.1", PATCH, "--standard patch-upgrade", ("2027-02-02", "2027-02-04"), 3),
+    ],
+    ids=["normal", "hotfix", "standard"],
+)
+async def test_people_take_few_steps_from_a_build_to_a_closed_change(
+    tmp_path: Path, version: str, spec: dict[str, object], change: str, days: tuple[str, str], steps: int
+) -> None:
+    company, taken = await live(tmp_path), []
+
+    async def step(person: str, line: str) -> None:
+        taken.append(await company.run(person, line))
+
+    release = await company.build("payments", version, **spec)
+    name, needs_board = f"{release}-production", "--standard" not in change
+    await step("jo", f"change new --release {release} --env production {change}")
+    await step("quinn", f"sign-off {release}-system-test --role qa --yes")
+    for person in ("carl", "cora") if needs_board else ():
+        await step(person, f"approve {name} --role cab --yes")
+    await company.until(days[0])
+    await step("bea", f"sign-off {release}-uat --role business --yes")
+    assert await company.running("production") == {"app": "1.0.0"}
+    await company.until(days[1])
+    assert await company.running("production") == {"app": version}
+    if needs_board:
+        await step("cleo", f"change review {name} --role cab --outcome Successful --summary fine")
+    await company.advance(days=3)
+
+    assert (await company.status("ChangeRequest", name))["phase"] == "Closed"
+    assert len(taken) == steps
+    assert not [line for line in "".join(taken).splitlines() if " promote " in line]
+
+
+async def test_whoever_raised_the_change_does_not_sign_off(tmp_path: Path) -> None:
+    company = await live(tmp_path)
+    promotion = f"{await in_uat(company)}-uat"
+    assert "raised the change" in await company.run(
+        "rita", f"sign-off {promotion} --role business --yes", exit_code=None
+    )
+    await company.sign_off(promotion, "Rita")
+    await company.settle()
+    assert await company.phase(promotion) == "AwaitingSignOff"
+
+
+@pytest.mark.parametrize(
+    ("person", "line"),
+    [
+        ("rita", "change cancel payments-1.1.0-production --reason no"),
+        ("carl", "reject payments-1.1.0-production --role cab --comment no --yes"),
+        ("rita", "train drop payments-1.1.0 --reason no --yes"),
+    ],
+    ids=["canceled", "rejected", "dropped"],
+)
+async def test_a_release_goes_nowhere_once_its_change_has_ended(tmp_path: Path, person: str, line: str) -> None:
+    company = await live(tmp_path)
+    release = await raised(company)
+    await company.run(person, line)
+    ended = await promotions(company, release)
+    assert set(ended) == {"uat", "production"}
+    assert set(ended.values()) <= {"Rejected", "Aborted"}
+    for name in ended:
+        await company.delete("Promotion", f"{release}-{name}")
+    await company.until("2027-02-17")
+    assert await promotions(company, release) == {}
+
+
+async def test_an_abort_lasts_beyond_its_promotion_and_until_another_change(tmp_path: Path) -> None:
+    company = await live(tmp_path)
+    release = await raised(company)
+    await company.run("jo", f"abort {release}-production")
+    await company.delete("Promotion", f"{release}-production")
+    await company.restart()
+    await company.advance(hours=1)
+    assert await promotions(company, release) == {"uat": "Waiting"}
+
+    await company.run("rita", f"change cancel {release}-production --reason later")
+    await company.advance(hours=1)
+    await company.ask("chg-2", release, "HelmRollback")
+    assert await promotions(company, release) == {"uat": "Rejected", "uat-2": "Waiting", "production": "Waiting"}
+
+
+async def test_neither_release_of_a_rollback_is_promoted_by_a_new_change(tmp_path: Path) -> None:
+    company = await live(tmp_path)
+    release = await in_uat(company)
+    await company.accept(release, "business")
+    await company.approve(f"{release}-production", "carl")
+    await company.approve(f"{release}-production", "cora")
+    await company.until("2027-02-23")
+    await company.ask("back", "payments-1.0.0", "HelmRollback")
+    await company.run("jo", "change cancel back --reason unneeded")
+    await company.run("jo", "rollback payments --env production --reason broken")
+    await company.ask("again", release, "HelmRollback")
+    assert await company.running("production") == {"app": "1.0.0"}
+    assert await promotions(company, "payments-1.0.0") == dict.fromkeys(
+        ("uat", "production", "production-rollback"), "Succeeded"
+    )
+    assert set(await promotions(company, release)) == {"uat", "production"}
+
+
+async def test_a_fix_displaces_the_candidate_only_when_somebody_promotes_it(tmp_path: Path) -> None:
+    company = await live(tmp_path)
+    await in_uat(company)
+    fix = await company.build("payments", "1.0.1", **HOTFIX)
+    await company.run("jo", f"change new --release {fix} --env production --hotfix PAY-7 {NORMAL}")
+    await company.run("carl", f"approve {fix}-production --role cab --yes")
+    for environment in ("system-test", "uat"):
+        assert await company.running(environment) == {"app": "1.1.0"}
+        assert await company.gate(f"{fix}-{environment}", "Concurrency") == "WouldDisplace"
+        command = f"promote {fix} --env {environment}"
+        assert command in company.read("why", f"{fix}-{environment}").stdout
+        assert "confirmed" in await company.run("jo", command)
+        assert await company.running(environment) == {"app": "1.0.1"}
+        if environment == "system-test":
+            await company.run("quinn", f"sign-off {fix}-system-test --role qa --yes")
+
+
+async def test_a_candidate_lets_a_patch_finish_its_soak(tmp_path: Path) -> None:
+    company = await live(tmp_path)
+    patch = await company.build("payments", "1.0.1", **PATCH)
+    await company.sign_off(f"{patch}-system-test", "quinn", "qa")
+    release = await raised(company)
+    await company.until("2027-02-15", 12)
+    await company.run("jo", f"change new --release {patch} --env production --standard patch-upgrade")
+    await company.accept(patch, "business")
+    await company.until("2027-02-16")
+    assert await company.gate(f"{release}-uat", "Concurrency") == "TestInProgress"
+    await company.until("2027-02-16", 13)
+    assert (await company.running("uat"), await company.running("production")) == ({"app": "1.1.0"}, {"app": "1.0.1"})
+
+
+async def test_an_emergency_or_a_promotion_from_git_takes_the_place_of_the_automatic_one(tmp_path: Path) -> None:
+    company = await live(tmp_path)
+    release = await raised(company)
+    await company.promote(release, "uat", name=f"{release}-uat-from-git")
+    await company.run("jo", f"emergency deploy {release} --env production --incident INC-1 --name inc-1")
+    assert await company.phase(f"{release}-uat") == "Superseded"
+    assert await company.phase(f"{release}-production") == "Waiting"
+    await company.run("erin", "approve inc-1 --role ecab --yes")
+    assert await company.running("production") == {"app": "1.1.0"}
+    assert await company.phase(f"{release}-production") == "Superseded"
+
+
+async def test_nothing_follows_a_draft_or_enters_an_environment_with_named_promoters(tmp_path: Path) -> None:
+    company = await live(tmp_path)
+    namespaces = company.cluster.namespaces
+    namespaces["payments"] = replace(namespaces["payments"], restricted=frozenset({"production"}))
+    release = await company.build("payments", "1.1.0")
+    await company.run("system:serviceaccount:payments:ci", f"change new --release {release} --env production {NORMAL}")
+    assert await promotions(company, release) == {}
+    await company.run("rita", f"change submit {release}-production")
+    assert await promotions(company, release) == {"uat": "Waiting"}
+    assert "rita" in (await company.raw("Promotion", f"{release}-uat"))["spec"]["follows"]["raisedBy"]
+
+
+async def test_frequent_merges_let_a_build_finish_its_regression(tmp_path: Path) -> None:
+    company = await live(tmp_path)
+    company.unreported = {"regression"}
+    first, second, third = [await company.build("payments", f"1.{minor}.0") for minor in (1, 2, 3)]
+    phases = [await company.phase(f"{each}-integration") for each in (first, second, third)]
+    assert phases == ["AwaitingVerification", "Superseded", "Waiting"]
+    await company.run("ci", f"attest {first}-integration --step regression --role regression --result Passed")
+    assert await company.phase(f"{first}-integration") == "Succeeded"
+    assert await company.running("integration") == {"app": "1.3.0"}
+
+    await company.build("payments", "1.4.0")
+    assert await company.running("integration") == {"app": "1.3.0"}
+    await company.advance(hours=2)
+    assert await company.running("integration") == {"app": "1.4.0"}
+    await company.build("payments", "1.4.1", **HOTFIX)
+    assert await company.running("integration") == {"app": "1.4.1"}
