@@ -1,6 +1,9 @@
 """``attest``: adds evidence to a release, or reports the result of an external step or verification."""
 
 import re
+import shlex
+import shutil
+import subprocess
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
@@ -8,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import click
+from click.core import ParameterSource
 
 from lockflight.api.kinds import PROMOTION, RELEASE
 from lockflight.api.promotion import Phase, Promotion
@@ -182,6 +186,9 @@ def _resolved(app: App, name: str, timeout: timedelta) -> Release:
 
 
 _FILE = click.Path(dir_okay=False, path_type=Path)
+_STDERR = 2
+_TIMEOUT_OF_RUN = timedelta(hours=3)
+"""Longer than an earlier build's tests are protected in the generated rules."""
 _PATH = click.Path(path_type=Path)
 RESULTS = ("Passed", "Failed", "NotApplicable", "Withdrawn")
 
@@ -217,7 +224,14 @@ RESULTS = ("Passed", "Failed", "NotApplicable", "Withdrawn")
     help="SARIF: lowest level that counts as a failure.",
 )
 @click.option("--result", type=click.Choice(RESULTS), help="Result of the check or of the step.")
-@click.option("--role", type=RoleType(), help="Your role, for a step or a waiver.")
+@click.option(
+    "--run",
+    "test",
+    metavar="COMMAND",
+    help="Wait until --step is open, or the release runs in --env; then run this test, without a shell, and report it.",
+)
+@click.option("--env", "environment", metavar="ENVIRONMENT", help="With --run, for evidence: where the test runs.")
+@click.option("--role", type=RoleType(), help="Your role, for a waiver or a step. [default for a step: its role]")
 @click.option("--reason", metavar="TEXT", help="Reason; required for a waiver, and to replace your Failed.")
 @click.option("--url", metavar="URL", help="URL of the report.")
 @click.option("--reviewer", "reviewers", multiple=True, metavar="NAME", help="pull-request: a reviewer; repeat.")
@@ -227,7 +241,11 @@ RESULTS = ("Passed", "Failed", "NotApplicable", "Withdrawn")
     "--commits", metavar="COMMIT,...", help="With --since: only these commits and their pull requests, or none."
 )
 @click.option(
-    "--timeout", type=DURATION, default="1m", show_default=True, help="How long to wait for the release's charts."
+    "--timeout",
+    type=DURATION,
+    default="1m",
+    show_default=True,
+    help="How long to wait for the release's charts; with --run, for the deployment, by default 3h.",
 )
 @comment_option
 @command_options
@@ -258,6 +276,8 @@ def attest(
     since: str | None = None,
     commits: str | None = None,
     all_releases: bool = False,
+    test: str | None = None,
+    environment: str | None = None,
 ) -> None:
     """Attest evidence for a release or, with --step, report the result of an external step or verification.
 
@@ -266,12 +286,17 @@ def attest(
     Evidence is bound to the digest of the release. It counts if you have the verb attest on evidencetypes/TYPE. A
     waiver (NotApplicable) counts if you have the verb waive on approvalroles/ROLE. STEP is the name of a step or
     verification that runs outside Lockflight, in a pipeline for example. With Passed, the promotion continues; with
-    Failed, it ends. See also lockflight wait --step.
+    Failed, it ends.
+
+    With --run, one command waits, tests, and reports. The result is that of the report, or else of the exit code.
+    Nothing is reported if another release was deployed there meanwhile. The command fails if the test does.
 
     A scan is bound to the digest of its image, and has the type image-scan.
     """
     scope = since or commits
     other = step or kind or junit or sarif or attestation or reviewers or authors or comment or ignored_reports or scope
+    is_stated = bool(result or scans or allow_empty_scan or waived or until or all_releases or scope or attestation)
+    to_run = _test_to_run(test, step, environment, timeout, is_stated=is_stated)
     if scans or allow_empty_scan:
         if not scans or other or waived or until or all_releases or result or role or reason or fail_on != "error":
             msg = "--scan FILE only takes --url and --allow-empty-scan: entry.scan of an environment decides what fails"
@@ -288,10 +313,13 @@ def attest(
         attest_scans.send_waiver(app, _resolved(app, name, timeout), waiver)
         return
     if step is not None:
-        if result not in ("Passed", "Failed") or role is None or kind or junit or sarif or attestation or scope:
-            msg = "--step needs --role, and --result Passed or Failed"
+        if (result not in ("Passed", "Failed") and test is None) or kind or junit or sarif or attestation or scope:
+            msg = "--step needs --result Passed or Failed, or --run COMMAND, and takes no report"
             raise click.UsageError(msg)
-        _step(app, name, step, role, result, comment)
+        if to_run is None:
+            _step(app, get(app, Promotion, name), step, role, str(result), comment)
+        else:
+            _test_step(app, name, step, to_run, role, comment)
         return
     if comment:
         msg = "--comment is only for --step: for evidence, use --reason"
@@ -299,17 +327,110 @@ def attest(
     options = EvidenceOptions(
         kind, junit, sarif, fail_on, result, role, reason, url, tuple(reviewers), tuple(authors), attestation
     )
-    on_release(app, name, replace(options, ignored_reports=ignored_reports, since=since, commits=commits), timeout)
+    options = replace(options, ignored_reports=ignored_reports, since=since, commits=commits)
+    if to_run is not None and environment is not None:
+        _test_release(app, name, environment, to_run, options)
+    else:
+        on_release(app, name, options, timeout)
 
 
-def _step(app: App, promotion: str, step: str, role: str, result: str, comment: str | None) -> None:
-    current = get(app, Promotion, promotion)
+class _Test:
+    """A test that ``attest`` runs, and how long it may wait for its deployment. Raises click.UsageError."""
+
+    def __init__(self, command: str, timeout: timedelta) -> None:
+        try:
+            self.arguments, self.timeout = shlex.split(command), timeout
+        except ValueError as error:
+            msg = f"--run is no command: {error}"
+            raise click.UsageError(msg) from error
+        if not self.arguments or shutil.which(self.arguments[0]) is None:
+            msg = f"--run {command!r} does not start with a program; for a shell's syntax, use --run \"sh -c '…'\""
+            raise click.UsageError(msg)
+
+    def run(self, app: App) -> str:
+        """Passed or Failed. Raises CliError if it did not end by itself, which says nothing about the release."""
+        try:
+            code = subprocess.run(self.arguments, stdout=_STDERR if app.as_data else None, check=False).returncode
+        except OSError as error:
+            msg = f"{self.arguments[0]} cannot be started, so nothing was reported: {error}"
+            raise CliError(msg) from error
+        if code < 0:
+            msg = f"{self.arguments[0]} was ended by signal {-code}, so nothing was reported: run the command again"
+            raise CliError(msg)
+        return "Failed" if code else "Passed"
+
+    def check(self, result: str) -> None:
+        """Raise CliError if it has failed, so that the pipeline stops."""
+        if result != "Passed":
+            msg = f"{self.arguments[0]} has failed, and that is reported"
+            raise CliError(msg)
+
+
+def _test_to_run(
+    command: str | None, step: str | None, environment: str | None, timeout: timedelta, *, is_stated: bool
+) -> _Test | None:
+    """Raises click.UsageError if the options do not fit. ``is_stated``: whether they give a result themselves."""
+    if command is None and environment is None:
+        return None
+    if command is None or (step is None) == (environment is None):
+        msg = "--run COMMAND needs either --step STEP of a promotion, or --env ENVIRONMENT for a release's evidence"
+        raise click.UsageError(msg)
+    if is_stated:
+        msg = "with --run, the test decides: omit --result, --attestation, and the options of scans and waivers"
+        raise click.UsageError(msg)
+    is_default = click.get_current_context().get_parameter_source("timeout") is ParameterSource.DEFAULT
+    return _Test(command, _TIMEOUT_OF_RUN if is_default else timeout)
+
+
+def _test_step(app: App, name: str, step: str, test: _Test, role: str | None, comment: str | None) -> None:
+    from lockflight.cli.waits import is_step_open, wait_for_step
+
+    before = wait_for_step(app, name, step, test.timeout)
+    result, after = test.run(app), get(app, Promotion, name)
+    try:
+        is_same = is_step_open(after, step) and after.metadata.uid == before.metadata.uid
+    except CliError as error:
+        msg = f"nothing was reported, because {error.message}; see {app.command(f'why {name}')}"
+        raise CliError(msg) from error
+    if not is_same or after.status.plan != before.status.plan:
+        msg = f"nothing was reported, because {name} was deployed anew during the test: run the command again"
+        raise CliError(msg)
+    _step(app, after, step, role, result, comment)
+    test.check(result)
+
+
+def _test_release(app: App, name: str, environment: str, test: _Test, options: EvidenceOptions) -> None:
+    from lockflight.cli.waits import deployments_so_far, wait_until_running
+
+    has_report = bool(options.junit or options.sarif)
+    if not has_report:
+        entry(replace(options, result="Failed"))  # Wrong options should not cost a test run.
+    before = wait_until_running(app, name, environment, test.timeout)
+    result = test.run(app)
+    after = deployments_so_far(app, get(app, Release, name), environment)
+    if after is None or not after <= before:
+        again = app.command(f"promote {name} --env {environment}")
+        msg = f"nothing was reported, because {environment} has changed during the test: to test {name}, run {again}"
+        raise CliError(msg)
+    options = options if has_report else replace(options, result=result)
+    results = {fields["result"] for fields, _ in _entries(options)}
+    if result == "Failed" and "Failed" not in results:
+        msg = f"nothing was reported, because {test.arguments[0]} has failed, but its report shows no failure"
+        raise CliError(msg)
+    on_release(app, name, options, test.timeout)
+    test.check("Failed" if "Failed" in results else "Passed")
+
+
+def _step(app: App, current: Promotion, step: str, role: str | None, result: str, comment: str | None) -> None:
+    promotion = current.metadata.name
     plan, subject = current.status.plan, _about(current, step)
     if subject is None or plan is None:
         names = ", ".join(s.name for s in current.status.steps) or "none"
         external = ", ".join(v.name for v in current.status.verification if v.role) or "none"
         msg = f"promotion {promotion} has no step {step}; its steps are: {names}; external verifications: {external}"
         raise CliError(msg)
+    rows = current.status.verification if subject == "verification" else current.status.steps
+    role = role or next(row.role for row in rows if row.name == step)
     attestation = {subject: step, "role": role, "result": result, "comment": comment, "planDigest": plan.digest}
     signed = signed_entry(app, current.metadata.generation, **attestation)
     written = app.api.append(PROMOTION, app.namespace, promotion, "attestations", signed)

@@ -3,8 +3,6 @@
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import timedelta
-from functools import cache
-from itertools import product
 from typing import Any
 from zoneinfo import ZoneInfo
 
@@ -14,15 +12,13 @@ from lockflight.api import reasons
 from lockflight.api.change_records import Bypass, Incident, IncidentSeverity, ReviewOutcome
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import Condition, find
-from lockflight.api.environment import Environment
 from lockflight.api.kinds import CHANGE_REQUEST
-from lockflight.api.promotion import Promotion
-from lockflight.api.release import Release
+from lockflight.api.promotion import Phase
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
-from lockflight.cli.commands import CliError, Command, NotFoundError
+from lockflight.cli.commands import CliError, Command
 from lockflight.cli.decide import own_role_option
-from lockflight.cli.objects import edit, first_problem, get, list_all, wait_for
+from lockflight.cli.objects import edit, first_problem, get, wait_for
 from lockflight.cli.options import (
     RoleType,
     change_argument,
@@ -36,8 +32,7 @@ from lockflight.insight.views.drift import drift_lines
 from lockflight.operations import changes
 from lockflight.operations.decisions import Assessment, Decider, change_of
 from lockflight.operations.matters import REVIEW, review_warning
-from lockflight.operations.reading import releases_behind, zone_of_stack
-from lockflight.policy.changes.automatic import promotion_name
+from lockflight.operations.reading import zone_of_stack
 from lockflight.policy.changes.emergency import SETTLED_BY_REVIEW, acceptance
 from lockflight.policy.changes.story import story_of
 from lockflight.policy.terms.debts import debt_title, open_debts
@@ -268,6 +263,7 @@ def regularize(app: App, *, change: str, incident: str, severity: str, opened_at
     _edited(app, change, {"incident": fields}, f"regularized with {incident}")
 
 
+_SIGN_OFF = "SignOff"
 _FINAL_PHASES = (ChangePhase.REJECTED, ChangePhase.EXPIRED, ChangePhase.CANCELED, ChangePhase.CLOSED)
 
 
@@ -277,10 +273,11 @@ _FINAL_PHASES = (ChangePhase.REJECTED, ChangePhase.EXPIRED, ChangePhase.CANCELED
 @click.option(
     "--for",
     "condition_type",
-    type=click.Choice([reasons.AUTHORIZED, reasons.APPROVED]),
+    type=click.Choice([reasons.AUTHORIZED, reasons.APPROVED, _SIGN_OFF]),
     default=reasons.AUTHORIZED,
     show_default=True,
-    help="Approved: has all approvals. Authorized: may also be carried out right now.",
+    help="Approved: has all approvals. Authorized: may also be carried out right now. SignOff: the promotion can be "
+    "signed off.",
 )
 @timeout_option
 @command_options
@@ -289,10 +286,17 @@ def wait(app: App, *, change: str, step: str | None, condition_type: str, timeou
     """Wait until a change may be carried out. Meant for pipelines.
 
     Use it in a pipeline before a deployment with Argo CD, for example. With --step, waits until a promotion
-    exists and has reached an external step or verification. Report its result with lockflight attest.
+    exists and has reached an external step or verification. Report its result with lockflight attest. With
+    --for SignOff, waits until a promotion is deployed and verified.
 
-    Fails as soon as the change can no longer get there.
+    Fails as soon as the change or the release can no longer get there.
     """
+    if condition_type == _SIGN_OFF:
+        if step is not None:
+            msg = "--step and --for SignOff wait for different things: give one of them"
+            raise click.UsageError(msg)
+        _for_sign_off(app, change, timeout)
+        return
     if step is not None:
         _for_step(app, change, step, timeout)
         return
@@ -325,44 +329,22 @@ def wait(app: App, *, change: str, step: str | None, condition_type: str, timeou
         output.line(f"change {change} is {condition_type}: {last_condition[0].message if last_condition[0] else ''}", 0)
 
 
+def _for_sign_off(app: App, promotion: str, timeout: timedelta) -> None:
+    from lockflight.cli.waits import wait_for_sign_off
+
+    current = wait_for_sign_off(app, promotion, timeout)
+    if app.as_data:
+        output.show_data(app, current.dump())
+    elif current.status.phase is Phase.SUCCEEDED:
+        output.line(f"promotion {promotion} has succeeded, so it needs no further sign-off", 0)
+    else:
+        output.line(f"promotion {promotion} can be signed off: {current.status.waits_for or ''}", 0)
+
+
 def _for_step(app: App, promotion: str, step: str, timeout: timedelta) -> None:
-    last_message: list[str] = ["it has not been evaluated yet"]
+    from lockflight.cli.waits import wait_for_step
 
-    @cache
-    def automatic() -> tuple[str, str] | None:
-        """A pipeline can be faster than the automatic promotion, but should not wait for a typo."""
-        pairs = product(releases_behind(app, promotion), list_all(app, Environment, app.namespace))
-        names = ((release.metadata.name, to.metadata.name) for release, to in pairs)
-        return next((each for each in names if promotion_name(*each) == promotion), None)
-
-    def look() -> Promotion | None:
-        try:
-            current = get(app, Promotion, promotion)
-        except NotFoundError:
-            if (expected := automatic()) is None:
-                raise
-            release, environment = expected
-            if (refusal := get(app, Release, release).status.refusal_by(environment)) is not None:
-                msg = f"promotion {promotion} is not created, because {environment} rejects it: {refusal.message}"
-                raise CliError(msg) from None
-            last_message[0] = f"the promotion does not exist yet: see {app.command('board')}"
-            return None
-        row = next((row for row in current.status.steps if row.name == step), None)
-        external = next((row for row in current.status.verification if row.name == step and row.role), None)
-        if (row is not None and row.state == "Authorized") or (external is not None and external.state == "Running"):
-            return current
-        if external is not None and external.state != "Pending":
-            msg = f"promotion {promotion} is {current.status.phase}: verification {step} is {external.state}"
-            raise CliError(msg)
-        has_ended = current.status.phase is not None and current.status.phase.final
-        if has_ended or (row is not None and row.state in ("Done", "Failed")):
-            state = f"step {step} is {row.state}" if row is not None else f"it has no step {step}"
-            msg = f"promotion {promotion} is {current.status.phase}: {state}"
-            raise CliError(msg)
-        last_message[0] = current.status.waits_for or last_message[0]
-        return None
-
-    current = wait_for(app, timeout, look, lambda: f"step {step} of {promotion} is not open: {last_message[0]}")
+    current = wait_for_step(app, promotion, step, timeout)
     if app.as_data:
         output.show_data(app, current.dump())
     else:

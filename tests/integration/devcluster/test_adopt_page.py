@@ -82,9 +82,15 @@ def take_a_train_and_roll_back(company: Adopter) -> None:
     adopted, helm_releases = company.run(running), company.run(listing)
     company.run(f"""
         keep={company.publish(company.folder / "chart", "1.4.0")} build 1.4.0 {values}
-        report payments-1.4.0
+        as jo attest payments-1.4.0-integration --step regression --run true
+        as jo attest payments-1.4.0-system-test --step regression --run true
+        as jo attest payments-1.4.0-system-test --step security --run true
+        as jo attest payments-1.4.0 --type performance --env system-test --run true
         {REHEARSE}
-        to_uat payments-1.4.0
+        as jo wait payments-1.4.0-system-test --for SignOff
+        as quinn sign-off payments-1.4.0-system-test --role qa --yes
+        as jo promote payments-1.4.0 --env uat
+        as jo wait payments-1.4.0-uat --for SignOff
         as carol sign-off payments-1.4.0-uat --role business --yes
         as jo change new --release payments-1.4.0 --env production --assessment Small --security-impact none
         for person in alice bob; do as $person approve payments-1.4.0-production --role cab --yes; done

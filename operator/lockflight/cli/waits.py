@@ -1,0 +1,166 @@
+"""What pipelines wait for: a step of a promotion, its sign-off, or a release that runs in an environment."""
+
+from collections.abc import Callable
+from datetime import timedelta
+from functools import cache
+from itertools import product
+
+from lockflight.api import reasons
+from lockflight.api.common import Tier, find
+from lockflight.api.environment import Environment
+from lockflight.api.promotion import Phase, Promotion
+from lockflight.api.release import Release
+from lockflight.cli.app import App
+from lockflight.cli.commands import CliError, NotFoundError
+from lockflight.cli.objects import get, list_all, wait_for
+from lockflight.operations.builds import list_for_application
+from lockflight.operations.dead_ends import DeadEnds
+from lockflight.operations.promotions import has_ended
+from lockflight.operations.reading import releases_behind
+from lockflight.policy.changes.expected_route import is_built_for_a_route
+from lockflight.policy.promotion.dead_ends import DeadEnd, recorded_dead_ends
+from lockflight.policy.terms.names import promotion_name
+
+_LEFT_TO_PEOPLE = (reasons.NOT_AUTOMATIC, reasons.HELD)
+
+
+def wait_for_step(app: App, name: str, step: str, timeout: timedelta) -> Promotion:
+    """The promotion, once the result of that step or verification can be reported. Raises CliError."""
+    return _wait_until(app, name, timeout, lambda each: is_step_open(each, step), f"step {step} of {name} is not open")
+
+
+def is_step_open(promotion: Promotion, step: str) -> bool:
+    """Raises CliError if it has been, or never will be."""
+    name, status = promotion.metadata.name, promotion.status
+    row = next((row for row in status.steps if row.name == step), None)
+    external = next((row for row in status.verification if row.name == step and row.role), None)
+    if (row is not None and row.state == "Authorized") or (external is not None and external.state == "Running"):
+        return True
+    if external is not None and external.state != "Pending":
+        state = f"verification {step} is {external.state}"
+    elif row is not None and (has_ended(promotion) or row.state in ("Done", "Failed")):
+        state = f"step {step} is {row.state}"
+    elif has_ended(promotion) or (row is None and status.phase is Phase.AWAITING_SIGN_OFF):
+        state = _result(promotion) if status.execution is None and _result(promotion) else f"it has no step {step}"
+    else:
+        return False
+    msg = f"promotion {name} is {status.phase}: {state}"
+    raise CliError(msg)
+
+
+def wait_for_sign_off(app: App, name: str, timeout: timedelta) -> Promotion:
+    """The promotion, once it can be signed off or has succeeded. Raises CliError."""
+
+    def is_reached(promotion: Promotion) -> bool:
+        if has_ended(promotion) and promotion.status.phase is not Phase.SUCCEEDED:
+            msg = f"promotion {name} is {promotion.status.phase}: {_result(promotion)}"
+            raise CliError(msg)
+        return promotion.status.phase in (Phase.AWAITING_SIGN_OFF, Phase.SUCCEEDED)
+
+    return _wait_until(app, name, timeout, is_reached, f"{name} cannot be signed off yet")
+
+
+def wait_until_running(app: App, name: str, environment: str, timeout: timedelta) -> frozenset[str]:
+    """The result of ``deployments_so_far``, once the release runs there. Raises CliError."""
+    get(app, Environment, environment)
+    dead_ends = DeadEnds(app, app.root)
+
+    def look() -> frozenset[str] | None:
+        release = get(app, Release, name)
+        if any(each.name == environment and not each.running_since for each in release.status.environments):
+            again = app.command(f"promote {name} --env {environment}")
+            is_coming_back = any(
+                each.spec.release_ref.name == name and not has_ended(each) for each in _into(app, release, environment)
+            )
+            if not is_coming_back:
+                msg = f"{name} no longer runs in {environment}: to test it there, run {again}"
+                raise CliError(msg)
+        _check_way(app, dead_ends, release, environment, has_promotion=False)
+        return deployments_so_far(app, release, environment)
+
+    return wait_for(
+        app, timeout, look, lambda: f"{name} is not verified in {environment} yet; see {app.command(f'why {name}')}"
+    )
+
+
+def deployments_so_far(app: App, release: Release, environment: str) -> frozenset[str] | None:
+    """The UIDs of its application's promotions that have begun there; None unless the release runs there, verified."""
+    begun = [each for each in _into(app, release, environment) if each.status.execution is not None]
+    is_changing = any(each.status.phase is not None and each.status.phase.executing for each in begun)
+    passages = (each for each in release.status.environments if each.digest == release.status.digest)
+    runs = any(each.name == environment and each.running_since and each.verified_at for each in passages)
+    return frozenset(each.metadata.uid for each in begun) if runs and not is_changing else None
+
+
+def _into(app: App, release: Release, environment: str) -> list[Promotion]:
+    promotions = list_for_application(app, Promotion, release.spec.application)
+    return [each for each in promotions if each.spec.environment_ref.name == environment]
+
+
+def _result(promotion: Promotion) -> str:
+    result = find(promotion.status.conditions, reasons.SUCCEEDED)
+    return result.message if result else ""
+
+
+def _wait_until(
+    app: App, name: str, timeout: timedelta, is_reached: Callable[[Promotion], bool], not_yet: str
+) -> Promotion:
+    last_message, dead_ends = ["it has not been evaluated yet"], DeadEnds(app, app.root)
+
+    @cache
+    def automatic() -> tuple[str, str] | None:
+        """A pipeline can be faster than the automatic promotion, but should not wait for a typo."""
+        pairs = product(releases_behind(app, name), list_all(app, Environment, app.namespace))
+        names = ((release.metadata.name, to.metadata.name) for release, to in pairs)
+        return next((each for each in names if promotion_name(*each) == name), None)
+
+    def look() -> Promotion | None:
+        try:
+            current = get(app, Promotion, name)
+        except NotFoundError:
+            if (expected := automatic()) is None:
+                raise
+            release, environment = get(app, Release, expected[0]), expected[1]
+            if (refusal := release.status.refusal_by(environment)) is not None:
+                msg = f"promotion {name} is not created, because {environment} rejects it: {refusal.message}"
+                raise CliError(msg) from None
+            _check_way(app, dead_ends, release, environment, has_promotion=False)
+            last_message[0] = f"the promotion does not exist yet: see {app.command(f'why {expected[0]}')}"
+            return None
+        if is_reached(current):
+            return current
+        if any(each.reason == reasons.UPSTREAM_NOT_PASSED for each in current.status.gates):
+            release = get(app, Release, current.spec.release_ref.name)
+            _check_way(app, dead_ends, release, current.spec.environment_ref.name, has_promotion=True)
+        last_message[0] = current.status.waits_for or last_message[0]
+        return None
+
+    return wait_for(app, timeout, look, lambda: f"{not_yet}: {last_message[0]}")
+
+
+def _check_way(app: App, dead_ends: DeadEnds, release: Release, environment: str, *, has_promotion: bool) -> None:
+    """Raise CliError if the release was refused, or has failed, on its way. What people have yet to do is no end."""
+    status = release.status
+    end = dead_ends.find(release.metadata.name, environment, (status.digest, status.passed, status.refusals))
+    if not dead_ends.is_known:
+        end = _refusal_before(app, release, environment)
+    if end is None or not end.final or end.reason in _LEFT_TO_PEOPLE:
+        return
+    is_here = end.environment == environment
+    # A fix may still skip that environment, or displace a higher version.
+    may_get_past = (is_built_for_a_route(release) or status.route is not None) and (
+        not is_here or end.reason == reasons.LOWER_VERSION
+    )
+    if not may_get_past and not (is_here and has_promotion):
+        msg = f"{release.metadata.name} does not get to {environment}: {end.message}"
+        raise CliError(msg)
+
+
+def _refusal_before(app: App, release: Release, environment: str) -> DeadEnd | None:
+    """For those who may not read the rules."""
+    if not (ends := recorded_dead_ends(release)):
+        return None
+    tiers = {each.metadata.name: each.spec.tier for each in list_all(app, Environment, app.namespace)}
+    rank = tiers.get(environment, Tier.LOCAL).rank
+    before = {name for name, tier in tiers.items() if tier is not Tier.LOCAL and tier.rank < rank}
+    return next((each for each in ends if each.environment in (environment, *before)), None)
