@@ -21,6 +21,7 @@ from bench.audit import AuditLog
 from bench.processes import cpu_of, peak_memory_of
 from bench.table import Row
 from bench.world import until
+from lockflight.devcluster import Cluster
 from lockflight.devcluster.operator import NAMESPACE
 
 RESTART = "restart until a deployment"
@@ -94,7 +95,9 @@ def measure(hub: Hub, *, pods: bool) -> Day:
             if pods:
                 _check_pods(hub, {OPERATOR: operator, WEB: web})
         _emergency(hub, day, operator, kills=pods)
-    (server,) = (each.pid for each in hub.cluster.status() if each.name == "kube-apiserver" and each.pid)
+    # The API server has been started anew since the hub read its state.
+    programs = Cluster.attach(hub.cluster.state).status()
+    (server,) = (each.pid for each in programs if each.name == "kube-apiserver" and each.pid)
     day.peaks["kube-apiserver"] = peak_memory_of(server)
     return day
 
