@@ -124,12 +124,13 @@ def test_a_release_manager_takes_every_step_and_the_audit_lists_only_the_rollbac
     assert "1 done, 2 done before" in company.run("rita", f"{RAISE} -A")
     assert "so this is only for cards, shop" in company.run("quinn", "train sign-off -A --role qa --yes")
     assert "Stacks cards, shop" in company.run("jo", "cab agenda -A --format md")
-    company.run("rita", "train promote -A --env uat --yes")
     clock.move_to(datetime.fromisoformat(train["candidate"]) + timedelta(minutes=1))
     company.wait_for("uat", "AwaitingSignOff")
     assert "3 refused" in company.run("rita", "train sign-off -A --yes", 1)
     company.run("carol", "train sign-off -A --role business --yes")
-    company.run("rita", "train promote -A --env production --yes")
+    company.run("rita", "-n shop abort web-1.0.0-production")
+    company.wait_for("production", "Aborted", ["web"])
+    assert "1 done" in company.run("rita", "train promote -A web --env production --yes")
 
     move = f"train move -A --to {production:%Y-%m-%dT%H:%M} --reason Later --yes"
     assert f"you may not patch releasecalendars in {ROOT}: ask a release manager" in company.run("jo", move, 1)
