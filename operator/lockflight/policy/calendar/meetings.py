@@ -13,6 +13,8 @@ from lockflight.policy.calendar.trains import Trains, trains
 
 MEETING_LENGTH: Final = timedelta(hours=1)
 """How long a meeting is shown to last."""
+_NEAR: Final = timedelta(days=21)
+"""Most boards meet within this time, so it is searched first."""
 _FAR: Final = timedelta(days=1500)
 """A meeting further away is none: four years reach a 29 February from anywhere but around 1900 and 2100."""
 
@@ -54,7 +56,8 @@ def next_meeting(calendar: ReleaseCalendar, now: datetime) -> Meeting | None:
 
 def meeting_for(calendar: ReleaseCalendar, raised: datetime) -> Meeting | None:
     """The first meeting that has a change on its agenda if that was created at ``raised``. Raises InvalidTime."""
-    return next((m for m in meetings(calendar, raised, raised + _FAR) if raised < m.submit_by), None)
+    coming = (m for period in (_NEAR, _FAR) for m in meetings(calendar, raised, raised + period))
+    return next((m for m in coming if raised < m.submit_by), None)
 
 
 def end_of_lead_time(calendar: ReleaseCalendar, change: ChangeRequest) -> datetime | None:

@@ -64,9 +64,12 @@ class Outlook:
     not_checked: Mapping[str, str] = field(default_factory=dict)
     """What was assumed to be fine, by gate. The verdicts of an open promotion take precedence."""
 
-    def verdicts(self, at: datetime) -> tuple[NamedVerdict, ...]:
-        """Return every gate's verdict at ``at``; its message says what was not checked."""
-        return tuple(self._verdict(row) for row in evaluate_all(self.snapshot, at))
+    def verdicts(self, at: datetime, evaluated: Sequence[NamedVerdict] = ()) -> tuple[NamedVerdict, ...]:
+        """Return every gate's verdict at ``at``; its message says what was not checked.
+
+        ``evaluated`` is the result of ``evaluate_all``, if that is known already.
+        """
+        return tuple(self._verdict(row) for row in evaluated or evaluate_all(self.snapshot, at))
 
     @property
     def not_evaluated(self) -> frozenset[str]:

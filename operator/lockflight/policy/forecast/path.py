@@ -182,8 +182,24 @@ class ReleasePath:
         return next((stage for stage in self.stages if stage.passed is None), None)
 
 
+class _CachingStack:
+    """Builds each outlook once. A path asks for most of them three times."""
+
+    def __init__(self, objects: Stack) -> None:
+        self.effective_environments, self.open_promotion = objects.effective_environments, objects.open_promotion
+        self._objects, self._outlooks = objects, dict[str, tuple[Release, Promotion | None, Outlook]]()
+
+    def outlook(self, release: Release, environment: str, promotion: Promotion | None = None) -> Outlook:
+        known = self._outlooks.get(environment)
+        if known is None or known[0] is not release or known[1] is not promotion:
+            known = release, promotion, self._objects.outlook(release, environment, promotion)
+            self._outlooks[environment] = known
+        return known[2]
+
+
 def forecast_path(objects: Stack, release: Release, target: str, now: datetime) -> ReleasePath:
     """Forecast the path of ``release`` to ``target``, which has to exist."""
+    objects = _CachingStack(objects)
     release_so_far, stages = release, dict[str, PathStage]()
     for name in _order(objects, release, target, now):
         stage, release_so_far = _stage(objects, release_so_far, name, stages, now)
@@ -283,8 +299,9 @@ def _coming_stage(
     name, effective, takes = s.promotion.spec.environment_ref.name, s.effective, expected_duration(s)
     if s.environment is None or effective is None:
         return PathStage(name, ""), release
-    tier, gates = effective.spec.tier.value, outlook.verdicts(reached)
-    forecast = forecast_start(s, reached, given_at=now, resolved_gates=outlook.not_evaluated)
+    evaluated = evaluate_all(s, reached)
+    tier, gates = effective.spec.tier.value, outlook.verdicts(reached, evaluated)
+    forecast = forecast_start(s, reached, given_at=now, resolved_gates=outlook.not_evaluated, verdicts=evaluated)
     uncertain = _closed_for_own_reasons([each for each in gates if each.gate in outlook.not_evaluated], forecast)
     denied = next((v for v in uncertain if v.verdict.outcome is Outcome.DENIED), None)
     is_promoted = open_ is not None or _is_automatic(GateInput(s, release, s.environment, effective), now)
