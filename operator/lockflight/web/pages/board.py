@@ -1,8 +1,8 @@
 """The board: what runs where, what waits for what, and what waits for the person who asks."""
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from aiohttp import web
@@ -16,6 +16,7 @@ from lockflight.web.visit import Visit
 
 _MOST_ROWS: Final = 250
 """Number of applications that are shown without a filter. Applications that need an action are always shown."""
+_MOST_COLUMNS: Final = 7
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +42,8 @@ class Section:
     name: str
     environments: tuple[Environment, ...]
     rows: Sequence[Row]
+    gaps: tuple[int, ...] = ()
+    """The number of empty columns before each environment, and after the last, which align the tiers of all stacks."""
 
 
 async def show(visit: Visit) -> web.Response:
@@ -86,7 +89,27 @@ def _sections(
     if not words and not only_open:
         by_stack |= {name: [] for name, pipeline in pipelines.items() if not pipeline.stack.applications}
     sections = [Section(name, pipelines[name].stack.environments, own) for name, own in by_stack.items()]
-    return sections, len(rows) - len(shown_rows)
+    return _aligned(sections), len(rows) - len(shown_rows)
+
+
+def _aligned(sections: Sequence[Section]) -> list[Section]:
+    """Each tier gets as many columns as any stack needs for it. A stack with very many keeps its own columns."""
+    ranks = {each.name: [environment.spec.tier.rank for environment in each.environments] for each in sections}
+    columns = Counter[int]()
+    for own in sorted(ranks.values(), key=len):
+        if (wider := columns | Counter(own)).total() <= _MOST_COLUMNS:
+            columns = wider
+
+    def gaps(own: Sequence[int]) -> tuple[int, ...]:
+        if Counter(own) - columns or list(own) != sorted(own):
+            return (0,) * (len(own) + 1)
+        free, found = sorted(columns.elements()), []
+        for rank in own:
+            found.append(free.index(rank))
+            del free[: found[-1] + 1]
+        return *found, len(free)
+
+    return [replace(each, gaps=gaps(ranks[each.name])) for each in sections]
 
 
 def _rows(pipeline: Pipeline, words: Sequence[str]) -> Iterator[Row]:
