@@ -35,6 +35,7 @@ SLOW = (
     "tests/unit/web/test_downloads.py",
     "tests/workflow/histories/test_pruned_reports.py",
     "tests/unit/web/test_forms.py",
+    "tests/unit/web/test_go_no_go.py",
     "tests/unit/web/test_old_builds.py",
     "tests/workflow/test_past_builds.py",
     "tests/unit/web/test_pipelines_in_browser.py",

@@ -26,6 +26,8 @@ from lockflight.cli.train_steps import DayArgument, TrainGroup, stack_names
 from lockflight.insight.trains import train_views
 from lockflight.insight.views import calendar as month_view
 from lockflight.insight.views.train import TrainView
+from lockflight.insight.views.train_dates import Event
+from lockflight.insight.views.train_meeting import Meeting, meeting_on
 from lockflight.insight.views.train_rows import APPLICATION_HEADERS, OTHER_HEADERS, application_lines, other_rows
 from lockflight.operations.builds import train_scope
 from lockflight.operations.stacks import read_fates
@@ -206,15 +208,33 @@ def train(app: App, day: str | None, *, all_namespaces: bool, root: str) -> None
         _show_train(view, {stack.stack: RoleHolders(replace(app, chosen_namespace=stack.stack)) for stack in stacks})
 
 
+def _show_meeting(meeting: Meeting) -> None:
+    view = meeting.view
+    output.heading(meeting.verdict.text)
+    for point in meeting.points:
+        names = ", ".join(dict.fromkeys(each.passenger.application for each in point.rows))
+        more = f", and {len(point.held_up)} more through a group" if point.held_up else ""
+        by = f", by {output.at(point.by, view.zone)}" if point.by else ""
+        who = f" ({point.who}{by})" if point.who else ""
+        output.line(f"{'next: ' if point is meeting.next_point else ''}{point.text}{who}: {names}{more}", 2)
+    for stack, group in sorted({(each.stack, each.progress.group) for each in view.passengers if each.progress.group}):
+        output.line(f"group in {stack}: {', '.join(group)}", 2)
+    click.echo()
+
+
 def _show_train(view: TrainView, holders: dict[str, RoleHolders]) -> None:
     train, zone = view.train, view.zone
     opens, until = output.at(train.production, zone), output.at(train.production_until, zone)
     output.heading(f"Train {train.name}: production from {opens} until {until}")
     output.line(f"cut-off {output.at(train.cut_off, zone)}, to UAT {output.at(train.candidate, zone)}", 2)
+    if of_board := [each for each in view.milestones if each.event in (Event.CHANGES_DUE, Event.MEETING)]:
+        dates = ", ".join(f"{each.event[0].lower()}{each.event[1:]} {output.at(each.at, zone)}" for each in of_board)
+        output.line(dates, 2)
     for warning in view.warnings:
         output.line(f"! {warning}", 2)
     click.echo()
     if view.passengers:
+        _show_meeting(meeting_on(view))
         rows = application_lines(view, zone, lambda stack, row: holders[stack].holders(row))
         output.show_table(output.table(APPLICATION_HEADERS, rows))
     else:

@@ -13,6 +13,7 @@ import click
 from lockflight.api.common import Reason
 from lockflight.api.delegation import Delegation, DelegationSpec
 from lockflight.api.environment import Environment
+from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.in_force import as_written
 from lockflight.api.kinds import (
     BY_NAME,
@@ -24,12 +25,13 @@ from lockflight.api.kinds import (
 )
 from lockflight.api.kinds import Rule as Rule
 from lockflight.api.promotion import Phase, Promotion
+from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.client import Manifest
 from lockflight.cli.commands import CliError, Command, ForbiddenError, Group, NotFoundError
 from lockflight.cli.diff import read_change_diff, show_change_diff
-from lockflight.cli.objects import create, edit, first_problem, get, parse
+from lockflight.cli.objects import create, edit, first_problem, get, list_all, parse
 from lockflight.cli.options import (
     RoleType,
     behalf_option,
@@ -43,6 +45,7 @@ from lockflight.cli.options import (
 )
 from lockflight.insight.decisions import Choice, comment_with_condition
 from lockflight.insight.views.rule import describe_settings, describe_versions
+from lockflight.insight.views.train_move import pending_moves
 from lockflight.operations.decisions import Decider, Vote, change_of, conditions_to_confirm, require_valid
 from lockflight.operations.errors import InputError
 from lockflight.operations.matters import APPROVALS, APPROVED, REJECTED, SIGN_OFFS, VERBS, Matter
@@ -399,8 +402,25 @@ def _rule(app: App, kind: Kind, name: str) -> Subject:
             output.line(versions, 2)
         for text in (*describe_settings(rule_object), *_implied_upstream(app, as_written(rule_object))):
             output.line(text, 2)
+        if isinstance(rule_object, ReleaseCalendar):
+            _show_moves(app, rule_object)
 
     return _subject(decider, matter, show)
+
+
+def _show_moves(app: App, calendar: ReleaseCalendar) -> None:
+    if not pending_moves(calendar, (), app.now()):
+        return
+    freezes: list[FreezeWindow] = []
+    for namespace in dict.fromkeys((app.root, calendar.metadata.namespace)):
+        try:
+            freezes += list_all(app, FreezeWindow, namespace)
+        except ForbiddenError:
+            output.line(f"! you may not read the freezes in {namespace}, so conflicts with them are not shown", 2)
+    for move in pending_moves(calendar, freezes, app.now()):
+        output.line(f"the dates of train {move.train} after this edit:", 2)
+        for text in (*move.date_lines(), *(f"! {each}" for each in move.conflicts)):
+            output.line(text, 4)
 
 
 @click.command("sign-off", cls=Command)

@@ -172,6 +172,14 @@ def _show(listing: Listing, items: Sequence[Item], chosen: Sequence[Item]) -> No
         rows += [("", "", "", f"! {text}") for text in (*item.topics, *item.warnings)]
     if rows:
         output.show_table(output.table(("stack", "name", "chosen", "what"), rows))
+    for item in items:
+        if item.move is not None:
+            output.heading(f"The dates of train {item.move.train} after the move")
+            for line in item.move.date_lines():
+                output.line(line, 2)
+            output.heading(f"For rules.yaml, in the spec of ReleaseCalendar {item.name}")
+            for line in item.move.yaml.splitlines():
+                output.line(line.lstrip(), len(line) - len(line.lstrip()))
 
 
 def _conclude(app: App, stacks: Sequence[str], results: Sequence[Result], to_discuss: Sequence[Item]) -> None:

@@ -160,6 +160,10 @@ class Objects:
         names = {name for name, environments in self._kinds[Environment.__name__].items() if environments}
         return sorted(names | {namespace for kind, namespace, _ in self.unreadable if kind == Environment.__name__})
 
+    def version(self, namespace: str) -> int:
+        """Rises with each change of an object in the namespace."""
+        return self._versions.get(namespace, 0)
+
     def stack(self, namespace: str) -> Stack | None:
         """The board of a stack; None if it has no environments."""
         version = self._versions[namespace]

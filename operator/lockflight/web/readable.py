@@ -63,8 +63,15 @@ class ReadableObjects:
 
     def has_all(self, model: type[T], namespace: str) -> bool:
         """Whether the person may list this kind there, and the pages have not lost the right to."""
-        is_lost = any((model.__name__, scope) in self._store.missing for scope in (None, namespace))
-        return self.may_list(model, namespace) and not is_lost
+        return self._has_all(model.__name__, namespace)
+
+    def _has_all(self, kind: str, namespace: str) -> bool:
+        is_lost = any((kind, scope) in self._store.missing for scope in (None, namespace))
+        return namespace in self._namespaces[kind] and not is_lost
+
+    def version(self, namespace: str) -> tuple[object, ...]:
+        """Equal for everybody who sees the same objects in the namespace."""
+        return self._store.version(namespace), *(self._has_all(kind, namespace) for kind in self._namespaces)
 
     def omitted(self, release: Release) -> Omitted:
         """The gist of what the store has left out of one of these releases."""

@@ -1,11 +1,11 @@
-"""Reads what the page of the trains needs, without the details of builds that are past. See ADR 0334."""
+"""Reads what the page of the trains needs, without the details of builds that are past. See ADRs 0334 and 0369."""
 
 import asyncio
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
+from functools import partial
 from itertools import chain
 from typing import Final
 
@@ -17,11 +17,21 @@ from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.kinds import AnyObject
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release, ReleaseType
-from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.api.releasecalendar import ReleaseCalendar, TrainStatus
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.stack_objects import StackObjects
-from lockflight.insight.trains import by_calendar, train_views
-from lockflight.insight.views.train import NoSuchTrain, StackContent, TrainView, find_train, possible_passengers
+from lockflight.insight.trains import by_calendar
+from lockflight.insight.views.train import (
+    NoSuchTrain,
+    Passenger,
+    StackContent,
+    find_train,
+    passengers_of,
+    possible_passengers,
+    train_view,
+)
+from lockflight.insight.views.train_dates import milestones
+from lockflight.insight.views.train_meeting import Meeting, Row, meeting_on, rows_of
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.past_builds import last_deployments, with_origins
 from lockflight.policy.forecast.outlook import Outlook
@@ -32,6 +42,8 @@ from lockflight.web.visit import Visit
 from lockflight.workflow.runtime.store import is_open
 
 _STACKS_AT_ONCE: Final = 2
+_REUSED_FOR: Final = 300
+"""Seconds for which the rows of a stack are shown again, unless an object changes or a date of the train passes."""
 
 
 class _Forecasts(StackObjects):
@@ -48,64 +60,84 @@ class _Forecasts(StackObjects):
 
 async def read_trains(
     visit: Visit, readable: ReadableObjects, stacks: Sequence[str], day: str | None
-) -> tuple[list[TrainView], list[str]]:
-    """What ``train_views`` returns for all objects of these stacks. Raises PortError."""
-    root, now, person, places = visit.site.root, visit.now, visit.person, asyncio.Semaphore(_STACKS_AT_ONCE)
+) -> tuple[list[Meeting], list[str]]:
+    """The meetings on what ``train_views`` returns for all objects of these stacks. Raises PortError."""
+    root, now, places = visit.site.root, visit.now, asyncio.Semaphore(_STACKS_AT_ONCE)
+    # They are noted first: a later change must not be taken for one that was considered.
+    versions = {stack: (readable.version(stack), readable.version(root)) for stack in stacks}
     rules = {stack: _rules_and_changes(readable, (stack, root)) for stack in stacks}
     stored = {stack: (readable.all(Release, (stack,)), readable.all(Promotion, (stack,))) for stack in stacks}
-    if day is None:
-        # No ordinary build is on the next train.
-        stored = {stack: _without_ordinary(*stored[stack], rules[stack]) for stack in stacks}
 
     def outline(stack: str) -> tuple[StackObjects, StackContent]:
-        objects, (releases, promotions) = StackObjects(stack, root, rules[stack], now), stored[stack]
+        # No ordinary build is on the next train.
+        releases, promotions = stored[stack] if day else _without_ordinary(*stored[stack], rules[stack])
+        objects = StackObjects(stack, root, rules[stack], now)
         return objects, replace(objects.train_content(), releases=releases, promotions=promotions)
 
-    outlines = await asyncio.to_thread(lambda: [outline(stack) for stack in stacks])
-    listed = await asyncio.to_thread(_listed, outlines, day, now)
-    stored = {stack: _without_ordinary(*stored[stack], rules[stack], listed[stack]) for stack in stacks}
-    contents = {
-        each.name: replace(each, releases=stored[each.name][0], promotions=stored[each.name][1]) for _, each in outlines
-    }
-    current = {
-        stack: _current(content, readable.all(ChangeRequest, (stack, root))) for stack, content in contents.items()
-    }
-
-    async def read(stack: str) -> list[AnyObject]:
+    async def rows_in(content: StackContent, calendar: ReleaseCalendar, train: TrainStatus) -> list[Row]:
         async with places:
-            releases, promotions = await asyncio.to_thread(_needed, contents[stack], readable, current[stack])
-            all_releases, all_promotions = stored[stack]
-            return [
-                *rules[stack],
-                *await with_details(person, readable, Release, stack, releases | listed[stack], all_releases),
-                *await with_details(person, readable, Promotion, stack, promotions, all_promotions),
-                *await person.list_all(Delegation, stack),
-            ]
+            stack = content.name
+            delegations = await visit.person.list_all(Delegation, stack)
+            period = now.timestamp() // _REUSED_FOR, [each.at <= now for each in milestones(calendar, train)]
+            key = versions[stack], delegations, calendar.metadata.uid, train, visit.zone.key, period
+            read = partial(_read_rows, visit, readable, content, [*rules[stack], *delegations], calendar, train)
+            return await visit.site.train_rows.get(stack, key, read)
 
-    objects: dict[str, list[AnyObject]] = {}
+    meetings, problems = [], []
+    for calendar, contents in by_calendar(await asyncio.to_thread(lambda: [outline(stack) for stack in stacks])):
+        releases = [release for each in contents for release in each.releases]
+        try:
+            train = await asyncio.to_thread(find_train, calendar, day, now, releases)
+            by_stack = await asyncio.gather(*(rows_in(each, calendar, train) for each in contents))
+            rows = list(chain.from_iterable(by_stack))
+            view = train_view(calendar, train, contents, now, [each.passenger for each in rows])
+            meetings.append(meeting_on(view, rows))
+        except (InvalidTime, NoSuchTrain) as error:
+            problems.append(str(error))
+    return meetings, problems
 
-    def evaluate() -> tuple[list[TrainView], list[str], dict[str, set[str]]]:
-        forecasts = [_Forecasts(stack, root, objects[stack], now) for stack in stacks]
-        views, problems = train_views(forecasts, day, now)
-        shown = {each.stack: each.evaluated for each in forecasts}
-        for row in (row for view in views for row in view.passengers):
-            shown[row.stack].add(row.release)
-        return views, problems, shown
 
-    incomplete = list(stacks)
+async def _read_rows(
+    visit: Visit,
+    readable: ReadableObjects,
+    outline: StackContent,
+    rules: Sequence[AnyObject],
+    calendar: ReleaseCalendar,
+    train: TrainStatus,
+) -> list[Row]:
+    """The releases of one stack, without their forecasts, which hold all its objects. Raises InvalidTime."""
+    stack, root, now, person = outline.name, visit.site.root, visit.now, visit.person
+    possible = await asyncio.to_thread(lambda: list(possible_passengers(calendar, train, outline, now)))
+    listed = {each.release.metadata.name for places in possible for each in places}
+    releases, promotions = _without_ordinary(outline.releases, outline.promotions, rules, listed)
+    content = replace(outline, releases=releases, promotions=promotions)
+    current = _current(content, readable.all(ChangeRequest, (stack, root)))
+
+    def evaluate(objects: Sequence[AnyObject]) -> tuple[list[Row], set[str]]:
+        forecasts = _Forecasts(stack, root, objects, now)
+        passengers = passengers_of(calendar, train, forecasts.train_content(), now)
+        rows = [replace(each, passenger=_light(each.passenger)) for each in rows_of(passengers, train, now, visit.zone)]
+        return rows, forecasts.evaluated | {each.release for each in passengers}
+
+    async def read() -> list[AnyObject]:
+        release_names, promotion_names = await asyncio.to_thread(_needed, content, readable, current)
+        return [
+            *rules,
+            *await with_details(person, readable, Release, stack, release_names | listed, releases),
+            *await with_details(person, readable, Promotion, stack, promotion_names, promotions),
+        ]
+
     while True:
-        objects |= zip(incomplete, await asyncio.gather(*map(read, incomplete)), strict=True)
-        # A forecast for each release takes a while.
-        views, problems, shown = await asyncio.to_thread(evaluate)
+        rows, shown = await asyncio.to_thread(evaluate, await read())
         # Most candidates run somewhere, or wait. For the others, the promotions are read now.
-        incomplete = [stack for stack in stacks if not shown[stack] <= current[stack]]
-        if not incomplete:
-            return views, problems
-        # Otherwise, two sets of details would be in memory.
-        views.clear()
-        for stack in incomplete:
-            current[stack] |= shown[stack]
-            del objects[stack]
+        if shown <= current:
+            return rows
+        current |= shown
+
+
+def _light(passenger: Passenger) -> Passenger:
+    other = passenger.held_up_by
+    return replace(passenger, path=None, held_up_by=_light(other) if other is not None else None)
 
 
 def _rules_and_changes(readable: ReadableObjects, namespaces: Sequence[str]) -> list[AnyObject]:
@@ -133,21 +165,6 @@ def _without_ordinary(
         [each for each in releases if each.metadata.name not in ordinary],
         [each for each in promotions if each.spec.release_ref.name not in ordinary],
     )
-
-
-def _listed(
-    outlines: Iterable[tuple[StackObjects, StackContent]], day: str | None, now: datetime
-) -> Mapping[str, set[str]]:
-    """By stack, the releases from which the passengers are chosen."""
-    names = defaultdict[str, set[str]](set)
-    for calendar, contents in by_calendar(outlines):
-        # The views report what is wrong.
-        with suppress(InvalidTime, NoSuchTrain):
-            train = find_train(calendar, day, now, (release for each in contents for release in each.releases))
-            for content in contents:
-                for places in possible_passengers(calendar, train, content, now):
-                    names[content.name].update(each.release.metadata.name for each in places)
-    return names
 
 
 def _current(content: StackContent, changes: Iterable[ChangeRequest]) -> set[str]:

@@ -28,6 +28,7 @@ from lockflight.web.calendar_links import CalendarLinks
 from lockflight.web.objects import Objects
 from lockflight.web.person import Person
 from lockflight.web.readable import ReadableObjects
+from lockflight.web.stack_cache import StackCache
 from lockflight.web.submissions import Submissions
 from lockflight.web.workers import Workers
 
@@ -77,6 +78,7 @@ class Site:
     asset_version: str = field(default_factory=asset_version)
     submissions: Submissions = field(default_factory=Submissions)
     workers: Workers = field(default_factory=Workers)
+    train_rows: StackCache = field(default_factory=StackCache)
 
 
 SITE = web.AppKey("site", Site)

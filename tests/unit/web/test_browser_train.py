@@ -101,7 +101,7 @@ def test_the_page_shows_who_has_held_the_train_and_dropped_a_service(tmp_path: P
         office.api.work(fleet.approve_rules())
         office.api.work(fleet.build_all("1.0.0"))
 
-        office.step("jo", "drop", "Take off", 1, {"Reason": "Not ready"}, also=["web-1.0.0"])
+        office.step("jo", "drop", "Drop", 1, {"Reason": "Not ready"}, also=["web-1.0.0"])
         office.step("jo", "hold", "Hold", 2, {"Reason": "No go"})
         shown = office.open("quinn", "/trains").inner_text("main")
         assert "jo put train 2027.01 on hold: No go" in shown

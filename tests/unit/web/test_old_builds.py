@@ -9,7 +9,7 @@ from aiohttp.test_utils import TestClient, TestServer
 
 from lockflight.api.kinds import BY_NAME
 from lockflight.api.promotion import Promotion
-from lockflight.web import details
+from lockflight.web import details, stack_cache
 from lockflight.web.entrance import ProxyEntrance
 from lockflight.web.local import Access, connect
 from lockflight.web.objects import WATCHED, Objects
@@ -56,6 +56,7 @@ async def compare(fleet: Fleet, folder: Path, *paths: str) -> tuple[str, set[str
 
     async with pages(fleet, folder) as (browser, api):
         with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(stack_cache, "_KEPT", 0)
             patch.setattr(details, "_FEW", 0)
             as_lists = await text(browser, paths[0])
             api.read.clear()
@@ -81,14 +82,14 @@ async def test_past_builds_are_not_read_and_the_pages_stay_the_same(tmp_path: Pa
     await fleet.through_uat("2027-02-16")
     await fleet.to_production("--together")
     page, _ = await compare(fleet, tmp_path, "/trains")
-    assert "api 1.1.0" in page
+    assert "api-1.1.0" in page
 
     await fleet.until("2027-02-20")
     await emergency(fleet, await fleet.build("api", "1.0.3", type="Hotfix", basedOn={"name": "api-1.0.0"}))
     await fleet.build("ledger", "1.1.0")
     page, _ = await compare(fleet, tmp_path, "/trains")
     assert "Lacks a hotfix" in page
-    assert "Waits for its group" in page
+    assert "Waits for api in its group: Lacks a hotfix" in page
 
     await fleet.run("rita", "train drop web --reason 'Not ready'")
     await fleet.run("rita", "train hold --reason 'No go'")
@@ -98,7 +99,7 @@ async def test_past_builds_are_not_read_and_the_pages_stay_the_same(tmp_path: Pa
 
     await fleet.until("2027-02-26")
     page, read = await compare(fleet, tmp_path, "/trains", "/trains?day=2027-01-26", "/trains?day=2027-02-23")
-    assert "ledger 1.1.0" in page
+    assert "ledger-1.1.0" in page
     assert not [name for name in read if name.startswith("api-1.0.1")]
     _, read = await compare(fleet, tmp_path, "/delivery", "/delivery?stack=shop")
     assert read
@@ -108,7 +109,7 @@ async def test_past_builds_are_not_read_and_the_pages_stay_the_same(tmp_path: Pa
 async def test_labeled_builds_are_left_out_of_the_train_and_of_forms(tmp_path: Path) -> None:
     fleet = await aged_fleet(tmp_path)
     page, read = await compare(fleet, tmp_path, "/trains", "/trains?day=2027-02-23")
-    assert "web 1.1.0" in page
+    assert "web-1.1.0" in page
     assert not [name for name in read if "1.0.1" in name]
     async with pages(fleet, tmp_path) as (browser, api):
         for path in ("/promote/shop/uat/web-1.1.0", "/rollback/shop/integration/web"):

@@ -120,7 +120,7 @@ def add_train(api: KubeApi) -> None:
 async def test_trains_shows_all_stacks_with_one_cause_and_a_link_each(api: KubeApi, opened: Open) -> None:
     add_train(api)
     page = await (await (await opened("jo")).get(f"{BASE}/trains")).text()
-    assert re.findall(rf'<td><a href="{BASE}([^"]+)">([^<]+)</a></td>', page) == [
+    assert re.findall(rf'<td class="why"><a href="{BASE}([^"]+)">([^<]+)</a>', page) == [
         ("/pipelines/lending/loans?release=loans-1.1.0", "Frozen until Dec 10"),
         ("/promotions/payments/payments-2.4.1-uat", "Needs sign-off in uat"),
     ]

@@ -177,7 +177,7 @@ async def test_an_auditor_sees_who_approved_each_change_under_which_rules(opened
 async def test_a_release_train_says_what_is_at_risk_and_why(opened: Open) -> None:
     found = await text(await opened("jo"), "/trains?stack=payments")
     assert "Train 2026.12" in found
-    assert "payments 2.4.1 payments At risk Its change cannot start before Dec 3" in found
+    assert "payments 2.4.1 At risk Its change cannot start before Dec 3" in found
 
 
 async def test_delivery_figures_are_those_of_the_report(opened: Open) -> None:

@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, date, datetime, timedelta
 from enum import StrEnum
@@ -12,7 +13,7 @@ from operator import attrgetter
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
-from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType, Tier, find
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
@@ -20,8 +21,18 @@ from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus
 from lockflight.api.reasons import CADENCE, CANDIDATE_REPLACED, SUCCEEDED, VERSION
 from lockflight.api.release import Boarded, Release, ReleaseType
 from lockflight.api.releasecalendar import FrozenTrain, ReleaseCalendar, TrainStatus
+from lockflight.insight.views.headline import Headline, Tone
 from lockflight.insight.views.rule import describe_versions
-from lockflight.insight.views.train_tasks import Task, TrainTasks
+from lockflight.insight.views.train_dates import Milestone, milestones
+from lockflight.insight.views.train_progress import (
+    Progress,
+    Stage,
+    last_change,
+    stages_before_production,
+    state_of_change,
+    state_of_promotion,
+)
+from lockflight.insight.views.train_tasks import Task, TrainTasks, most_urgent
 from lockflight.policy.calendar.aboard import (
     Place,
     describe_stop,
@@ -34,17 +45,22 @@ from lockflight.policy.calendar.aboard import (
 )
 from lockflight.policy.calendar.boarding import calendar_key
 from lockflight.policy.calendar.freezes import describe_frozen_train, frozen_trains
-from lockflight.policy.calendar.times import load_time_zone, read_day
+from lockflight.policy.calendar.times import InvalidTime, load_time_zone, read_day
 from lockflight.policy.calendar.trains import all_trains, trains
+from lockflight.policy.calendar.windows import FOREVER
+from lockflight.policy.changes.fixes.acceptance import undone_fixes
 from lockflight.policy.changes.route_status import successor_of, takes_train
 from lockflight.policy.environments.fates import Fate, Fates, State
 from lockflight.policy.forecast.forecast import Delay
 from lockflight.policy.forecast.outlook import Stack
 from lockflight.policy.forecast.path import PathStage, ReleasePath, forecast_path
+from lockflight.policy.terms.companions import group_of
+from lockflight.policy.terms.undone_text import describe_undone
 from lockflight.policy.terms.versions import version_order
 
 _DEPLOYED: Final = (Phase.SUCCEEDED, Phase.AWAITING_SIGN_OFF, Phase.AWAITING_VERIFICATION)
 _UNSUCCESSFUL: Final = (Phase.FAILED, Phase.ROLLED_BACK, Phase.REJECTED)
+_NEIGHBORS_WITHIN: Final = timedelta(days=200)
 _LISTED: Final = 400
 """How many trains are searched for a name or day."""
 
@@ -65,7 +81,24 @@ class Standing(StrEnum):
     ROLLED_BACK = "Rolled back"
     DROPPED = "Dropped"
 
+    @property
+    def headline(self) -> Headline:
+        """The word with its tone."""
+        return Headline(self.value, _TONES.get(self, Tone.QUIET))
 
+
+_TONES: Final = {
+    Standing.LIVE: Tone.GOOD,
+    Standing.DEPLOYING: Tone.BUSY,
+    Standing.READY: Tone.GOOD,
+    Standing.ON_TRACK: Tone.TIME,
+    Standing.AT_RISK: Tone.BAD,
+    Standing.MISSED: Tone.BAD,
+    Standing.UNKNOWN: Tone.PEOPLE,
+    Standing.ROLLED_BACK: Tone.ROLLBACK,
+}
+
+_ON_THEIR_WAY: Final = (Standing.AT_RISK, Standing.ON_TRACK, Standing.READY, Standing.DEPLOYING, Standing.LIVE)
 _AFTERWARDS: Final = {
     State.REPLACED: Standing.REPLACED,
     State.REMOVED: Standing.REMOVED,
@@ -109,6 +142,9 @@ class Passenger:
     """The holds and the drop that keep it from leaving with this train."""
     left_behind: str | None = None
     """Why it did not go with the train that it had boarded, if it is only offered for this one."""
+    progress: Progress = field(default=Progress(), compare=False, repr=False)
+    held_up_by: "Passenger | None" = field(default=None, compare=False, repr=False)
+    """The release of its group that delays it more than anything of its own."""
 
     @property
     def remarks(self) -> tuple[str, ...]:
@@ -164,6 +200,11 @@ class TrainView:
     """When it would go to production if it were not moved; None if it was not."""
     stacks: tuple[str, ...] = ()
     """The stacks that follow its calendar, even if they have nothing on it."""
+    milestones: tuple[Milestone, ...] = ()
+    neighbors: tuple[TrainStatus, ...] = ()
+    """The trains shortly before and after it, with itself."""
+    freezes: tuple[FreezeWindow, ...] = field(default=(), compare=False, repr=False)
+    """Those of its stacks, and those for all stacks."""
 
     @property
     def holds(self) -> tuple[str, ...]:
@@ -181,6 +222,7 @@ class TrainView:
         return {
             "calendar": self.calendar,
             "train": self.train.dump(),
+            "dates": [{"event": each.event.value, "at": _iso(each.at)} for each in self.milestones],
             "frozen": self.frozen,
             "unapproved": self.unapproved,
             **({"stops": [_stop_data(each) for each in self.stops]} if self.stops else {}),
@@ -220,6 +262,8 @@ def _passenger_data(row: Passenger) -> dict[str, Any]:
         "actBy": _iso(row.act_by),
         "start": _iso(row.start),
         "change": row.change,
+        **row.progress.data(),
+        **({"heldUpBy": row.held_up_by.release} if row.held_up_by else {}),
         **({"replaces": row.replaces} if row.replaces else {}),
         **({"fate": row.fate.dump()} if row.fate else {}),
         **({"earlier": [each.dump() for each in row.earlier]} if row.earlier else {}),
@@ -265,7 +309,8 @@ def find_train(
         names = ", ".join(train.name for train in candidates if train.production_until > now)[:60]
         msg = f"calendar {calendar_key(calendar)} has no train {name!r}: write a day, or one of {names} …"
         raise NoSuchTrain(msg)
-    first = candidates[0]
+    # The train before may still be in production on that day.
+    first = next((each for each in candidates if each.production.astimezone(zone).date() == day), candidates[0])
     if first.production.astimezone(zone).date() <= day:
         return first
     msg = (
@@ -304,15 +349,20 @@ class StackContent:
 
 
 def train_view(
-    calendar: ReleaseCalendar, train: TrainStatus, stacks: Iterable[StackContent], now: datetime
+    calendar: ReleaseCalendar,
+    train: TrainStatus,
+    stacks: Iterable[StackContent],
+    now: datetime,
+    passengers: Sequence[Passenger] | None = None,
 ) -> TrainView:
-    """The state of the train at ``now``. Raises InvalidTime."""
+    """The state of the train at ``now``, with its ``passengers`` if they are known already. Raises InvalidTime."""
     contents = list(stacks)
     freezes = {f.metadata.uid: f for content in contents for f in content.freezes}
     frozen = next(
         (row for row in frozen_trains(calendar, tuple(freezes.values()), now) if row.name == train.name), None
     )
-    passengers = [row for content in contents for row in _passengers(calendar, train, content, now)]
+    if passengers is None:
+        passengers = [row for content in contents for row in passengers_of(calendar, train, content, now)]
     order = list(Standing)[::-1]
     return TrainView(
         calendar=calendar_key(calendar),
@@ -327,7 +377,23 @@ def train_view(
         stops=tuple(each for each in stops_in_force(freezes.values()) if is_same_train(calendar, each, train)),
         planned_start=_planned_start(calendar, train),
         stacks=tuple(content.name for content in contents),
+        milestones=milestones(calendar, train),
+        neighbors=_neighbors(calendar, train, now),
+        freezes=tuple(freezes.values()),
     )
+
+
+def _neighbors(calendar: ReleaseCalendar, train: TrainStatus, now: datetime) -> tuple[TrainStatus, ...]:
+    """Two trains before it, and three after it."""
+    before, after = list[TrainStatus](), list[TrainStatus]()
+    # What is wrong with another train is no problem of this one.
+    with suppress(InvalidTime):
+        for each in all_trains(calendar, train.production - _NEIGHBORS_WITHIN, now):
+            if each.production != train.production:
+                (before if each.production < train.production else after).append(each)
+            if len(after) == 3:
+                break
+    return (*before[-2:], train, *after)
 
 
 def _planned_start(calendar: ReleaseCalendar, train: TrainStatus) -> datetime | None:
@@ -366,22 +432,128 @@ def possible_passengers(
         yield _listed(train, content, places, production)
 
 
-def _passengers(
+def passengers_of(
     calendar: ReleaseCalendar, train: TrainStatus, content: StackContent, now: datetime
-) -> Iterator[Passenger]:
+) -> list[Passenger]:
+    """The releases of one stack that are on the train. Raises InvalidTime."""
+    possible = possible_passengers(calendar, train, content, now)
+    rows = [row for places in possible for row in _of_application(train, content, places)]
+    return [_with_cause_in_group(row, rows) for row in rows]
+
+
+def _of_application(train: TrainStatus, content: StackContent, places: Sequence[Place]) -> list[Passenger]:
     production = _production(content)
-    for listed in possible_passengers(calendar, train, content, now):
-        remaining = listed
-        while remaining:
-            candidates = _candidates(train, remaining, content, production)
-            rows = [
-                (place, _passenger(train, content, place, environment))
-                for place in candidates
-                for environment in production
-            ]
-            on_board = [row for place, row in rows if not _goes_before(row, place, train)]
-            yield from on_board
-            remaining = [] if on_board else [each for each in remaining if each not in candidates]
+
+    def rows_of(chosen: Iterable[Place]) -> list[tuple[Place, Passenger]]:
+        return [(each, _with_progress(train, content, each, name)) for each in chosen for name in production]
+
+    early = rows_of(each for each in places if not takes_train(each.release))
+    remaining = [each for each in places if takes_train(each.release) and not _is_overtaken(train, content, each)]
+    on_board: list[Passenger] = []
+    while remaining and not on_board:
+        candidates = _candidates(train, remaining, content, production)
+        for place, row in rows_of(candidates):
+            if _goes_before(row, place, train):
+                early.append((place, row))
+            else:
+                on_board.append(row)
+        remaining = [each for each in remaining if each not in candidates]
+    # People still expect a candidate that went early and did not stay, unless a higher version has taken its place.
+    return on_board + [
+        row
+        for place, row in early
+        if _is_scheduled(place.release)
+        and (row.standing is Standing.ROLLED_BACK or row.has_failed)
+        and all(version_order(other.version) < version_order(row.version) for other in on_board)
+    ]
+
+
+def _is_overtaken(train: TrainStatus, content: StackContent, place: Place) -> bool:
+    """Whether a higher version went live before the train's time ended, and nobody plans with this one anymore.
+
+    An ordinary release with a change or a promotion stays on the list, because somebody has to take it off.
+    """
+    release, production = place.release, _production(content)
+    name, application, own = release.metadata.name, release.spec.application, version_order(release.spec.version)
+    environments = (each for each in content.environments if each.metadata.name in production)
+    running = [target for each in environments for target in each.targets_of(application)]
+    if not running or any(version_order(each.version) <= own for each in running):
+        return False
+    if any(each.status.execution for each in _into(content, name, production)):
+        return False
+    changes = (each for each in content.changes if each.spec.release == name)
+    if _is_meant(release, content, production) and not _may_go_before(release, changes):
+        return False
+    return any(
+        passage.name in production and passage.deployed_at < train.production_until
+        for other in content.releases
+        if other.spec.application == application and version_order(other.spec.version) > own
+        for passage in other.status.environments
+    )
+
+
+def _with_progress(train: TrainStatus, content: StackContent, place: Place, environment: str) -> Passenger:
+    row, release, now = _passenger(train, content, place, environment), place.release, place.now
+    environments, last = content.gates.effective_environments, row.promotion
+    promotions = {each.spec.environment_ref.name: each for each in _into(content, row.release, [*environments])}
+    has_started = last is not None and last.status.execution is not None
+    changes = [each for each in content.changes if each.spec.release == row.release and not each.spec.removes]
+    change = last_change([each for each in changes if environment in each.spec.environments], row.change)
+    undone = change.status.undoes if change is not None and has_started else None
+    if row.path is not None and row.path.release == row.release:
+        s = (row.path.stages[-1].outlook or content.gates.outlook(release, environment)).snapshot
+        change, undone = s.bulk_change or change, undone_fixes(s, now)
+    is_past = row.standing is Standing.LIVE or row.standing in _AFTERWARDS.values()
+    state = row.standing.headline if is_past else state_of_promotion(last, now)
+    is_controlled = environments[environment].spec.change_control is not None
+    own_list = (change.spec.together if change is not None and row.change else None) or ()
+    group = group_of([row.release, *filter(None, [row.replaces])], own_list, content.changes) - {row.replaces}
+    progress = Progress(
+        stages=(
+            *stages_before_production(release, environments, promotions, now),
+            Stage(environment, Tier.PRODUCTION, state, last.metadata.name if last else None),
+        ),
+        approval=state_of_change(change, has_started=has_started and bool(row.change)) if is_controlled else None,
+        change=(change.metadata.namespace, change.metadata.name) if change is not None else None,
+        needs_review=change is not None and change.status.phase is ChangePhase.REVIEW,
+        work_items=release.spec.scope,
+        group=tuple(sorted(group)) if len(group) > 1 else (),
+        undoes=tuple(map(describe_undone, undone or ())),
+    )
+    return replace(row, progress=progress)
+
+
+def _with_cause_in_group(row: Passenger, rows: Sequence[Passenger]) -> Passenger:
+    """Replaces "waits for its group" by what the others lack. That stays if their rows do not explain it."""
+    own = _own_tasks(row)
+    if len(own) == len(row.tasks):
+        return row
+    on_their_way = (each for each in rows if each.standing in _ON_THEIR_WAY)
+    members = [each for each in on_their_way if not {each.release, each.replaces}.isdisjoint(row.progress.group)]
+    others = [each for each in members if each.release != row.release and (_own_tasks(each) or _is_at_risk(each))]
+    listed = {name for each in members for name in (each.release, each.replaces)}
+    if not others or not listed.issuperset(row.progress.group):
+        return row
+    if row.why:
+        return replace(row, tasks=own)
+    first = min(
+        others, key=lambda each: (not _is_at_risk(each), replace(each, tasks=_own_tasks(each)).act_by or FOREVER)
+    )
+    standing = Standing.AT_RISK if _is_at_risk(first) else _standing_with(own)
+    if own and standing is _standing_with(own):
+        return replace(row, standing=standing, tasks=own)
+    why, task = f"waits for {first.release} in its group", most_urgent(_own_tasks(first))
+    first = replace(first, tasks=_own_tasks(first))
+    return replace(row, standing=standing, why=why, tasks=(*own, *filter(None, [task])), held_up_by=first)
+
+
+def _own_tasks(row: Passenger) -> tuple[Task, ...]:
+    return tuple(each for each in row.tasks if not each.is_for_group)
+
+
+def _is_at_risk(row: Passenger) -> bool:
+    """Whether it is at risk for a reason of its own."""
+    return row.standing is Standing.AT_RISK and bool(row.why or any(each.late for each in _own_tasks(row)))
 
 
 def _listed(
@@ -398,7 +570,18 @@ def _listed(
         and _was_left_behind(content, each, production)
     ]
     late = [each.release for each in places if each.recorded is not None and each.recorded.replaces]
-    return [each for each in listed if takes_train(each.release) and successor_of(each.release, late) is None]
+    listed = [each for each in listed if takes_train(each.release) or _was_tried(content, each.release, production)]
+    return [each for each in listed if successor_of(each.release, late) is None]
+
+
+def _was_tried(content: StackContent, release: Release, production: Sequence[str]) -> bool:
+    """Whether it is no fix, and its deployment to production has begun."""
+    promotions = _into(content, release.metadata.name, production)
+    return _is_scheduled(release) and any(each.status.execution for each in promotions)
+
+
+def _is_scheduled(release: Release) -> bool:
+    return release.spec.type in (None, ReleaseType.SCHEDULED)
 
 
 def _not_overtaken(content: StackContent, places: Sequence[Place], production: Sequence[str]) -> Sequence[Place]:
@@ -557,8 +740,8 @@ def _why_left_behind(place: Place, boarded: Boarded) -> str:
 
 def _may_go_before(release: Release, changes: Iterable[ChangeRequest]) -> bool:
     """Whether the release or one of its changes asks for another route."""
-    is_scheduled = release.spec.type in (None, ReleaseType.SCHEDULED)
-    return not is_scheduled or any(each.spec.type is not ChangeType.NORMAL or each.spec.hotfix for each in changes)
+    asks = any(each.spec.type is not ChangeType.NORMAL or each.spec.hotfix for each in changes)
+    return asks or not _is_scheduled(release)
 
 
 def _rejections(content: StackContent, release: Release) -> Iterator[str]:

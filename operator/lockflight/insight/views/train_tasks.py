@@ -1,18 +1,21 @@
 """What people have to do so that a release makes its train, by when, and whether they are late."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final
 
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import ChangeType, Tier, parse_duration
+from lockflight.api.common import Tier, parse_duration
 from lockflight.api.promotion import Phase, VerificationStatus, WaitingFor
+from lockflight.api.reasons import COMPANION_NOT_READY
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar, TrainStatus
-from lockflight.policy.calendar.meetings import Meeting, latest_to_raise, meetings
+from lockflight.insight.views.train_dates import changes_due
+from lockflight.policy.calendar.meetings import meetings
 from lockflight.policy.calendar.times import add_business_days, instant_at, load_time_zone
 from lockflight.policy.calendar.trains import business_days
+from lockflight.policy.calendar.windows import FOREVER
 from lockflight.policy.changes.asked import is_too_early
 from lockflight.policy.environments.soak_time import soaked_time
 from lockflight.policy.forecast.assumptions import NEW_CHANGE
@@ -37,6 +40,13 @@ class Task:
     """The latest time with which the release makes the train, if it can be done now."""
     late: bool = False
     """Whether the train is at risk because it was not done yet."""
+    is_for_group: bool = False
+    """Whether it only says that another release of the group cannot start."""
+
+
+def most_urgent(tasks: Iterable[Task]) -> Task | None:
+    """What is late comes first, then what can be done now, by its deadline."""
+    return min(tasks, key=lambda each: (not each.late, not each.now, each.by or FOREVER), default=None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,10 +92,12 @@ class TrainTasks:
         return any(not each.status.missing_statements and not is_too_early(each.status) for each in self._usable)
 
     def _task(self, stage: PathStage, row: WaitingFor, *, now: bool) -> Task:
+        gate = stage.forecast.gate_by_task.get(row) if stage.forecast else None
+        is_for_group = gate is not None and gate.verdict.reason == COMPANION_NOT_READY
         if not now:
-            return Task(stage.environment, row, now=False)
+            return Task(stage.environment, row, now=False, is_for_group=is_for_group)
         by, late = self._deadline(stage, row)
-        return Task(stage.environment, row, now=True, by=by, late=late)
+        return Task(stage.environment, row, now=True, by=by, late=late, is_for_group=is_for_group)
 
     def _deadline(self, stage: PathStage, row: WaitingFor) -> tuple[datetime, bool]:
         current, start = self.path.now, self._latest_start()
@@ -104,7 +116,7 @@ class TrainTasks:
         before = meetings(self.calendar, current, start) if start > current else []
         is_last_meeting_over = not before and cab is not None and bool(cab.meetings)
         if row.who == REQUESTER and not self._usable:
-            by = self._latest_to_raise(start, before)
+            by = changes_due(self.calendar, start, before)
             return max(by, current), by <= current or is_last_meeting_over
         # The board decides only on a change that is complete.
         is_incomplete = any(each.status.missing_statements for each in self._usable)
@@ -134,12 +146,6 @@ class TrainTasks:
         ]
         # A release that has to be deployed upstream first has not begun to run there.
         return latest - (soak if upcoming or not soaked else max(timedelta(), soak - min(soaked)))
-
-    def _latest_to_raise(self, start: datetime, before: Sequence[Meeting]) -> datetime:
-        """When the change has to be raised for the lead time, and for the last meeting of the board."""
-        # At ``start`` itself, the train has left.
-        for_lead_time = latest_to_raise(self.calendar, ChangeType.NORMAL, start - timedelta(minutes=1))
-        return min([for_lead_time, *(m.submit_by for m in before[-1:])])
 
     def _soon(self) -> datetime:
         """Shortly before the train goes to production."""

@@ -17,6 +17,7 @@ from lockflight.api.release import Release
 from lockflight.insight.stack_objects import StackObjects
 from lockflight.insight.trains import train_views
 from lockflight.insight.views.train import Passenger, TrainView
+from lockflight.insight.views.train_move import Move
 from lockflight.operations.builds import train_scope
 from lockflight.operations.errors import CliError, InputError, NotFoundError, UnreachableError
 from lockflight.operations.permissions import may, may_promote
@@ -71,6 +72,8 @@ class Item:
     """The verbs and resources that ``act`` needs besides that of its step."""
     promotes_to: str = ""
     """The environment, if ``act`` creates a promotion."""
+    move: Move | None = field(default=None, compare=False)
+    """The dates that it changes."""
 
     @property
     def key(self) -> str:

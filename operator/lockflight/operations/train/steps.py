@@ -90,7 +90,7 @@ _STEPS: Final = (
     ),
     Step(
         name="drop",
-        verb="Take off",
+        verb="Drop",
         purpose="Keep services off a train, abort their promotions to production, and cancel their changes.",
         items=stopping.to_drop,
         right=_HOLD,

@@ -11,18 +11,17 @@ from lockflight.api.in_force import as_written
 from lockflight.api.kinds import CHANGE_REQUEST, PROMOTION, RELEASE_CALENDAR
 from lockflight.api.releasecalendar import MovedTrain, ReleaseCalendar
 from lockflight.insight.views.train import Standing, TrainView
+from lockflight.insight.views.train_move import Move, preview_move
 from lockflight.operations.changes import cancel_change, edit_change
 from lockflight.operations.errors import CliError, InputError
 from lockflight.operations.freezes import wall_clock
 from lockflight.operations.objects import edit_by_name, get, invalid, parse
 from lockflight.operations.promotions import abort_promotion, has_ended
-from lockflight.operations.session import Session
 from lockflight.operations.train.holding import ensure_stop, not_live
 from lockflight.operations.train.holding import to_hold as to_hold
 from lockflight.operations.train.holding import to_unhold as to_unhold
 from lockflight.operations.train.listing import Answers, Item, Member, Train
 from lockflight.policy.calendar.times import YEARS, InvalidTime, parse_wall_time, wall_time_to_instant
-from lockflight.policy.calendar.trains import trains
 from lockflight.policy.terms.companions import can_wait_for_others, group_of, is_open, own_names
 
 
@@ -103,7 +102,7 @@ def _drop(member: Member) -> Item:
             if is_open(current):
                 left = {current.spec.release, *(current.spec.together or group)} - names
                 edit_change(app, shown, {"together": sorted(left)})
-        return "taken off; it is offered for the next train"
+        return "dropped; it is offered for the next train"
 
     edited_kinds = ((PROMOTION, promotions), (CHANGE_REQUEST, changes or others))
     rights = tuple(("patch", kind.plural) for kind, objects in edited_kinds if objects)
@@ -120,15 +119,30 @@ def to_move(train: Train, answers: Answers) -> Iterator[Item]:
     if to.year not in YEARS[1:-1]:
         msg = f"the year {to.year} is not possible"
         raise InputError(msg, field="to")
-    return (_move(train.in_namespace(view.calendar.partition("/")[0]), view, to) for view in train.views)
+    return (_move(train, view, to, answers.get("reason") or "WHY") for view in train.views)
 
 
-def _move(app: Session, view: TrainView, to: datetime) -> Item:
+def _left_out_by_schedule(members: Sequence[Member], move: Move) -> Iterator[str]:
+    """A change without a schedule of its own follows the train."""
+    names = [
+        f"{change.metadata.namespace}/{change.metadata.name}"
+        for member in members
+        for change in member.changes
+        if is_open(change) and not change.status.used_by and (schedule := change.spec.schedule) is not None
+        if schedule.end <= move.period.start or move.period.end <= schedule.start
+    ]
+    if names:
+        yield f"these changes have a schedule of their own outside of its time, and need an edit: {', '.join(names)}"
+
+
+def _move(whole: Train, view: TrainView, to: datetime, reason: str) -> Item:
+    app = whole.in_namespace(view.calendar.partition("/")[0])
     name, train = view.calendar.partition("/")[2], view.train
     item = Item(stack=app.namespace, name=name, text="", page=("rules", app.namespace, RELEASE_CALENDAR.plural, name))
     manifest = app.api.get(RELEASE_CALENDAR, app.namespace, name)
     # An edit that still waits for approval is kept.
-    calendar = as_written(parse(app, ReleaseCalendar, manifest))
+    in_force = parse(app, ReleaseCalendar, manifest)
+    calendar = as_written(in_force)
     earlier = next((each for each in calendar.spec.moved_trains if each.name == train.name), None)
     if earlier is not None and parse_wall_time(earlier.production) == to:
         return replace(item, text=view.unapproved or f"train {train.name} is moved to that time", is_done=True)
@@ -148,10 +162,12 @@ def _move(app: Session, view: TrainView, to: datetime) -> Item:
         return (*(each for each in calendar.spec.moved_trains if each is not earlier), move)
 
     try:
-        moved = calendar.with_fields(spec=calendar.spec.with_fields(moved_trains=moves("planned")))
-        trains(moved).find_train(train.name, train.production)
+        moved = calendar.with_fields(spec=calendar.spec.with_fields(moved_trains=moves(reason)))
+        preview = preview_move(in_force, moved, train.name, view.freezes, app.now())
     except InvalidTime as error:
         return replace(item, text=str(error))
+    if preview is None:
+        return replace(item, text=f"the calendar has no train {train.name} anymore, because its cadence was changed")
 
     def act(answers: Answers, _chosen: Sequence[Item]) -> str:
         current = app.api.get(RELEASE_CALENDAR, app.namespace, name)
@@ -167,5 +183,7 @@ def _move(app: Session, view: TrainView, to: datetime) -> Item:
 
     times = f"from {train.production.astimezone(view.zone):%a %Y-%m-%d %H:%M} to {to:%a %Y-%m-%d %H:%M}"
     text = f"move train {train.name} {times} ({view.zone.key}), for all stacks that follow this calendar"
-    topics = (view.unapproved,) if view.unapproved else ()
-    return replace(item, text=text, act=act, topics=topics, basis=(calendar.metadata.uid, calendar.metadata.generation))
+    scheduled = _left_out_by_schedule([each for each in whole.members if each.view is view], preview)
+    topics = (*filter(None, [view.unapproved]), *preview.conflicts, *scheduled)
+    basis = calendar.metadata.uid, calendar.metadata.generation
+    return replace(item, text=text, act=act, topics=topics, basis=basis, move=preview)

@@ -214,8 +214,7 @@ def frozen_trains(calendar: ReleaseCalendar, freezes: Sequence[FreezeWindow], no
         if train.until <= now:
             continue
         period = Span(train.production, train.until)
-        all_freezes = [*versions_in_force(freezes), *critical_freezes(calendar, train.production)]
-        stopping = [freeze for freeze in all_freezes if _stops_trains(freeze) and any(freeze_times(freeze, period))]
+        stopping = [time.freeze for time in freezes_of_trains(calendar, freezes, period)]
         scope, covering = _first_covered(period, stopping)
         if covering:
             rows.append(
@@ -228,6 +227,12 @@ def frozen_trains(calendar: ReleaseCalendar, freezes: Sequence[FreezeWindow], no
                 )
             )
     return tuple(rows)
+
+
+def freezes_of_trains(calendar: ReleaseCalendar, freezes: Sequence[FreezeWindow], period: Span) -> list[FreezeTime]:
+    """When freezes and critical dates keep trains out of production in ``period``. Raises InvalidTime."""
+    all_freezes = [*versions_in_force(freezes), *critical_freezes(calendar, period.start)]
+    return [time for freeze in all_freezes if _stops_trains(freeze) for time in freeze_times(freeze, period)]
 
 
 def _stops_trains(freeze: FreezeWindow) -> bool:

@@ -45,6 +45,8 @@ class Entry:
     detail: str = ""
     all_day: bool = False
     """It covers whole days, from midnight to midnight."""
+    train: TrainStatus | None = None
+    """The train whose date it is."""
 
     def within(self, since: datetime, until: datetime) -> bool:
         """Whether the entry overlaps [since, until)."""
@@ -126,18 +128,18 @@ def _of_calendar(calendar: ReleaseCalendar, since: datetime, until: datetime, no
         name = train.name
         yield Entry(
             EntryKind.CUT_OFF, f"{uid}.{name}.cut-off", f"Cut-off of train {name}", train.cut_off,
-            detail="Releases made before this time are on the train.",
+            detail="Releases made before this time are on the train.", train=train,
         )  # fmt: skip
         yield Entry(
             EntryKind.CANDIDATE, f"{uid}.{name}.candidate", f"Train {name} to UAT", train.candidate,
-            detail="Its releases may enter tier UAT from now on.",
+            detail="Its releases may enter tier UAT from now on.", train=train,
         )  # fmt: skip
         new_times = calendar_trains.moved_to(name)
         yield Entry(
             EntryKind.PRODUCTION, f"{uid}.{name}.production", f"Train {name} to production",
             train.production, train.production_until,
             "Its releases may enter tier Production; what has not started by the end takes the next train."
-            f"{f' Moved: {new_times.reason}' if new_times else ''}",
+            f"{f' Moved: {new_times.reason}' if new_times else ''}", train=train,
         )  # fmt: skip
 
 

@@ -15,6 +15,7 @@ from lockflight.api.freezewindow import FreezePhase, FreezeWindow, FreezeWindowS
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.insight.views import calendar as view
+from lockflight.insight.views.train_dates import name_or_day
 from lockflight.policy.calendar.held_releases import changes_during
 from lockflight.policy.calendar.icalendar import icalendar
 from lockflight.policy.calendar.schedule import Entry, EntryKind, Schedule, build_schedule, change_uid
@@ -232,8 +233,8 @@ def _page_of(visit: Visit, objects: ReadableObjects, stacks: Sequence[str]) -> C
         day = str(entry.start.astimezone(visit.zone).date())
         if entry.kind is EntryKind.MEETING:
             return visit.link("cab", day=day)
-        if entry.kind is EntryKind.PRODUCTION:
-            return visit.link("trains", day=day)
+        if entry.train is not None:
+            return visit.link("trains", day=name_or_day(entry.train, visit.now, visit.zone))
         change = changes.get(entry.uid)
         return visit.link("changes", change.namespace, change.name) if change else None
 

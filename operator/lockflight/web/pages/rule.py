@@ -6,9 +6,12 @@ from typing import Final
 from aiohttp import web
 
 from lockflight.api.environment import Environment
+from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.in_force import as_written
 from lockflight.api.kinds import BY_NAME, RULE_MODELS, Kind
+from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.insight.views import rule as view
+from lockflight.insight.views.train_move import pending_moves
 from lockflight.operations.matters import APPROVALS, APPROVED, REJECTED, WITHDRAWN, asked_to_approve_rule, why_closed
 from lockflight.policy.changes.asked import roles_asked
 from lockflight.policy.environments.upstream import declared_upstream
@@ -33,6 +36,11 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
     upstream = None
     if isinstance(rule, Environment) and stack != visit.site.root:
         upstream = declared_upstream(as_written(rule), await visit.person.list_all(Environment, stack))
+    moves = []
+    if isinstance(rule, ReleaseCalendar):
+        stacks = await visit.stacks() if stack == visit.site.root else [stack]
+        freezes = (await visit.objects(stacks)).all(FreezeWindow, (*stacks, visit.site.root))
+        moves = pending_moves(rule, freezes, visit.now)
     short_name, rejection = f"{kind.short}/{name}", view.rejection_of(rule)
     return visit.page(
         "rule.html",
@@ -45,6 +53,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         versions=view.describe_versions(rule),
         not_set=view.NOT_SET,
         upstream=upstream,
+        moves=moves,
         rejection=rejection,
         is_closed=why_closed(matter, REJECTED) is not None,
         needs=roles_asked(rule.status) if rule.status.how_to_approve and not rejection else (),

@@ -3,15 +3,17 @@
 import asyncio
 import shlex
 from collections import Counter
+from collections.abc import Sequence
+from functools import partial
 
 from aiohttp import web
 
 from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
 from lockflight.insight.roles import required_roles
-from lockflight.insight.views.headline import who_acts
-from lockflight.insight.views.train import TrainView
-from lockflight.insight.views.train_cause import cause
+from lockflight.insight.views.train_cause import APPROVE
+from lockflight.insight.views.train_dates import name_or_day
+from lockflight.insight.views.train_meeting import Meeting
 from lockflight.operations.train.listing import Step
 from lockflight.operations.train.steps import STEPS
 from lockflight.policy.terms.rights import APPROVAL_ROLES, RELEASE_MANAGER
@@ -35,7 +37,8 @@ async def show(visit: Visit) -> web.Response:
         for stack in ([chosen] if chosen else visible)
         if followed_calendars(readable, root, (stack,), (Tier.PRODUCTION,))
     ]
-    views, problems = await read_trains(visit, readable, stacks, day)
+    meetings, problems = await read_trains(visit, readable, stacks, day)
+    offers = {each.view.calendar: await _offers(visit, readable, each) for each in meetings}
     commands = (f"lockflight -n {stack} train" + (f" {shlex.quote(day)}" if day else "") for stack in stacks)
     return visit.page(
         "trains.html",
@@ -44,17 +47,18 @@ async def show(visit: Visit) -> web.Response:
         stack=chosen,
         visible=visible,
         day=day,
-        views=views,
-        offers={view.calendar: await _offers(visit, readable, view) for view in views},
+        meetings=meetings,
+        offers=offers,
+        next_steps={each.view.calendar: _next_step(visit, each, offers[each.view.calendar]) for each in meetings},
         problems=problems,
-        cause=cause,
-        who_acts=who_acts,
-        command="\n".join(commands) if views else "",
+        name_or_day=partial(name_or_day, now=visit.now),
+        command="\n".join(commands) if meetings else "",
     )
 
 
-async def _offers(visit: Visit, readable: ReadableObjects, view: TrainView) -> list[Line]:
+async def _offers(visit: Visit, readable: ReadableObjects, meeting: Meeting) -> list[Line]:
     """The steps that the person may take in any stack of the train. Raises PortError."""
+    view = meeting.view
     with_releases, offers = sorted({each.stack for each in view.passengers}), []
     environments = readable.all(Environment, (*with_releases, visit.site.root))
     roles = sorted({RELEASE_MANAGER, *(role for each in environments for role in required_roles(each.spec.dump()))})
@@ -75,7 +79,7 @@ async def _offers(visit: Visit, readable: ReadableObjects, view: TrainView) -> l
         answers = await asyncio.gather(*(may(step, each) for each in namespaces))
         allowed = [each for each, answer in zip(namespaces, answers, strict=True) if answer]
         if allowed:
-            environment = _next_environment(view) if step.name == "promote" else None
+            environment = _next_environment(meeting) if step.name == "promote" else None
             address = visit.link(
                 "trains", step.name, day=view.train.name, stack=stacks if is_for_calendar else allowed, env=environment
             )
@@ -83,8 +87,20 @@ async def _offers(visit: Visit, readable: ReadableObjects, view: TrainView) -> l
     return offers
 
 
-def _next_environment(view: TrainView) -> str | None:
-    """The environment to which most releases have to be promoted next."""
-    paths = (each.path.stages for each in view.passengers if each.path is not None)
-    ahead = (next((s.environment for s in stages if not (s.passed or s.promotion)), None) for stages in paths)
-    return next((name for name, _ in Counter(filter(None, ahead)).most_common(1)), None)
+def _next_environment(meeting: Meeting) -> str | None:
+    """The environment of the most urgent promotion, or else the one that most releases have before them."""
+    if (point := next((each for each in meeting.points if each.step == "promote"), None)) is not None:
+        return point.environment
+    ahead = (next((s for s in each.progress.stages if s.state is None), None) for each in meeting.view.passengers)
+    names = Counter(each.environment for each in ahead if each is not None)
+    return next((name for name, _ in names.most_common(1)), None)
+
+
+def _next_step(visit: Visit, meeting: Meeting, offers: Sequence[Line]) -> Line | None:
+    """The button for the next step, if the person may take it."""
+    point = meeting.next_point
+    if point is None or point.step is None:
+        return None
+    if point.step == APPROVE:
+        return None if "cab" in visit.hidden_tabs else Line("Open the CAB's agenda", visit.link("cab"))
+    return next((each for each in offers if each.text == STEPS[point.step].verb), None)

@@ -1,0 +1,66 @@
+"""The dates of a release train, from its cut-off to the end of its time in production."""
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import datetime, timedelta, tzinfo
+from enum import StrEnum
+from typing import Final
+
+from lockflight.api.common import ChangeType
+from lockflight.api.releasecalendar import ReleaseCalendar, TrainStatus
+from lockflight.policy.calendar.meetings import Meeting, latest_to_raise, meetings
+from lockflight.policy.calendar.times import InvalidTime
+
+_MEETINGS_WITHIN: Final = timedelta(days=100)
+_NAME_IS_UNIQUE: Final = timedelta(days=180)
+
+
+class Event(StrEnum):
+    """What happens on a date of a train."""
+
+    CUT_OFF = "Cut-off"
+    UAT = "UAT opens"
+    CHANGES_DUE = "Changes due"
+    MEETING = "Last CAB meeting"
+    PRODUCTION = "Production opens"
+    END = "Production closes"
+
+
+@dataclass(frozen=True, slots=True)
+class Milestone:
+    """One date of a train."""
+
+    event: Event
+    at: datetime
+
+
+def milestones(calendar: ReleaseCalendar, train: TrainStatus) -> tuple[Milestone, ...]:
+    """All dates, the earliest first."""
+    dates = [Milestone(Event.CUT_OFF, train.cut_off), Milestone(Event.UAT, train.candidate)]
+    # The status of the calendar says what is wrong with its meetings.
+    with suppress(InvalidTime):
+        dates += _dates_of_board(calendar, train.production_until)
+    dates += Milestone(Event.PRODUCTION, train.production), Milestone(Event.END, train.production_until)
+    return tuple(sorted(dates, key=lambda each: each.at))
+
+
+def _dates_of_board(calendar: ReleaseCalendar, end: datetime) -> Iterator[Milestone]:
+    cab, before = calendar.spec.cab, meetings(calendar, end - _MEETINGS_WITHIN, end)
+    if before or (cab is not None and ChangeType.NORMAL in cab.min_lead_time):
+        yield Milestone(Event.CHANGES_DUE, changes_due(calendar, end, before))
+    if before:
+        yield Milestone(Event.MEETING, before[-1].at)
+
+
+def changes_due(calendar: ReleaseCalendar, end: datetime, before: Sequence[Meeting]) -> datetime:
+    """When a change has to be raised for the lead time, and for the last of the meetings ``before`` the ``end``."""
+    # At ``end`` itself, the train has left.
+    for_lead_time = latest_to_raise(calendar, ChangeType.NORMAL, end - timedelta(minutes=1))
+    return min([for_lead_time, *(each.submit_by for each in before[-1:])])
+
+
+def name_or_day(train: TrainStatus, now: datetime, zone: tzinfo) -> str:
+    """What finds this train again. Two trains may share a day, and a name may come again in another year."""
+    is_near = abs(train.production - now) < _NAME_IS_UNIQUE
+    return train.name if is_near else f"{train.production.astimezone(zone):%Y-%m-%d}"
