@@ -298,6 +298,7 @@ TARGET_BUSY = "TargetBusy"
 QUEUED_BEHIND_PROMOTION = "QueuedBehindPromotion"
 TEST_IN_PROGRESS = "TestInProgress"
 WOULD_DISPLACE = "WouldDisplace"
+GIVES_WAY = (TEST_IN_PROGRESS, WOULD_DISPLACE)
 HELM_LOCKED = "HelmLocked"
 PAUSE_BETWEEN_CLUSTERS = "PauseBetweenClusters"
 OVERTAKEN = "Overtaken"

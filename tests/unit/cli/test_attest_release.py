@@ -172,7 +172,9 @@ def test_evidence_of_a_pull_request_has_its_reviewers() -> None:
         (("--type", "pen-test", "--result", "Passed", "--reviewer", "rob"), "needs --reviewer"),
         (("--type", "pen-test", "--result", "Passed", "--author", "jo"), "only for --type pull-request"),
         (("--junit", "a.xml", "--result", "Passed"), "give only one of"),
-        (("--step", "load", "--result", "Passed"), "--step needs --role"),
+        (("--step", "load", "--role", "ops"), "--step needs --result"),
+        (("--type", "performance", "--run", "true"), "--run COMMAND needs either"),
+        (("--step", "load", "--run", "true", "--result", "Passed"), "the test decides"),
         (("--type", "pen-test", "--result", "Passed", "--comment", "x"), "--comment is only for --step"),
     ],
 )

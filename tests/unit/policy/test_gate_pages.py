@@ -11,7 +11,7 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.promotion import Outcome
 from lockflight.policy import upstream
-from lockflight.policy.changes import emergency, standard, strategies
+from lockflight.policy.changes import emergency, giving_way, standard, strategies
 from lockflight.policy.environments import clusters, revisions, starting_point, waves
 from lockflight.policy.gates import GATES, fixes, reviews, scans, together
 from lockflight.policy.plans import add_ons, adoption, plan
@@ -35,6 +35,7 @@ COMMON = {
 ALSO = {
     reasons.ORDER: (upstream, adoption.adopted_elsewhere, starting_point.refuse_adoption),
     reasons.REQUIRES: (together,),
+    reasons.CONCURRENCY: (giving_way,),
     reasons.VERSION: (fixes,),
     reasons.SOURCE: (claims,),
     reasons.EVIDENCE: (reviews, scans),

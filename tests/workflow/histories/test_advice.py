@@ -127,7 +127,9 @@ async def test_a_candidate_that_lacks_the_hotfix_is_told_so_and_its_rebuild_keep
     await goes_live(company, Reader(company, fix), "1.0.1", "2027-02-17 10:00")
     for release in ("payments-1.1.0", await company.build("payments", "1.2.1")):
         (obstacle,) = (await company.status("Release", release))["obstacles"]
-        assert obstacle["message"].endswith(f"--includes {fix}")
+        assert obstacle["message"].endswith(
+            f"--includes {fix}; after the cut-off, raise its change with --replaces {release}"
+        )
     assert "promote payments-1.1.0 --env production" not in await company.run("jo", "why payments-1.1.0")
     rebuilt = await company.build("payments", "1.1.1", includes=[fix])
     assert not (await company.status("Release", rebuilt)).get("obstacles")

@@ -165,6 +165,7 @@ async def test_a_candidate_lets_a_patch_finish_its_soak(tmp_path: Path) -> None:
     await company.accept(patch, "business")
     await company.until("2027-02-16")
     assert await company.gate(f"{release}-uat", "Concurrency") == "TestInProgress"
+    assert "cuts short the test" in await company.run("jo", "train promote --env uat", exit_code=None)
     await company.until("2027-02-16", 13)
     assert (await company.running("uat"), await company.running("production")) == ({"app": "1.1.0"}, {"app": "1.0.1"})
 
@@ -209,3 +210,14 @@ async def test_frequent_merges_let_a_build_finish_its_regression(tmp_path: Path)
     assert await company.running("integration") == {"app": "1.4.0"}
     await company.build("payments", "1.4.1", **HOTFIX)
     assert await company.running("integration") == {"app": "1.4.1"}
+
+
+async def test_advice_asks_for_the_change_instead_of_promotions(tmp_path: Path) -> None:
+    company = await live(tmp_path)
+    release = await company.build("payments", "1.1.0")
+    await company.sign_off(f"{release}-system-test", "quinn", "qa")
+    await company.settle()
+    for line in (f"why {release}", f"plan {release} --env production"):
+        advice = await company.run("jo", line)
+        assert f"change new --release {release} --env production" in advice
+        assert f"promote {release}" not in advice

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 
+from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import CHANGE_REQUEST
@@ -40,14 +41,16 @@ def to_promote(train: Train, answers: Answers) -> Iterator[Item]:
 
 def _promotion(member: Member, environment: str) -> Item:
     there = [each for each in member.promotions if each.spec.environment_ref.name == environment]
-    if under_way := next((each for each in there if not has_ended(each) and not each.spec.abort), None):
+    under_way = next((each for each in there if not has_ended(each) and not each.spec.abort), None)
+    gives_way = under_way is not None and any(each.reason in reasons.GIVES_WAY for each in under_way.status.gates)
+    if under_way and not gives_way:
         return replace(member.item(f"promotion {under_way.metadata.name} exists"), is_done=True)
     has_succeeded = bool(there) and there[-1].status.phase is Phase.SUCCEEDED
     if has_succeeded or any(each.name == environment and each.signed for each in member.release.status.environments):
         return replace(member.item(f"has passed {environment}"), is_done=True)
     if why := _why_retired(member, environment):
         return member.item(why)
-    topics = [*topics_of(member)]
+    topics = [*topics_of(member), *(["cuts short the test of another release"] if gives_way else ())]
     if there and (last := there[-1]).status.phase in _STOPPED:
         topics.append(f"promotion {last.metadata.name} has ended as {last.status.phase}")
 

@@ -24,7 +24,6 @@ _OPEN: Final = (Outcome.PASSED, Outcome.NOT_APPLICABLE)
 _TIME_GATES: Final = gates_where(lambda gate: gate.keeps_place_in_queue)
 _CALENDAR_GATES: Final = gates_where(lambda gate: gate.is_calendar)
 _TIME_REASONS: Final = (reasons.TICKET_NOT_DUE, reasons.TICKET_READING_DUE)
-_GIVING_WAY: Final = (reasons.TEST_IN_PROGRESS, reasons.WOULD_DISPLACE)
 _NEVER: Final = datetime.max.replace(tzinfo=UTC)
 
 
@@ -165,7 +164,7 @@ def _may_run(peer: Promotion) -> bool:
 def _waits_only_for_time(peer: Promotion) -> bool:
     if peer.status.phase not in (Phase.WAITING, Phase.ON_HOLD) or not peer.status.gates or peer.spec.abort:
         return False
-    if any(gate.reason in _GIVING_WAY for gate in peer.status.gates):
+    if any(gate.reason in reasons.GIVES_WAY for gate in peer.status.gates):
         return False
     return not internal_error_of(peer) and all(
         gate.outcome in _OPEN
