@@ -32,9 +32,9 @@ def test_twenty_applications_fit_on_a_desktop_and_the_header_of_a_phone_is_one_l
     bottoms = page.locator(".board tbody tr").evaluate_all("rows => rows.map(r => r.getBoundingClientRect().bottom)")
     assert len(bottoms) == 20
     assert max(bottoms) <= DESKTOP["height"]
-    edges = "all => all.map(cell => [cell.firstChild.title, Math.round(cell.getBoundingClientRect().left)])"
+    edges = "all => all.map(cell => [cell.firstChild.textContent, Math.round(cell.getBoundingClientRect().left)])"
     columns = {tuple(each) for each in page.locator(".board thead th:has(> a)").evaluate_all(edges)}
-    assert len(columns) == 5, "each tier has one place in all stacks, and System test two for the stack that needs them"
+    assert len(columns) == len(dict(columns)) == 5, "each environment is in the same place in all stacks"
     # With more news than a row has room for, cells wrap. Production is never cut off.
     background.loop.call_soon_threadsafe(api.put, HELD)
     page.reload()

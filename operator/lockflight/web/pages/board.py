@@ -104,8 +104,9 @@ def _aligned(sections: Sequence[Section]) -> list[Section]:
         if Counter(own) - columns or list(own) != sorted(own):
             return (0,) * (len(own) + 1)
         free, found = sorted(columns.elements()), []
-        for rank in own:
-            found.append(free.index(rank))
+        for position, rank in enumerate(own):
+            # Its environments take the last columns of their tier.
+            found.append(free.index(rank) + free.count(rank) - own[position:].count(rank))
             del free[: found[-1] + 1]
         return *found, len(free)
 
