@@ -8,7 +8,7 @@ from datetime import UTC, date, datetime, timedelta
 from enum import StrEnum
 from functools import cached_property, partial
 from heapq import merge
-from itertools import groupby, islice
+from itertools import groupby, islice, takewhile
 from operator import attrgetter
 from typing import Any, Final
 from zoneinfo import ZoneInfo
@@ -281,7 +281,7 @@ class NoSuchTrain(ValueError):  # noqa: N818
 def find_train(
     calendar: ReleaseCalendar, name: str | None, now: datetime, releases: Iterable[Release] = ()
 ) -> TrainStatus:
-    """The train with that name or day (``2027-02-02``); by default, the one in production or the next one.
+    """The train with that name or day (``2027-02-02``); by default, the latest in production or the next.
 
     After a change of the cadence, ``releases`` keep their trains. Raises InvalidTime and NoSuchTrain.
     """
@@ -292,7 +292,9 @@ def find_train(
         return merge(all_trains(calendar, since, now), kept, key=attrgetter("production"))
 
     if name is None:
-        return next(trains_since(now))
+        # The times of two trains overlap if one was moved close to the other.
+        in_production = list(takewhile(lambda train: train.production <= now, trains_since(now)))
+        return in_production[-1] if in_production else next(trains_since(now))
     try:
         day: date | None = read_day(name)
     except ValueError:
