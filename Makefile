@@ -47,7 +47,7 @@ WORKERS  := 0
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help setup name-cluster venv demo test test-core test-slow test-pasts test-all test-image times test-fast test-integration test-e2e test-faults test-charts test-upgrade simulate mutate soak test-platforms test-older older-kubernetes gitops test-gitops test-helm-controller test-tickets test-gitea test-metrics test-canaries real-node test-real-node test-like-kind screenshots check docs audit sbom bench surface crds lock clean
+.PHONY: help setup name-cluster venv demo bank test test-core test-slow test-pasts test-all test-image times test-fast test-integration test-e2e test-faults test-charts test-upgrade simulate mutate soak test-platforms test-older older-kubernetes gitops test-gitops test-helm-controller test-tickets test-gitea test-metrics test-canaries real-node test-real-node test-like-kind screenshots check docs audit sbom bench surface crds lock clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -71,6 +71,10 @@ venv:
 demo: name-cluster ## Promote a release to production on a local cluster, step by step (KEEP=1 keeps it running, TOUR=1 is the long tour)
 	@$(PYTHON) tools/bootstrap.py --demo --substitutes $(PROGRAMS)
 	@$(RUN) lockflight.cli.main demo $(if $(KEEP),--keep) $(if $(TOUR),--tour)
+
+bank: name-cluster ## Open a sample bank in the browser, and take its release train to production (KEEP=1 keeps its cluster)
+	@$(PYTHON) tools/bootstrap.py --demo --substitutes
+	@$(RUN) lockflight.cli.main demo --bank $(if $(KEEP),--keep) $(ARGS)
 
 test: name-cluster ## Test every gate, every policy, and the main job on a real API server
 	@$(PYTHON) tools/bootstrap.py --quick $(PROGRAMS)

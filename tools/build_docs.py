@@ -27,6 +27,7 @@ NAVIGATION: dict[str, tuple[str, ...]] = {
     "Start": (
         "README.md",
         "docs/README.md",
+        "docs/sample-bank.md",
         "docs/concepts.md",
         "docs/tutorial.md",
         "docs/process.md",

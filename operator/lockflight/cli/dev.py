@@ -362,9 +362,31 @@ def chart(name: str) -> None:
 @click.option("--keep", is_flag=True, help="Keep the cluster running afterwards, and print how to use it.")
 @click.option("--name", default="demo", show_default=True, help="Name of the embedded cluster; see lockflight dev.")
 @click.option("--tour", is_flag=True, help="The long tour: failures, emergencies, hotfixes, drift, a second cluster.")
+@click.option("--bank", is_flag=True, help="Open a sample bank in the browser, on an embedded cluster named bank.")
+@click.option("--no-browser", is_flag=True, help="With --bank: only print the address.")
 @_plain_errors
-def demo(*, keep: bool, name: str, tour: bool = False) -> None:
-    """Watch a release on its way to production in a demo, on a real API server."""
+def demo(*, keep: bool, name: str, tour: bool = False, bank: bool = False, no_browser: bool = False) -> None:
+    """Watch a release on its way to production in a demo, on a real API server.
+
+    With --bank, you act yourself: choose one of a bank's sample people, and take its release train to production.
+    """
+    if no_browser and not bank:
+        raise click.UsageError("--no-browser needs --bank")
+    if not bank:
+        _tell_demo(name, keep=keep, tour=tour)
+        return
+    if tour:
+        raise click.UsageError("--bank cannot be combined with --tour")
+    if (chosen := os.environ.get("LOCKFLIGHT_CLUSTER") or "embedded") != "embedded":
+        msg = f"the sample bank runs only on the embedded cluster, but LOCKFLIGHT_CLUSTER is {chosen}: unset it"
+        raise click.UsageError(msg)
+    from lockflight.demo.bank.opening import open_bank
+
+    has_name = click.get_current_context().get_parameter_source("name") is not click.core.ParameterSource.DEFAULT
+    open_bank(name if has_name else "bank", keep=keep, opens_browser=not no_browser and sys.stdout.isatty())
+
+
+def _tell_demo(name: str, *, keep: bool, tour: bool) -> None:
     from concurrent.futures import ThreadPoolExecutor
 
     from lockflight.demo import board, clusters, main_story, proof, story

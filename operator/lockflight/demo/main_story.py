@@ -19,10 +19,10 @@ CHANGE: Final = "chg-1042"
 
 WHERE_NEXT: Final = """\
 Where to go next
+  make bank                a sample bank in the browser, with a train to take to production (lockflight demo --bank)
   docs/concepts.md         the ideas behind what you saw, on one page
   docs/process.md          set up your own process: environments, release trains, freezes, and changes
   lockflight --help        the commands, by who uses them (in a checkout, first: . .venv/bin/activate)
-  make demo KEEP=1         the same, but the cluster stays, for you and the web pages (lockflight demo --keep)
   make demo TOUR=1         the long tour: failures, emergencies, hotfixes, drift (lockflight demo --tour)"""
 
 

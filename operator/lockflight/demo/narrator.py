@@ -103,7 +103,7 @@ class Narrator:
         except CliError:
             return {}
 
-    def until(self, what: str, holds: Callable[[], bool], seconds: float = 60) -> None:
+    def until(self, what: str, holds: Callable[[], bool], seconds: float = 60, *, pause: float = 0.1) -> None:
         """Wait for the operator. After the timeout, shows why promotions wait, and raises DemoError with ``what``."""
         deadline = monotonic() + seconds
         while not holds():
@@ -112,7 +112,7 @@ class Narrator:
                 self._explain_promotions()
                 msg = f"timeout after {seconds:.0f} s while waiting for {what}"
                 raise DemoError(msg)
-            sleep(0.1)
+            sleep(pause)
 
     def _explain_promotions(self) -> None:
         """Run ``why`` for each promotion that has not succeeded. If that fails, too, the timeout is what counts."""

@@ -59,6 +59,9 @@ class LocalEntrance:
     once, and then a cookie. Cookies are sent to every port of a host, but only to ``base``, which nobody can guess.
     """
 
+    _first_page = ""
+    _command = "lockflight ui"
+
     def __init__(
         self, client: KubeClient, base: str, now: Callable[[], datetime], proven: Container[Right] = ()
     ) -> None:
@@ -75,9 +78,7 @@ class LocalEntrance:
 
     async def person(self, request: web.Request) -> Person:
         """The user of the kubeconfig. Raises LoginNeeded without the cookie."""
-        if not _same(request.cookies.get(_COOKIE), self._cookie):
-            msg = "this browser was not opened by lockflight ui: start it again, and use the address that it prints"
-            raise LoginNeeded(msg)
+        self._check_browser(request)
         if self._person is None:
             self._person = await Person.recognize(self._client, self._now)
             self._person.proven = self._proven
@@ -94,12 +95,17 @@ class LocalEntrance:
         """None: the kubeconfig stays."""
         return None
 
+    def _check_browser(self, request: web.Request) -> None:
+        if not _same(request.cookies.get(_COOKIE), self._cookie):
+            msg = f"this browser was not opened by {self._command}: start it again, and use the address that it prints"
+            raise LoginNeeded(msg)
+
     async def _enter(self, request: web.Request) -> web.Response:
         if not _same(request.query.get("code"), self._code):
-            msg = "this address works once: start lockflight ui again, and use the new one"
+            msg = f"this address works once: start {self._command} again, and use the new one"
             raise LoginNeeded(msg)
         self._code = None
-        answer = go_to(f"{self._base}/")
+        answer = go_to(f"{self._base}/{self._first_page}")
         answer.set_cookie(_COOKIE, self._cookie, path=f"{self._base}/", httponly=True, samesite="Lax")
         return answer
 

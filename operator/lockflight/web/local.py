@@ -3,8 +3,8 @@
 import asyncio
 import secrets
 import socket
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Container, Sequence
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Final
 from zoneinfo import ZoneInfo
@@ -17,7 +17,7 @@ from lockflight.web.discovery import root_and_own_stacks, sees_any_stack
 from lockflight.web.entrance import LocalEntrance
 from lockflight.web.objects import Objects
 from lockflight.web.pages import load
-from lockflight.web.person import Person
+from lockflight.web.person import Person, Right
 from lockflight.web.reading import Reading
 from lockflight.web.server import application, serve
 from lockflight.web.visit import Site, templates
@@ -66,6 +66,8 @@ async def run(  # noqa: PLR0913
     zone: ZoneInfo,
     opened: Callable[[str], None],
     now: Callable[[], datetime] = lambda: datetime.now(UTC),
+    make_entrance: Callable[[KubeClient, str, Callable[[], datetime], Container[Right]], LocalEntrance] = LocalEntrance,
+    log_out_text: str = "Log out",
 ) -> None:
     """Serve the pages until canceled. ``opened`` gets the address. Raises PortError, and OSError for a port in use.
 
@@ -88,10 +90,11 @@ async def run(  # noqa: PLR0913
             msg = f"you may read nothing in {', '.join(namespaces)}: choose your stack: lockflight -n STACK ui"
             raise RefusedError(msg)
         base = f"/{secrets.token_urlsafe(16)}"
-        entrance = LocalEntrance(client, base, now, reading.rights)
+        entrance = make_entrance(client, base, now, reading.rights)
         chosen_port = port or _free_port()
         hosts = {f"{name}:{chosen_port}" for name in (LOOPBACK, "localhost")}
         site = Site(objects=objects, now=now, base=base, root=root, zone=zone)
+        site = replace(site, log_out=entrance.log_out_link(), log_out_text=log_out_text)
         runner = await serve(application(site, entrance, hosts), [(LOOPBACK, chosen_port)])
         try:
             opened(f"http://{LOOPBACK}:{chosen_port}{entrance.path}")

@@ -71,6 +71,7 @@ class Site:
     zone: ZoneInfo = ZoneInfo("UTC")
     """The time zone of people who chose none."""
     log_out: str | None = None
+    log_out_text: str = "Log out"
     calendar_links: CalendarLinks | None = None
     """None: calendar programs cannot subscribe."""
     reader: str = "you"
@@ -208,7 +209,7 @@ class Visit:
         )
 
     def page(
-        self, template: str, *, status: int = 200, live: Iterable[str] | None = None, **values: Any
+        self, template: str | jinja2.Template, *, status: int = 200, live: Iterable[str] | None = None, **values: Any
     ) -> web.Response:
         """A rendered page. With ``live``, the browser asks for it again when something in these stacks changes."""
         text = (

@@ -103,6 +103,8 @@ def named_command(words: list[str]) -> click.Command | None:
     """The command that ``words`` begin with, without them; None if there is none."""
     command: click.Command | None = cli
     while words and isinstance(command, click.Group):
+        if command.invoke_without_command and words[0].startswith("-"):
+            break
         command = command.get_command(click.Context(command), words.pop(0).removesuffix(_FILLED))
     return command
 

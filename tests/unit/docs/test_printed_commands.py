@@ -27,7 +27,7 @@ MENTIONS = {
     "insight/documents/cover.py": (r"\(lockflight audit [a-z-]+\)",),
     "insight/views/agenda.py": ("which lockflight rule approve shows",),
     "insight/views/promotion.py": ("^(lockflight|kubectl) -n $",),
-    "web/entrance.py": ("(by|start) lockflight ui",),
+    "web/entrance.py": ("^lockflight ui$",),
 }
 """Patterns of words that name a command, or begin one, and are not printed for the reader to run."""
 
