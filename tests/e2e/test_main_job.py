@@ -43,7 +43,7 @@ def test_a_release_reaches_production_through_every_environment(stack: Stack) ->
     stack.wait_for_phase(uat, "Succeeded")
 
     production = stack.promote(release, "production")
-    stack.wait_for_gate(production, "ChangeControl", reasons.NO_MATCHING_CHANGE, words="change create")
+    stack.wait_for_gate(production, "ChangeControl", reasons.NO_MATCHING_CHANGE, words="change new")
     change = stack.change("chg-1", release)
     stack.approve(change, "alice")
     eventually(lambda: stack.status("lfchg", change).get("approvalsSummary") == "1/2 cab", "one of two approvals")

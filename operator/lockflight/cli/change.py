@@ -1,4 +1,4 @@
-"""``change create``, ``new``, and ``edit``: raise a change, and correct it."""
+"""``change new`` and ``edit``: raise a change, and correct it. ``change create`` stays for scripts."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -132,6 +132,55 @@ _together_option = click.option(
 )
 
 
+_bulk_option = click.option(
+    "--bulk",
+    "bulk",
+    multiple=True,
+    metavar="STACK/RELEASE",
+    help="For one change in the operator's namespace that covers several stacks: a release of one; repeat.",
+)
+
+
+def _risk_options(function: Callable[..., None]) -> Callable[..., None]:
+    levels = click.Choice([r.value for r in RiskLevel])
+    for option in (
+        click.option("--likelihood", type=levels, help="Likelihood of failure."),
+        click.option("--impact", type=levels, help="Impact if it fails."),
+        click.option(
+            "--assessment",
+            help="Risk assessment: what could go wrong, and how that was checked. Required for a normal change.",
+        ),
+    ):
+        function = option(function)
+    return function
+
+
+def _risk(assessment: str | None, impact: str | None, likelihood: str | None) -> dict[str, str] | None:
+    if bool(impact) != bool(likelihood):
+        msg = "--impact and --likelihood go together"
+        raise click.UsageError(msg)
+    fields = {"impact": impact, "likelihood": likelihood, "assessment": assessment}
+    return {key: value for key, value in fields.items() if value} or None
+
+
+def _origin_options(function: Callable[..., None]) -> Callable[..., None]:
+    for option in (
+        click.option("--external", multiple=True, metavar="SYSTEM=ID", help="Its ID in another system; repeat."),
+        click.option(
+            "--ticket",
+            metavar="NUMBER",
+            help="Existing ticket to take over. It has to be approved again for this plan.",
+        ),
+        click.option(
+            "--requested-by",
+            metavar="USER",
+            help="Person for whom you raise the change. That person cannot approve it.",
+        ),
+    ):
+        function = option(function)
+    return function
+
+
 @click.group(cls=Group)
 def change() -> None:
     """Raise, edit, and review changes."""
@@ -151,38 +200,20 @@ for _command in (
     change.add_command(_command)
 
 
-@change.command()
+@change.command(hidden=True)
 @click.option("--release", "release_name", help="Release to deploy.")
-@click.option(
-    "--bulk",
-    "bulk",
-    multiple=True,
-    metavar="STACK/RELEASE",
-    help="For one change in the operator's namespace that covers several stacks: a release of one; repeat.",
-)
+@_bulk_option
 @environments_option
 @click.option("--title", required=True, help="Title, on one line.")
 @click.option("--reason", required=True, help="Why.")
-@click.option(
-    "--assessment", help="Risk assessment: what could go wrong, and how that was checked. Required for a normal change."
-)
+@_risk_options
 @impact_options
-@click.option("--impact", type=click.Choice([r.value for r in RiskLevel]), help="Impact if it fails.")
-@click.option("--likelihood", type=click.Choice([r.value for r in RiskLevel]), help="Likelihood of failure.")
 @click.option("--standard", metavar="PATTERN", help="Raise a standard change based on this StandardChange.")
 @click.option("--hotfix", metavar="DEFECT", help="Declare the release a hotfix for this defect.")
 @click.option("--strategy", type=click.Choice([s.value for s in Strategy]), help="Rollback strategy.")
 @click.option("--step", "steps", multiple=True, help="A rollback step; repeat, in order.")
 @schedule_options
-@click.option(
-    "--requested-by",
-    metavar="USER",
-    help="Person for whom you raise the change. That person cannot approve it.",
-)
-@click.option(
-    "--ticket", metavar="NUMBER", help="Existing ticket to take over. It has to be approved again for this plan."
-)
-@click.option("--external", "external", multiple=True, metavar="SYSTEM=ID", help="Its ID in another system; repeat.")
+@_origin_options
 @click.option("--name", help="Name of the object. [default: generated, beginning with chg-]")
 @command_options
 @pass_app
@@ -211,9 +242,9 @@ def create(
     name: str | None,
     ticket: str | None = None,
 ) -> None:
-    """Raise a normal or standard change, which asks for permission to deploy a release.
+    """The former way to raise a change. It fills in nothing, and does not wait for the operator.
 
-    You cannot approve it yourself.
+    It stays for scripts. Otherwise, use change new.
     """
     from pydantic import ValidationError
 
@@ -224,11 +255,8 @@ def create(
     if bool(release_name) == bool(bulk):
         msg = "give either --release, or --bulk once per stack"
         raise click.UsageError(msg)
-    if bool(impact) != bool(likelihood):
-        msg = "--impact and --likelihood go together"
-        raise click.UsageError(msg)
+    risk = _risk(assessment, impact, likelihood)
     _no_hotfix_by_pattern(hotfix, standard)
-    risk = {"impact": impact, "likelihood": likelihood, "assessment": assessment}
     affected = _impact(security, customers, downtime)
     try:
         spec = ChangeRequestSpec(
@@ -239,15 +267,15 @@ def create(
             reason=reason,
             requested_by=requested_by,
             release_ref=Ref(name=release_name) if release_name else None,
-            releases=tuple(_of_stack(text) for text in bulk) or None,
+            releases=tuple(StackRelease.model_validate(_of_stack(text)) for text in bulk) or None,
             environments=tuple(environments),
             impact=Impact.model_validate(affected) if affected else None,
-            risk=DeclaredRisk.model_validate(risk) if any(risk.values()) else None,
+            risk=DeclaredRisk.model_validate(risk) if risk else None,
             rollback_plan=RollbackPlan.model_validate({"strategy": strategy, "steps": list(steps)})
             if strategy
             else None,
             schedule=Schedule.model_validate(schedule) if schedule else None,
-            external_refs=tuple(_external(text) for text in external),
+            external_refs=tuple(ExternalRef.model_validate(_external(text)) for text in external),
             ticket=ticket,
         )
     except ValidationError as problem:
@@ -266,31 +294,30 @@ def _no_hotfix_by_pattern(hotfix: str | None, standard: str | None) -> None:
         raise click.UsageError(msg)
 
 
-def _of_stack(text: str) -> StackRelease:
+def _of_stack(text: str) -> dict[str, str]:
     stack, _, name = text.partition("/")
     if not name:
         msg = f"--bulk {text!r}: write STACK/RELEASE, such as payments/payments-2.4.1"
         raise click.UsageError(msg)
-    return StackRelease(stack=stack, name=name)
+    return {"stack": stack, "name": name}
 
 
-def _external(text: str) -> ExternalRef:
+def _external(text: str) -> dict[str, str]:
     system, _, number = text.partition("=")
     if not number:
         msg = f"--external {text!r}: write SYSTEM=ID, such as servicenow=CHG0031"
         raise click.UsageError(msg)
-    return ExternalRef(system=system, id=number)
+    return {"system": system, "id": number}
 
 
 @change.command()
 @click.option("--release", "release_name", help="Release to deploy.")
+@_bulk_option
 @activity_options
 @environments_option
 @click.option("--title", help="Title, on one line. [default: APPLICATION VERSION to ENVIRONMENT]")
 @click.option("--reason", help="Reason. [default: that the release is to be deployed]")
-@click.option(
-    "--assessment", help="Risk assessment: what could go wrong, and how that was checked. Required for a normal change."
-)
+@_risk_options
 @impact_options
 @click.option(
     "--standard", metavar="PATTERN", help="Base the change on this StandardChange. [default: a normal change]"
@@ -299,9 +326,10 @@ def _external(text: str) -> ExternalRef:
 @_replaces_option
 @_together_option
 @schedule_options
+@_origin_options
 @click.option(
     "--name",
-    help="Name of the object. [default: RELEASE-ENVIRONMENT, then numbered; for an activity, generated]",
+    help="Name of the object. [default: RELEASE-ENVIRONMENT, then numbered; without --release, generated]",
 )
 @click.option(
     "--timeout", type=DURATION, default="1m", show_default=True, help="How long to wait for the operator's assessment."
@@ -333,29 +361,50 @@ def new(
     steps: Sequence[str],
     replaces: str | None = None,
     together: Sequence[str] = (),
+    bulk: Sequence[str] = (),
+    impact: str | None = None,
+    likelihood: str | None = None,
+    requested_by: str | None = None,
+    ticket: str | None = None,
+    external: Sequence[str] = (),
 ) -> None:
-    """Draft a change with everything that a CAB asks for, and show it.
+    """Raise a change with everything that a CAB asks for, and show it.
 
     The change deploys a release or describes an activity. The rollback plan is taken from the release, if it has
     one. The command waits until the operator has added plan, risk, and conflicts. You cannot approve the change
     yourself.
+
+    With --bulk, or a release for several environments, give --title, --reason, and --strategy, too.
     """
-    plan_of_activity = (None, ()) if release_name else (strategy, steps)
+    plan_of_activity = (None, ()) if release_name or bulk else (strategy, steps)
     activity_spec = ActivityOptions(activity, description, duration, applications, *plan_of_activity)
     schedule = schedule_of(app, schedule_start, schedule_end)
     _no_hotfix_by_pattern(hotfix, standard)
-    if bool(release_name) == activity_spec.anything or (
-        activity_spec.anything and (standard or not (schedule_start and schedule_end))
-    ):
-        msg = "give --release, or --activity with --description, --duration, --step, and --schedule-start and -end"
+    has_one_subject = sum(map(bool, (release_name, bulk, activity_spec.anything))) == 1
+    if not has_one_subject or (activity_spec.anything and (standard or not (schedule_start and schedule_end))):
+        msg = (
+            "give --release, or --bulk once per stack, or --activity with --description, --duration, --step, and "
+            "--schedule-start and -end"
+        )
         raise click.UsageError(msg)
-    drafted = _drafted(app, release_name, environments, standard) if release_name else activity_spec.spec(environments)
+    if activity_spec.anything:
+        drafted = activity_spec.spec(environments)
+    elif release_name and len(environments) == 1:
+        drafted = possible_draft(app, get(app, Release, release_name), get(app, Environment, environments[0]), standard)
+    elif title and reason and strategy:
+        drafted = _for_several_targets(release_name, bulk, environments, standard)
+    else:
+        msg = "a change for several stacks or environments also needs --title, --reason, and --strategy"
+        raise click.UsageError(msg)
     statements: dict[str, Any] = {
         "title": title,
         "reason": reason,
-        "risk": {"assessment": assessment} if assessment else None,
+        "risk": _risk(assessment, impact, likelihood),
         "impact": _impact(security, customers, downtime),
         "hotfix": {"defect": hotfix} if hotfix else None,
+        "requestedBy": requested_by,
+        "ticket": ticket,
+        "externalRefs": [_external(text) for text in external],
         "together": _existing_releases(app, together),
     }
     if strategy or steps:
@@ -406,11 +455,13 @@ def _note_next_steps(app: App, change: ChangeRequest) -> None:
         output.note(f"next: {step}")
 
 
-def _drafted(app: App, name: str, environments: Sequence[str], standard: str | None) -> dict[str, Any]:
-    if len(environments) != 1:
-        msg = "give only one --env, or use lockflight change create for a change that covers several environments"
-        raise click.UsageError(msg)
-    return possible_draft(app, get(app, Release, name), get(app, Environment, environments[0]), standard)
+def _for_several_targets(
+    release: str | None, bulk: Sequence[str], environments: Sequence[str], standard: str | None
+) -> dict[str, Any]:
+    """The beginning of a spec. Title, reason, and rollback plan cannot be drafted, because the targets differ."""
+    subject = {"releaseRef": {"name": release}} if release else {"releases": [_of_stack(text) for text in bulk]}
+    pattern = {"type": ChangeType.STANDARD.value, "standardChangeRef": {"name": standard}} if standard else {}
+    return {"type": ChangeType.NORMAL.value, "environments": list(environments), **subject, **pattern}
 
 
 def _plan(spec: Mapping[str, Any], strategy: str | None, steps: Sequence[str]) -> dict[str, Any]:

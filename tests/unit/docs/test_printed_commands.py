@@ -23,7 +23,6 @@ MENTIONS = {
     "admission/null_values.py": ("kubectl apply has dropped", "use kubectl apply --server-side"),
     "admission/people.py": ("(WHY to|to one) lockflight attest", "without it: kubectl lockflight -n x1"),
     "admission/protection.py": ("^'kubectl -n x1 patch '$",),
-    "cli/change.py": ("use lockflight change create for",),
     "insight/documents/cover.py": (r"\(lockflight audit [a-z-]+\)",),
     "insight/views/agenda.py": ("which lockflight rule approve shows",),
     "insight/views/promotion.py": ("^(lockflight|kubectl) -n $",),

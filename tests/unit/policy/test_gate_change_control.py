@@ -59,7 +59,7 @@ def test_without_change_control_no_change_is_needed() -> None:
 def test_without_a_change_the_message_says_how_to_create_one() -> None:
     found = verdict(reasons.CHANGE_CONTROL, world(changes=()))
     assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.NO_MATCHING_CHANGE)
-    assert "lockflight -n payments change create --release payments-2.4.0 --env production" in found.message
+    assert "lockflight -n payments change new --release payments-2.4.0 --env production" in found.message
 
 
 def test_a_missing_change_is_reported() -> None:

@@ -10,15 +10,11 @@ def review_command(namespace: str, change: str, role: str = "ROLE") -> str:
 
 def create_change_command(stack: str, release: str, environment: str, strategy: str | None = None) -> str:
     """The command that raises a normal change. Without a rollback ``strategy``, one that finds a possible one."""
-    if strategy is None:
-        return (
-            f"lockflight -n {stack} change new --release {release} --env {environment} --title TITLE --reason WHY "
-            "--assessment RISK --security-impact IMPACT"
-        )
-    return (
-        f"lockflight -n {stack} change create --release {release} --env {environment} --title TITLE --reason WHY "
-        f"--assessment RISK --security-impact IMPACT --strategy {strategy}"
-    ) + _step_option(strategy)
+    command = (
+        f"lockflight -n {stack} change new --release {release} --env {environment} --title TITLE --reason WHY "
+        "--assessment RISK --security-impact IMPACT"
+    )
+    return command if strategy is None else f"{command} --strategy {strategy}{_step_option(strategy)}"
 
 
 def edit_strategy_command(namespace: str, change: str, strategy: str) -> str:
