@@ -1,7 +1,7 @@
 """Build the documentation site in dist/docs, and fail if it contains a broken link.
 
 The generator, Zensical, is in a virtual environment of its own, so that nobody else has to install it. The site keeps
-the folders of the repository, so that links between pages work in both.
+the folders of the repository, so that links between pages work in both. Its navigation is read from docs/README.md.
 """
 
 from __future__ import annotations
@@ -23,106 +23,13 @@ LOCK = ROOT / "tools" / "docs.lock"
 WORK = ROOT / ".tools" / "docs"
 SITE = ROOT / "dist" / "docs"
 
-NAVIGATION: dict[str, tuple[str, ...]] = {
-    "Start": (
-        "README.md",
-        "docs/README.md",
-        "docs/sample-bank.md",
-        "docs/concepts.md",
-        "docs/tutorial.md",
-        "docs/process.md",
-        "docs/glossary.md",
-    ),
-    "Deliver": (
-        "docs/releases.md",
-        "docs/ci.md",
-        "docs/charts.md",
-        "docs/manifests.md",
-        "docs/gitops.md",
-        "docs/test-reports.md",
-        "docs/verification.md",
-        "docs/health.md",
-        "docs/metrics.md",
-        "docs/try-metrics.md",
-        "docs/canaries.md",
-        "docs/changes.md",
-        "docs/calendar.md",
-        "docs/trains.md",
-        "docs/way-back.md",
-        "docs/release-record.md",
-        "docs/routes.md",
-        "docs/emergencies.md",
-        "docs/drift.md",
-        "docs/applying.md",
-        "docs/immutable-fields.md",
-        "docs/deleting-data.md",
-        "docs/web.md",
-    ),
-    "Operate": (
-        "docs/install.md",
-        "docs/platforms/README.md",
-        "docs/versions.md",
-        "docs/network.md",
-        "docs/web-in-cluster.md",
-        "docs/persons.md",
-        "docs/rights.md",
-        "docs/tiers.md",
-        "docs/guard.md",
-        "docs/profiles.md",
-        "docs/clusters.md",
-        "docs/registries.md",
-        "docs/images.md",
-        "docs/cluster-add-ons.md",
-        "docs/adopt.md",
-        "docs/starting-point.md",
-        "docs/deployers.md",
-        "docs/try-deployers.md",
-        "docs/change-systems.md",
-        "docs/connector.md",
-        "docs/notifications.md",
-        "docs/backup.md",
-        "docs/retention.md",
-        "docs/upgrade.md",
-        "docs/monitoring.md",
-        "docs/troubleshooting.md",
-        "docs/performance.md",
-        "docs/runbooks/*.md",
-    ),
-    "Audit, security, and gates": (
-        "docs/audit.md",
-        "docs/reports.md",
-        "docs/compliance.md",
-        "docs/security.md",
-        "docs/invariants.md",
-        "docs/left-out.md",
-        "SECURITY.md",
-        "docs/gates/README.md",
-        "docs/gates/*.md",
-    ),
-    "Develop": (
-        "CONTRIBUTING.md",
-        "docs/architecture.md",
-        "docs/devcluster.md",
-        "docs/contributing/*.md",
-        "docs/adr/README.md",
-        "docs/adr/*.md",
-    ),
-    "Reference": (
-        "docs/cli.md",
-        "docs/kubeconfig.md",
-        "docs/process-files.md",
-        "docs/former-names.md",
-        "docs/threat-model.md",
-        "docs/bad-input.md",
-        "CHANGELOG.md",
-        "docs/kinds/*.md",
-        "charts/*/README.md",
-        "manifests/**/README.md",
-    ),
-    "Moved": ("docs/**/*.md",),
-}
-"""The sections of the site, as in docs/README.md. Each page appears once, in the first place that names it."""
+CONTENTS = ROOT / "docs" / "README.md"
 
+Entry = Path | tuple[str, list["Entry"]]
+"""A page, or a group with its title."""
+
+_NAMED_LINK = re.compile(r"\[([^\]]+)\]\(([^)\s#]+)\)")
+_GROUP = re.compile(r"\*\*(.+?):\*\*")
 _LINK = re.compile(r"(\]\()([^)\s#]+)(#[^)\s]*)?(\))")
 
 
@@ -131,7 +38,8 @@ def main() -> int:
     try:
         python = install()
         sections = navigation()
-        copy([page for pages in sections.values() for page in pages])
+        # Pages that only say where their content has moved are not in the navigation, but keep their address.
+        copy({*pages_in(sections), *CONTENTS.parent.rglob("*.md")})
         write_text(WORK / "mkdocs.yml", json.dumps(configuration(sections), indent=2))
         done = subprocess.run([python.parent / "zensical", "build", "--clean", "--strict"], cwd=WORK, check=False)
     except ProvisionError as error:
@@ -159,20 +67,36 @@ def install() -> Path:
     return python
 
 
-def navigation() -> dict[str, list[Path]]:
-    """The pages of each section."""
-    seen: set[Path] = set()
-    sections = {}
-    for title, patterns in NAVIGATION.items():
-        pages = []
-        for pattern in patterns:
-            pages += [page for page in sorted(ROOT.glob(pattern)) if page not in seen]
-            seen.update(pages)
-        sections[title] = pages
-    return {title: pages for title, pages in sections.items() if pages}
+def navigation() -> list[Entry]:
+    """What docs/README.md lists. Each heading is a section, and each item that begins in bold is a group in it."""
+    sections: list[Entry] = []
+    for section in CONTENTS.read_text(encoding="utf-8").split("\n## ")[1:]:
+        entries: list[Entry] = []
+        for item in section.split("\n- ")[1:]:
+            linked = [entry_of(title, target) for title, target in _NAMED_LINK.findall(item)]
+            entries += [(group[1], linked)] if (group := _GROUP.match(item)) else linked
+        sections.append((section.partition("\n")[0], entries))
+    return sections
 
 
-def copy(pages: list[Path]) -> None:
+def entry_of(title: str, target: str) -> Entry:
+    """A link to a folder is a group with all of its pages."""
+    path = (CONTENTS.parent / target).resolve()
+    return (title.capitalize(), [*pages_of_folder(path)]) if path.is_dir() else path
+
+
+def pages_of_folder(folder: Path) -> list[Path]:
+    """The pages directly in a folder, its README first."""
+    return sorted(folder.glob("*.md"), key=lambda page: (page.name != "README.md", page.name))
+
+
+def pages_in(entries: list[Entry]) -> Iterator[Path]:
+    """The pages of all levels, in order."""
+    for entry in entries:
+        yield from [entry] if isinstance(entry, Path) else pages_in(entry[1])
+
+
+def copy(pages: set[Path]) -> None:
     """Copy the pages, and the files that they link to, into the folder that the generator reads."""
     source = WORK / "pages"
     shutil.rmtree(source, ignore_errors=True)
@@ -196,21 +120,24 @@ def linked_files(page: Path, text: str) -> Iterator[Path]:
 
 
 def with_index(page: Path, link: re.Match[str]) -> str:
-    """A link to a folder leads to its README on the site, as it does in a code browser."""
-    folder = (page.parent / link[2]).resolve()
-    if folder.is_dir() and (folder / "README.md").is_file():
-        return f"{link[1]}{link[2].rstrip('/')}/README.md{link[3] or ''}{link[4]}"
-    return link[0]
+    """On the site, a link to a folder leads to its first page."""
+    pages = pages_of_folder((page.parent / link[2]).resolve())
+    return f"{link[1]}{link[2].rstrip('/')}/{pages[0].name}{link[3] or ''}{link[4]}" if pages else link[0]
 
 
-def configuration(sections: dict[str, list[Path]]) -> dict[str, object]:
+def as_setting(entry: Entry) -> object:
+    """An entry of the navigation in the form that the generator reads."""
+    return str(entry.relative_to(ROOT)) if isinstance(entry, Path) else {entry[0]: [*map(as_setting, entry[1])]}
+
+
+def configuration(sections: list[Entry]) -> dict[str, object]:
     """The settings of the generator. JSON is YAML, too."""
     return {
         "site_name": "Lockflight",
         "docs_dir": "pages",
         "site_dir": "site",
         "use_directory_urls": False,
-        "nav": [{title: [str(page.relative_to(ROOT)) for page in pages]} for title, pages in sections.items()],
+        "nav": [as_setting(section) for section in sections],
         "theme": {
             "name": "material",
             "font": False,

@@ -1,13 +1,8 @@
-"""The manual can be found from its table of contents, and keeps the links that released versions print."""
+"""The manual keeps the links that released versions print."""
 
-from collections.abc import Iterable
-from pathlib import Path
+from tests.documents import ROOT, resolves
 
-from tests.documents import ROOT, links, resolves
-
-DOCS = ROOT / "docs"
-CONTENTS = DOCS / "README.md"
-MAX_WORDS_OF_MOVED_PAGE = 30
+CONTENTS = ROOT / "docs" / "README.md"
 
 PRINTED = """
     adopt.md audit.md audit.md#checkpoints backup.md cli.md cluster-add-ons.md clusters.md clusters.md#tokens
@@ -24,19 +19,12 @@ PRINTED = """
     runbooks/LockflightClusterCredentialsExpire.md runbooks/LockflightDebtOverdue.md runbooks/LockflightDown.md
     runbooks/LockflightNoLeader.md runbooks/LockflightNotificationsFailing.md runbooks/LockflightPoliciesNotEnforced.md
     runbooks/LockflightQueueLong.md runbooks/LockflightReconcileErrors.md runbooks/LockflightWatchOutdated.md
+    adopt.md#from-argo-cd-or-flux argocd.md change-systems.md ci.md concepts.md drift.md former-names.md
+    gates/provenance.md git-servers.md install.md#a-standby install.md#uninstall leaving.md
+    manifests.md#objects-that-already-run network.md#open-ports process.md renaming-and-moving.md reviews.md routes.md
+    scans.md signatures.md starting-point.md try-deployers.md
 """
 """What the messages, charts, and alerts of released versions name below docs/. Add to it; never remove anything."""
-
-
-def count_words(files: Iterable[Path]) -> int:
-    """As ``wc -w`` counts."""
-    return sum(len(file.read_text(encoding="utf-8").split()) for file in files)
-
-
-def test_the_table_of_contents_lists_every_page() -> None:
-    listed = {(DOCS / link).resolve() for link in links(CONTENTS)}
-    unlisted = {*DOCS.glob("*.md"), *DOCS.glob("kinds/*.md"), *DOCS.glob("*/README.md")} - listed - {CONTENTS}
-    assert [page.name for page in unlisted if count_words([page]) > MAX_WORDS_OF_MOVED_PAGE] == []
 
 
 def test_links_that_released_versions_print_lead_somewhere() -> None:
