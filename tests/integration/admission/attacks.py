@@ -379,6 +379,12 @@ def _delete_in_use(plural: str) -> Act:
     return act
 
 
+def _delete_way_back(world: World, who: str) -> None:
+    release = world.make("releases")
+    world.observe(release, inUse=False, neededBecause="a rollback would return to it")
+    world.send(who, "DELETE", release.path)
+
+
 def _delete_all(world: World, who: str) -> None:
     world.observe(world.make("releases"), inUse=True)
     world.send(who, "DELETE", f"{API}/namespaces/{world.namespace}/releases?dryRun=All")
@@ -736,6 +742,10 @@ _IN_USE: dict[str, _Tries] = {
         ("the operator deletes a promotion under way", "operator", _delete_in_use("promotions")),
         ("system:masters deletes a release that runs", "admin", _delete_in_use("releases")),
         ("deleting all at once", "nosy", _delete_all),
+    ),
+    "this release is still needed": (
+        ("deleting the way back", "nosy", _delete_way_back),
+        ("system:masters deletes the way back", "admin", _delete_way_back),
     ),
 }
 _FOUR_EYES: dict[str, _Tries] = {
