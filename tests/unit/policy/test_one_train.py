@@ -11,6 +11,7 @@ READS_THE_STATUS = {
         "policy/changes/replacement.py",
         "policy/changes/rest.py",
         "workflow/change/route.py",
+        "workflow/release.py",
         "workflow/gather/rule_objects.py",
         "workflow/runtime/keys.py",
     ),
@@ -20,6 +21,8 @@ READS_THE_STATUS = {
         "policy/retention/reasons.py",
     ),
     "asks only whether it may still be needed": ("policy/changes/past_builds.py",),
+    "asks only whether it has a train": ("policy/terms/undone_text.py",),
+    "asks only which calendars it follows": ("workflow/change/past.py",),
     "compares the times of two releases": (
         "policy/changes/route_advice.py",
         "policy/environments/queue.py",

@@ -95,18 +95,16 @@ async def test_a_move_shows_its_dates_and_conflicts_to_whoever_asks_and_to_the_b
     audit = {"reason": "Audit", "timeZone": "UTC", "start": "2027-02-17T00:00:00", "end": "2027-02-20T00:00:00"}
     company.cluster.put(obj("FreezeWindow", "lockflight-system", "audit", audit, {}))
     move = "train move --to 2027-02-17T09:00 --reason 'Before the \"audit\"'"
-    said = " ".join((printed := await company.run("petra", move)).split())
-    assert "nothing was done" in said
-    assert "Cut-off: Tue 2027-02-09 17:00 CET (was Mon 2027-02-15 17:00 CET)" in said
-    conflicts = ("freeze lockflight-system/audit (Audit) covers all of", "cut-off would have passed", "UAT would open")
-    assert [each for each in conflicts if each not in said] == []
     async with pages(company, tmp_path) as (browser, api):
         api.people["jo-token"] = MANAGER
         form = words(await text(browser, "/trains/move?to=2027-02-17T09:00"))
-    assert "To discuss (1)" in form
+    assert "Read the warnings (1)" in form
     assert "Cut-off Mon 15 Feb, 17:00 CET Tue 9 Feb, 17:00 CET (has passed)" in form
 
-    await company.run("petra", f"{move} releases")
+    said = " ".join((printed := await company.run("petra", move)).split())
+    assert "Cut-off: Tue 2027-02-09 17:00 CET (was Mon 2027-02-15 17:00 CET)" in said
+    conflicts = ("freeze lockflight-system/audit (Audit) covers all of", "cut-off would have passed", "UAT would open")
+    assert [each for each in conflicts if each not in said] == []
     lines = re.search(r"^  movedTrains:\n(    .*\n)+", printed, re.MULTILINE)[0]
     stored = company.cluster.raw("ReleaseCalendar", "lockflight-system", "releases")["spec"]
     assert yaml.safe_load(lines) == {"movedTrains": stored["movedTrains"]}

@@ -184,6 +184,7 @@ def _move(whole: Train, view: TrainView, to: datetime, reason: str) -> Item:
     times = f"from {train.production.astimezone(view.zone):%a %Y-%m-%d %H:%M} to {to:%a %Y-%m-%d %H:%M}"
     text = f"move train {train.name} {times} ({view.zone.key}), for all stacks that follow this calendar"
     scheduled = _left_out_by_schedule([each for each in whole.members if each.view is view], preview)
-    topics = (*filter(None, [view.unapproved]), *preview.conflicts, *scheduled)
-    basis = calendar.metadata.uid, calendar.metadata.generation
-    return replace(item, text=text, act=act, topics=topics, basis=basis, move=preview)
+    # Conflicts are no topics: a script that postpones the train must not end well without having moved it.
+    topics, conflicts = (view.unapproved,) if view.unapproved else (), (*preview.conflicts, *scheduled)
+    basis = calendar.metadata.uid, calendar.metadata.generation, *conflicts
+    return replace(item, text=text, act=act, topics=topics, warnings=conflicts, basis=basis, move=preview)
