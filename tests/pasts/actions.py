@@ -4,6 +4,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import date, timedelta
 
+from lockflight.api import reasons
 from lockflight.workflow.live.compare import compare_targets
 from tests.pasts.people import People, RefusedError
 from tests.pasts.service import IMAGE, LOG_LEVEL, Deployed, Service, image_of
@@ -243,7 +244,9 @@ async def _test_in(people: People, release: str, *environments: str) -> None:
     for environment in environments:
         promotion = people.newest("Promotion", environment)
         raw = await people.service.raw("Promotion", promotion) if promotion else None
-        if raw is None or raw["spec"]["releaseRef"]["name"] != release or raw["status"]["phase"] == "Rejected":
+        is_there = raw is not None and raw["spec"]["releaseRef"]["name"] == release
+        gives_way = is_there and any(each["reason"] in reasons.GIVES_WAY for each in raw["status"].get("gates", ()))
+        if not is_there or gives_way or raw["status"]["phase"] == "Rejected":
             await people.promote(release, environment)
         if role := {"system-test": "qa", "uat": "business"}.get(environment):
             await people.sign_off(environment, role)
