@@ -102,7 +102,7 @@ class Copied(BaseModel):
         if not fields.keys() <= model.__pydantic_fields__.keys():
             unknown = fields.keys() - model.__pydantic_fields__.keys()
             raise TypeError(f"{model.__name__} has no field {', '.join(sorted(unknown))}")
-        # The same as model_copy, in a third of its time.
+        # The same as model_copy, with fewer calls.
         copy, private, assign = object.__new__(model), self.__pydantic_private__, object.__setattr__
         assign(copy, "__dict__", self.__dict__ | fields)
         assign(copy, "__pydantic_fields_set__", self.__pydantic_fields_set__.union(fields))
@@ -111,7 +111,7 @@ class Copied(BaseModel):
         return copy
 
     def _private(self, name: str) -> Any:
-        """A private attribute. Reading it by its name takes thirty times as long."""
+        """A private attribute. Reading it by its name takes fifteen times as long."""
         return self.__pydantic_private__[name]  # type: ignore[index]
 
 
