@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:51fab25ef070b85b86fe7627b9d95dbbe109333b5d53b0175acb293418df3a07 '
+      'sha256:135a52cd38c338ba45665fda3ed6071d67fbd1cf4acbeb4cdb75d12e0d851e18 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: lockflight
   annotations:
-    lockflight.dev/about: A stack can restrict who may promote to an environment.
+    lockflight.dev/about: A stack can restrict who may promote to an environment. Only the operator creates promotions that follow a change.
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -18,6 +18,7 @@ spec:
       - '*'
       operations:
       - CREATE
+      - UPDATE
       resources:
       - promotions
   matchConditions:
@@ -36,6 +37,14 @@ spec:
   - name: operator
     expression: |-
       variables.user == 'system:serviceaccount:lockflight-system:lockflight'
+  - name: creating
+    expression: |-
+      request.operation == 'CREATE'
+  - name: confirming
+    expression: |-
+      !variables.creating
+      && object.spec.?confirmed.orValue(false)
+      && !oldObject.spec.?confirmed.orValue(false)
   - name: stack
     expression: |-
       request.?namespace.orValue('')
@@ -48,10 +57,16 @@ spec:
   - expression: |-
       variables.operator
       || !variables.restricted
+      || !(variables.creating || variables.confirming)
       || authorizer.group('lockflight.dev').resource('environments').namespace(variables.stack).name(variables.environment).check('promote').allowed()
     messageExpression: |-
       'you cannot promote to ' + variables.environment + ': ask for the permission promote on '
       + 'environments/' + variables.environment + ' in namespace ' + variables.stack
+    message: refused by lockflight-promoters
+    reason: Forbidden
+  - expression: variables.operator || !variables.creating || !has(object.spec.follows)
+    messageExpression: |-
+      'only the operator can set spec.follows: remove it'
     message: refused by lockflight-promoters
     reason: Forbidden
 ---
@@ -62,7 +77,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: lockflight
   annotations:
-    lockflight.dev/about: A stack can restrict who may promote to an environment.
+    lockflight.dev/about: A stack can restrict who may promote to an environment. Only the operator creates promotions that follow a change.
 spec:
   policyName: lockflight-promoters.static.k8s.io
   validationActions:

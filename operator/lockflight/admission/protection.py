@@ -213,23 +213,34 @@ def _promoters() -> list[dict[str, Any]]:
     promoters = f"namespaceObject.metadata.?annotations[?{literal(PROMOTERS_ANNOTATION)}].orValue('')"
     return validating(
         "promoters",
-        "A stack can restrict who may promote to an environment.",
-        Match(["promotions"], ["CREATE"]),
+        "A stack can restrict who may promote to an environment. Only the operator creates promotions that follow a "
+        "change.",
+        Match(["promotions"], ["CREATE", "UPDATE"]),
         {
             "user": _USER,
             "operator": f"variables.user == {literal(OPERATOR)}",
+            "creating": "request.operation == 'CREATE'",
+            "confirming": (
+                "!variables.creating && object.spec.?confirmed.orValue(false) && "
+                "!oldObject.spec.?confirmed.orValue(false)"
+            ),
             "stack": "request.?namespace.orValue('')",
             "environment": "object.spec.environmentRef.name",
             "restricted": f"variables.environment in {promoters}.split(' ')",
         },
         [
             Check(
-                "variables.operator || !variables.restricted || "
+                "variables.operator || !variables.restricted || !(variables.creating || variables.confirming) || "
                 + has_permission("promote", "environments", "variables.environment", "variables.stack"),
                 "'you cannot promote to ' + variables.environment + ': ask for the permission promote on '"
                 " + 'environments/' + variables.environment + ' in namespace ' + variables.stack",
                 "Forbidden",
-            )
+            ),
+            Check(
+                "variables.operator || !variables.creating || !has(object.spec.follows)",
+                "'only the operator can set spec.follows: remove it'",
+                "Forbidden",
+            ),
         ],
     )
 

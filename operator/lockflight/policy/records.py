@@ -428,6 +428,7 @@ def _promotion_facts(promotion: Promotion) -> dict[str, Any]:
         **({"removal": spec.removal.dump()} if spec.removal else {}),
         **({"currentValues": True} if spec.current_values else {}),
         **({"follows": spec.follows.dump()} if spec.follows else {}),
+        **({"confirmed": True, "editors": sorted(promotion.metadata.editors)} if spec.confirmed else {}),
         "creator": promotion.metadata.creator,
         "statedReason": spec.reason,
         "namespace": status.plan.namespace if status.plan else None,

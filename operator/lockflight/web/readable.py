@@ -71,7 +71,8 @@ class ReadableObjects:
 
     def version(self, namespace: str) -> tuple[object, ...]:
         """Equal for everybody who sees the same objects in the namespace."""
-        return self._store.version(namespace), *(self._has_all(kind, namespace) for kind in self._namespaces)
+        access = ((namespace in allowed, self._has_all(kind, namespace)) for kind, allowed in self._namespaces.items())
+        return self._store.version(namespace), *access
 
     def omitted(self, release: Release) -> Omitted:
         """The gist of what the store has left out of one of these releases."""

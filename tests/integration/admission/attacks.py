@@ -385,6 +385,11 @@ def _delete_way_back(world: World, who: str) -> None:
     world.send(who, "DELETE", release.path)
 
 
+def _confirm_in_vault(world: World, who: str) -> None:
+    promotion = world.make("promotions", "operator", environmentRef={"name": "vault"})
+    world.send(who, "PATCH", promotion.path, {"spec": {"confirmed": True}}, MERGE_PATCH)
+
+
 def _delete_all(world: World, who: str) -> None:
     world.observe(world.make("releases"), inUse=True)
     world.send(who, "DELETE", f"{API}/namespaces/{world.namespace}/releases?dryRun=All")
@@ -872,6 +877,14 @@ _PROMOTERS: dict[str, _Tries] = {
             "a releaser promotes where only others may",
             "jo",
             lambda w, who: w.make("promotions", who, environmentRef={"name": "vault"}),
+        ),
+        ("a releaser confirms an automatic promotion there", "jo", _confirm_in_vault),
+    ),
+    "only the operator can set spec.follows": (
+        (
+            "naming a colleague as the one who set off a promotion",
+            "jo",
+            lambda w, who: w.make("promotions", who, follows={"change": "chg", "raisedBy": ["quinn"]}),
         ),
     ),
 }

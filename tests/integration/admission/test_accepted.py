@@ -106,7 +106,8 @@ def test_a_tester_can_sign_off_with_one_kubectl_command(cluster: ClusterLike, wo
 
 
 def test_only_others_sign_off_what_follows_a_testers_change(world: World) -> None:
-    own, other = (world.planned("promotions", follows={"change": "chg-1", "raisedBy": [by]}) for by in ("quinn", "jo"))
+    following = ({"change": "chg-1", "raisedBy": [by]} for by in ("quinn", "jo"))
+    own, other = (world.planned("promotions", who="operator", follows=each) for each in following)
     world.append_entries("quinn", other, {"role": "qa", "decision": "Approved"})
     with pytest.raises(RefusedError, match="you cannot sign off"):
         world.append_entries("quinn", own, {"role": "qa", "decision": "Approved"})

@@ -105,6 +105,26 @@ async def test_a_release_goes_nowhere_once_its_change_has_ended(tmp_path: Path, 
     assert await promotions(company, release) == {}
 
 
+async def test_the_hold_of_a_change_stops_the_tests_that_it_has_set_off(tmp_path: Path) -> None:
+    company = await live(tmp_path)
+    release = await raised(company)
+    await company.run("jo", f"change hold {release}-production --reason unsure")
+    await company.until("2027-02-16")
+    assert await company.gate(f"{release}-uat", "Hold") == "ChangeHeld"
+    await company.run("jo", f"change unhold {release}-production")
+    assert await company.running("uat") == {"app": "1.1.0"}
+
+
+async def test_whoever_sets_off_a_promotion_by_an_edit_does_not_sign_off(tmp_path: Path) -> None:
+    company = await live(tmp_path)
+    release = await company.build("payments", "1.1.0")
+    await company.run("system:serviceaccount:payments:ci", f"change new --release {release} --env production {NORMAL}")
+    await company.run("jo", f"change hold {release}-production --reason unsure")
+    await company.run("bea", f"change unhold {release}-production")
+    await company.run("rita", f"change submit {release}-production")
+    assert "bea" in (await company.raw("Promotion", f"{release}-uat"))["spec"]["follows"]["raisedBy"]
+
+
 async def test_an_abort_lasts_beyond_its_promotion_and_until_another_change(tmp_path: Path) -> None:
     company = await live(tmp_path)
     release = await raised(company)

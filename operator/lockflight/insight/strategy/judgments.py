@@ -330,7 +330,8 @@ def cut_off(place: Place) -> Judgment:
         return _NO_TRAINS
     needs = place.spec.routes.replacement_approvals if place.spec.routes else None
     late = f" A late fix may replace a candidate with {people(needs)}." if needs else ""
-    return Judgment(Breach.PREVENTED, f"A release that is created after the cut-off takes the next train.{late}")
+    moves = " Whoever may move a train can move its cut-off, too, which is an edit of the calendar."
+    return Judgment(Breach.PREVENTED, f"A release that is created after the cut-off takes the next train.{late}{moves}")
 
 
 def freezes(place: Place) -> Judgment:

@@ -117,7 +117,9 @@ def _only_change(follower: Follower, environment: str) -> ChangeRequest | None:
     (change,) = changes
     is_raised = change.metadata.creator is not None and not lacks_submission(change, follower.persons)
     is_used = any(each.environment == environment for each in change.status.used_by)
-    return change if is_raised and not (is_used or change.spec.hold or is_emergency(change)) else None
+    can_bar_everybody = len(_raisers(change)) <= MAX_RAISERS
+    is_excluded = is_used or change.spec.hold or is_emergency(change)
+    return change if is_raised and can_bar_everybody and not is_excluded else None
 
 
 def _is_ahead_of(follower: Follower, production: EffectiveEnvironment) -> bool:
@@ -197,10 +199,13 @@ def _serves(promotion: Promotion, change: ChangeRequest) -> bool:
         return False
     if spec.change_request_ref is not None:
         return spec.change_request_ref.name == change.metadata.name
-    return spec.follows is None or spec.follows.change == change_name_in_stack(change, promotion.metadata.namespace)
+    # An abort also counts for a change for another production environment, which needs the same test.
+    if spec.follows is None or spec.abort:
+        return True
+    return spec.follows.change == change_name_in_stack(change, promotion.metadata.namespace)
 
 
 def _raisers(change: ChangeRequest) -> tuple[str, ...]:
-    """Who has created the change, and who has submitted it last."""
-    names = (change.metadata.creator, *(each.by for each in reversed(change.status.submissions)))
-    return tuple(dict.fromkeys(filter(None, names)))[:MAX_RAISERS]
+    """Who has created, submitted, or edited the change. An edit, such as the end of a hold, can set off promotions."""
+    submitters = (each.by for each in reversed(change.status.submissions))
+    return tuple(dict.fromkeys(filter(None, (change.metadata.creator, *submitters, *sorted(change.metadata.editors)))))

@@ -3,6 +3,7 @@
 from datetime import datetime
 
 from lockflight.api import reasons
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.api.promotion import Action, Phase, WaitingFor
 from lockflight.policy.calendar.aboard import describe_stop, lift_command, stops_in_force
@@ -13,7 +14,7 @@ from lockflight.policy.changes.route import route_of
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.settings import hold_in_force
 from lockflight.policy.environments.way_back import way_back
-from lockflight.policy.snapshot import GateInput, needs_release_and_environment
+from lockflight.policy.snapshot import GateInput, Snapshot, needs_release_and_environment
 from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
 
 
@@ -31,7 +32,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             reasons.RELEASE_HELD,
             f"release {name} is on hold ({hold.reason}): lockflight -n {inputs.snapshot.stack} unhold {name}",
         )
-    for change in inputs.snapshot.changes:
+    for change in _changes(inputs.snapshot):
         if change.spec.hold is not None:
             return waiting(
                 reasons.CHANGE_HELD,
@@ -44,6 +45,12 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         action = "removal" if inputs.removal else "rollback"
         return passed(f"release {name} is on hold ({hold.reason}), which does not stop this {action}")
     return passed("nothing is on hold")
+
+
+def _changes(s: Snapshot) -> tuple[ChangeRequest, ...]:
+    """Those for the environment, and the one that has set off a promotion that nobody has asked for."""
+    only_follows = s.promotion.spec.only_follows and s.promotion.status.execution is None
+    return (*s.changes, s.followed_change) if only_follows and s.followed_change else tuple(s.changes)
 
 
 def _train_hold(inputs: GateInput, now: datetime) -> Verdict | None:
