@@ -1,7 +1,6 @@
 """The sample bank's train can leave, whenever the bank is opened."""
 
 from datetime import UTC, datetime, timedelta
-from zoneinfo import ZoneInfo
 
 import pytest
 import yaml
@@ -55,7 +54,7 @@ def test_the_visitors_train_is_the_default_and_may_leave_for_a_day(start: str, z
     earlier = rehearsed(written, first, written)
     boarded = calendar_state(trains(earlier), second).boarding.name
     calendar = rehearsed(written, second, earlier)
-    spec = company.coming_freeze(second.astimezone(ZoneInfo(zone)), zone)
+    spec = company.coming_freeze(second, zone)
     coming = FreezeWindow.model_validate({"metadata": {"name": "coming", "namespace": "bank"}, "spec": spec})
 
     assert boarded != find_train(earlier, None, first).name
@@ -67,3 +66,14 @@ def test_the_visitors_train_is_the_default_and_may_leave_for_a_day(start: str, z
     for freeze in (coming, *critical_freezes(calendar, second)):
         assert not any(freeze_times(freeze, until_it_leaves))
     assert any(freeze_times(coming, Span(second, second + timedelta(days=9))))
+
+
+def test_the_first_train_keeps_the_time_at_which_it_left() -> None:
+    first = datetime(2027, 3, 10, 10, tzinfo=UTC)
+    written = calendar_of_process(first, "UTC")
+    earlier = rehearsed(written, first, written)
+    name = find_train(earlier, None, first).name
+
+    calendar = rehearsed(written, first + BETWEEN_TRAINS, earlier)
+
+    assert find_train(calendar, name, first + BETWEEN_TRAINS).production == first

@@ -43,10 +43,21 @@ def rehearse(
     """
     rehearsal = None
     if isinstance(rule, ReleaseCalendar):
-        rehearsal = _calendar(rule, now, train_name or _next_after_rehearsal(applied, now))
+        rehearsal = _calendar(_with_departures(rule, applied), now, train_name or _next_after_rehearsal(applied, now))
     elif isinstance(rule, Environment):
         rehearsal = _environment(rule)
     return rehearsal if rehearsal is not None and rehearsal.differences else None
+
+
+def _with_departures(calendar: ReleaseCalendar, applied: ReleaseCalendar | None) -> ReleaseCalendar:
+    """Trains that have left in earlier rehearsals keep their times. Otherwise they would be on record twice."""
+    departures = [each for each in applied.spec.moved_trains if each.reason == _REASON] if applied else []
+    return _with_moves(calendar, departures) if departures else calendar
+
+
+def _with_moves(calendar: ReleaseCalendar, moves: Sequence[MovedTrain]) -> ReleaseCalendar:
+    kept = [each for each in calendar.spec.moved_trains if each.name not in {move.name for move in moves}]
+    return calendar.with_fields(spec=calendar.spec.with_fields(moved_trains=(*kept, *moves)))
 
 
 def _next_after_rehearsal(applied: ReleaseCalendar | None, now: datetime) -> str | None:
@@ -71,10 +82,8 @@ def _calendar(calendar: ReleaseCalendar, now: datetime, train_name: str | None) 
     period = Span(now, now + timedelta(days=1))
     if schedule:
         train = _train_to_move(schedule, now, train_name)
-        moves = _moves(schedule, train, now)
-        kept = [each for each in spec.moved_trains if each.name not in {move.name for move in moves}]
-        spec = spec.with_fields(moved_trains=(*kept, *moves))
-        period = Span(now, trains(calendar.with_fields(spec=spec)).train(train.index).until)
+        moved = _with_moves(calendar, _moves(schedule, train, now))
+        spec, period = moved.spec, Span(now, trains(moved).train(train.index).until)
         until = period.end.astimezone(schedule.zone)
         differences.append(f"train {train.name} may enter UAT and production from now until {until:%Y-%m-%d %H:%M %Z}")
         differences.append(f"later releases take train {schedule.train(train.index + 1).name}: rehearse again for them")
