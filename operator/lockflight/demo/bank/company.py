@@ -72,7 +72,7 @@ class Build:
     work_item: str
     """As ``ID=TITLE``."""
     stop: Stop = Stop.PRODUCTION
-    replicas: int = 2
+    replicas: int = 1
 
     @property
     def name(self) -> str:
@@ -86,13 +86,12 @@ class Build:
 
 
 LAST_TRAIN: Final = (
-    Build("payments", "checkout", "2.3.0", "PAY-310=Save a card for later"),
+    Build("payments", "checkout", "2.3.0", "PAY-310=Save a card for later", replicas=2),
     Build("payments", "ledger", "2.3.0", "PAY-322=Balances per day"),
-    Build("payments", "statements", "2.3.0", "PAY-327=Statements as PDF"),
+    Build("payments", "statements", "2.3.0", "PAY-327=Statements as PDF", replicas=2),
     Build("cards", "authorizer", "1.7.0", "CARD-88=Limits per merchant"),
-    Build("cards", "disputes", "1.7.0", "CARD-91=Upload a receipt"),
+    Build("cards", "disputes", "1.7.0", "CARD-91=Upload a receipt", replicas=2),
     Build("lending", "scoring", "3.0.0", "LEND-40=New scorecard"),
-    Build("lending", "mortgages", "3.0.0", "LEND-44=Early repayment"),
 )
 THIS_TRAIN: Final = (
     Build("payments", "checkout", "2.4.0", "PAY-341=Pay in three installments", Stop.SECOND_APPROVAL, replicas=4),
@@ -104,8 +103,10 @@ THIS_TRAIN: Final = (
 )
 IN_DEVELOPMENT: Final = (
     Build("cards", "wallet", "0.1.0", "CARD-120=Add a card to a phone", Stop.INTEGRATION),
+    Build("lending", "mortgages", "0.1.0", "LEND-58=Early repayment", Stop.INTEGRATION),
     Build("lending", "collections", "0.1.0", "LEND-60=Payment reminders", Stop.INTEGRATION),
 )
+"""These cost one deployment each instead of four. The bank has to open within four times the time of the demo."""
 ROLLED_BACK: Final = Build("payments", "statements", "2.3.1", "PAY-355=More replicas for the month's end", replicas=6)
 """A standard change."""
 HOTFIX: Final = Build("cards", "authorizer", "1.7.1", "CARD-111=Accept contactless payments again")

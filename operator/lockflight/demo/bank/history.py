@@ -21,7 +21,7 @@ from lockflight.devcluster.operator import NAMESPACE
 _PATIENCE: Final = 600
 """Seconds for one step. A dozen releases share the machine, and a promotion that fails ends the wait at once."""
 _TIMEOUT: Final = ("--timeout", f"{_PATIENCE}s")
-_PAUSE: Final = 0.5
+_PAUSE: Final = 0.75
 """Seconds between two looks at an object. More looks would take the processor from the operator."""
 _FAILED: Final = frozenset({"Failed", "RolledBack", "Rejected", "Expired", "Superseded", "Aborted"})
 _CAB: Final = ("alice", "bob")

@@ -59,21 +59,22 @@ def open_bank(name: str, *, keep: bool, opens_browser: bool) -> None:
     )
     discard_state(state)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    cluster, has_failed = None, True
+    cluster, stays, has_failed = None, False, False
     try:
+        cluster = Cluster.up(state, people=PEOPLE, detached=keep)
+        progress(f"Kubernetes answers at {cluster.server}")
+        ensure_operator(cluster)
+        progress("the operator runs")
+        _fill(cluster, progress)
+        stays = keep
         with suppress(KeyboardInterrupt):
-            cluster = Cluster.up(state, people=PEOPLE, detached=keep)
-            progress(f"Kubernetes answers at {cluster.server}")
-            ensure_operator(cluster)
-            progress("the operator runs")
-            _fill(cluster, progress)
             asyncio.run(serve_bank(cluster.kubeconfig, opened))
-        has_failed = False
     except (DemoError, DevClusterError, PortError) as error:
+        has_failed = True
         msg = f"the sample bank stopped: {error}\nIts commands and logs are in {Layout(state).logs}."
         raise CliError(msg) from error
     finally:
-        if cluster is not None and not keep:
+        if cluster is not None and not stays:
             cluster.down(purge=not has_failed)
 
 
