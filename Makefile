@@ -116,8 +116,8 @@ test-charts: setup $(if $(filter argocd flux,$(DEPLOYER)),gitops) ## Take each p
 test-upgrade: setup ## Upgrade from each released commit, or FROM=COMMIT or FROM=latest, as documented, and check that nothing is lost
 	@$(RUN) tests.upgrade $(FROM)
 
-screenshots: setup ## Write a screenshot of each web page to dist/screenshots, and renew docs/pipeline.png
-	@$(RUN) tests.unit.web.screenshots
+screenshots: setup ## Renew the pictures in docs/pictures from the sample bank (takes ten minutes)
+	@$(RUN) tests.screenshots
 
 simulate: setup ## Check the invariants in new random histories of the whole engine, for 30 minutes or MINUTES=…
 	@$(RUN) tests.simulation --minutes $(MINUTES) $(ARGS)

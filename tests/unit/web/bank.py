@@ -1,4 +1,4 @@
-"""A bank's objects, as they are on an ordinary day: for the tests of the web pages, and for their screenshots."""
+"""A bank's objects, as they are on an ordinary day: for the tests of the web pages."""
 
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta

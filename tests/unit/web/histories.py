@@ -1,4 +1,4 @@
-"""Promotions in every phase, and a year of deployments: for the pages Promotion and Delivery, and their screenshots."""
+"""Promotions in every phase, and a year of deployments: for the pages Promotion and Delivery."""
 
 from collections.abc import Iterator
 from typing import Any
