@@ -5,11 +5,12 @@ import shlex
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.newcomer import Newcomer, commands_of
+from tests.newcomer import ROOT, Newcomer, commands_of
 
 NAMESPACES = ("pay-int", "pay-test", "pay-uat", "pay-prod")
 PROCESS = commands_of("docs/process.md").splitlines()
-SHORTHANDS = "\n".join(line for line in PROCESS if re.match(r"\w+\(\)", line))
+REHEARSAL = (ROOT / "tests/rehearsal.sh").read_text()
+SHORTHANDS = "\n".join(line for line in REHEARSAL.splitlines() if re.match(r"\w+\(\)", line))
 REHEARSE = """
 as admin process rehearse process | kubectl apply -f -
 for person in alice bob; do lockflight dev as $person lockflight -n lockflight-system process approve --yes; done

@@ -61,9 +61,3 @@ def readme_commands() -> str:
 def commands_of(page: str) -> str:
     """The commands in the ``sh`` blocks of a page, given by its path in the checkout."""
     return "".join(_SCRIPT.findall((ROOT / page).read_text()))
-
-
-def tutorial() -> dict[str, str]:
-    """The commands of each part of docs/tutorial.md, by its heading, in order."""
-    parts = (ROOT / "docs/tutorial.md").read_text().split("\n## ")[1:]
-    return {part.partition("\n")[0]: "".join(_SCRIPT.findall(part)) for part in parts}

@@ -1,4 +1,4 @@
-"""A visitor of ``lockflight demo --bank``, for its test and for the pictures of the manual."""
+"""A visitor of ``lockflight demo --bank``, for its tests and for the pictures of the manual."""
 
 import os
 import signal
@@ -17,21 +17,26 @@ _READY = "The bank is open: "
 
 
 @contextmanager
-def visit_bank(name: str, **environment: str) -> Iterator[Page]:
-    """Run the command with a cluster of that name, open its address, and end it afterwards."""
+def open_bank(name: str, **environment: str) -> Iterator[str]:
+    """Run the command with a cluster of that name, give its address, and end it afterwards."""
     command = [sys.executable, "-m", "lockflight.cli.main", "demo", "--bank", "--name", name]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=os.environ | environment) as bank:
         try:
-            address = _address(bank)
-            with browser() as chromium:
-                page = chromium.new_page(viewport={"width": 1280, "height": 800}, reduced_motion="reduce")
-                page.set_default_timeout(PATIENCE)
-                page.goto(address)
-                yield page
+            yield _address(bank)
         finally:
             bank.send_signal(signal.SIGTERM)
             bank.communicate()
     assert bank.returncode == 0
+
+
+@contextmanager
+def visit_bank(name: str, **environment: str) -> Iterator[Page]:
+    """Like ``open_bank``, in a browser."""
+    with open_bank(name, **environment) as address, browser() as chromium:
+        page = chromium.new_page(viewport={"width": 1280, "height": 800}, reduced_motion="reduce")
+        page.set_default_timeout(PATIENCE)
+        page.goto(address)
+        yield page
 
 
 def _address(bank: subprocess.Popen[str]) -> str:

@@ -1,4 +1,4 @@
-"""The incident of docs/emergencies.md, for a service that was adopted under the rules and rights of ``process init``.
+"""A whole incident, for a service that was adopted under the rules and rights of ``process init``.
 
 These rules apply to every stack, so it has a node of its own. HELM3 names the Helm 3 that installs the service.
 """
@@ -23,6 +23,33 @@ from tests.waiting import eventually
 
 CHART = Path(__file__).parent / "service"
 OLD_HELM = os.environ.get("HELM3", "helm")
+FIX = """\
+lockflight -n payments emergency deploy api-1.4.1 --env production --incident INC-77 --name inc-77 \
+  --set image.tag=1.4.1 --branch hotfix/1.4.1 --tag v1.4.1 \
+  --evidence unit-tests=Passed --evidence static-analysis=Passed \
+  --evidence integration-tests=Passed  # developer
+lockflight -n payments approve inc-77 --role ecab --yes  # emergency board
+lockflight -n payments wait api-1.4.1-integration --step regression  # CI
+lockflight -n payments attest api-1.4.1-integration --step regression --role regression --result Passed  # CI
+lockflight -n payments wait api-1.4.1-system-test --step regression  # CI
+lockflight -n payments attest api-1.4.1-system-test --step regression --role regression --result Passed  # CI
+lockflight -n payments attest api-1.4.1-system-test --step security --role security --result Passed  # CI
+lockflight -n payments promote api-1.4.1 --env production --wait  # developer
+"""
+ROLLBACK = 'lockflight -n payments rollback api --env production --reason "INC-77: more errors" --yes  # developer'
+CLOSING = """\
+lockflight -n payments why inc-77-2  # developer
+lockflight -n payments attest api-1.4.2 --type performance --result Passed  # CI
+lockflight -n payments sign-off api-1.4.2-system-test --role qa --yes  # tester
+lockflight -n payments promote api-1.4.2 --env uat  # developer
+lockflight -n payments sign-off api-1.4.2-uat --role business --yes  # business
+lockflight -n payments approve inc-77 --role cab --yes  # two CAB members
+lockflight -n payments approve inc-77-2 --role cab --yes  # two CAB members
+lockflight -n payments change review inc-77 --role cab --outcome BackedOut --summary "Wrong cause." \
+  --security-impact none --yes  # third CAB member
+lockflight -n payments change review inc-77-2 --role cab --outcome Successful --summary "Fixed." \
+  --security-impact none --accept Soak --yes  # third CAB member
+"""
 PEOPLE = {
     "developer": ("jo",),
     "CI": ("jo",),
@@ -89,19 +116,16 @@ def test_it_is_fixed_rolled_back_and_fixed_again_during_a_freeze_without_a_faile
     install_and_adopt(bank)
     bank.run("as alice freeze now --reason Year-end --tier Production --exempt Emergency")
     service = "kubectl -n pay-prod get service api -o jsonpath={.metadata.uid}"
-    before, page = bank.run(service), commands_of("docs/emergencies.md")
-    fix, rollback, closing = re.match(
-        r"(.*?\n)([^\n]* rollback [^\n]*\n)(.*review inc[^\n]*\n)", page, re.DOTALL
-    ).groups()
+    before = bank.run(service)
 
-    follow(bank, fix)
+    follow(bank, FIX)
     wait_until_only(bank, "1.4.1")
-    follow(bank, rollback)
+    follow(bank, ROLLBACK)
     wait_for(bank, "lfpromo/api-1.4.0-adopted-production-production-rollback", "Succeeded")
     wait_until_only(bank, "1.4.0")
-    follow(bank, re.sub(r"inc-77\b", "inc-77-2", fix.replace("1.4.1", "1.4.2")))
+    follow(bank, re.sub(r"inc-77\b", "inc-77-2", FIX.replace("1.4.1", "1.4.2")))
     wait_until_only(bank, "1.4.2")
-    follow(bank, closing)
+    follow(bank, CLOSING)
     wait_for(bank, "lfchg/inc-77 lfchg/inc-77-2", "Closed")
 
     served = answers(bank)

@@ -23,7 +23,7 @@ async def test_the_page_leads_from_a_pull_request_to_the_audit(fake, tmp_path, m
         bank = Audited(fake, github.git)
         repository, bank.server = bank.repository, github.connect()
         text = re.sub(r"\b[0-9a-f]{40}\b", repository.first, EXAMPLE).replace("github.com", "git.example")
-        rules, check, create, propose, approve, audit = re.findall(r"```\w+\n(.*?)```", text, re.DOTALL)
+        rules, check, refusal, create, propose, approve, audit, _ = re.findall(r"```\w+\n(.*?)```", text, re.DOTALL)
 
         async def run(person, block, expected=0):
             for line in block.replace("\\\n", " ").replace("$COMMIT", repository.branches["main"]).splitlines():
@@ -35,7 +35,7 @@ async def test_the_page_leads_from_a_pull_request_to_the_audit(fake, tmp_path, m
         await fake.environment("production", PRODUCTION | yaml.safe_load(rules))
         written, check = repository.push("limits", "dana"), f"{check.strip()} --api-url {github.url}"
         number = repository.open("limits", "dana")
-        assert "0 of 1 approvals" in await run("ci", check, expected=1)
+        assert " ".join(refusal.split()) in await run("ci", check, expected=1)
         repository.review(number, "rita")
         await run("ci", check)
         merged = repository.merge(number)

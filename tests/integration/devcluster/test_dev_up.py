@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from tests.newcomer import ROOT, Newcomer, readme_commands, tutorial
+from tests.newcomer import ROOT, Newcomer, readme_commands
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.cluster(own=True)
@@ -43,15 +43,6 @@ def test_every_command_names_its_user() -> None:
 def test_the_commands_bring_a_release_to_production(newcomer: Seen) -> None:
     assert "promotion shop-1.0.0-production succeeded" in newcomer.seen
     assert re.search(r"^shop +1\.0\.0 +1\.0\.0$", newcomer.seen, re.MULTILINE)
-
-
-def test_the_tutorial_can_be_followed(newcomer: Seen) -> None:
-    seen = {name: newcomer.run_script(script) for name, script in tutorial().items()}
-    assert list(seen) == ["Platform engineer", "Developer", "Tester", "CAB member", "Auditor"]
-    assert "refused, as it should be" in seen["Platform engineer"]
-    assert re.search(r"^books +1\.0\.0 +1\.0\.0\?", seen["Developer"], re.MULTILINE)
-    assert "books-1.0.0-production condition met" in seen["CAB member"]
-    assert "alice" in seen["Auditor"]
 
 
 def test_a_chart_with_a_database_can_be_deployed(newcomer: Seen) -> None:

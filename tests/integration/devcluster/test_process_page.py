@@ -1,4 +1,4 @@
-"""The commands of docs/process.md and routes.md, as written, on a new embedded cluster and at the real time."""
+"""The commands of docs/process.md as written, and then every route, on a new embedded cluster and at the real time."""
 
 import os
 import re
@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.adopters import REHEARSAL
 from tests.newcomer import Newcomer, commands_of
 
 pytestmark = pytest.mark.cluster(own=True)
@@ -23,7 +24,7 @@ done
 def test_a_newcomer_sets_up_and_rehearses_the_whole_process(tmp_path: Path) -> None:
     newcomer, in_folder = Newcomer(f"process-{os.getpid()}"), f"cd {shlex.quote(str(tmp_path))}\n"
     try:
-        start, _, rest = (commands_of("docs/process.md") + commands_of("docs/routes.md")).partition("\n")
+        start, _, rest = (commands_of("docs/process.md") + REHEARSAL).partition("\n")
         seen = newcomer.run_script(f"{in_folder}{start}\n{AS_ON_MOST_CLUSTERS}\n{rest}")
         rights = newcomer.run_script(MAY_DELETE_PODS)
         after = newcomer.run_script(in_folder + "lockflight dev as admin lockflight process check process\n")

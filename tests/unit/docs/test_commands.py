@@ -70,7 +70,8 @@ def _texts(source: Path) -> Iterator[str]:
 
 def problem_of(text: str) -> str | None:
     """What is wrong with a command inside a sentence; None if it is correct."""
-    words = text.split()
+    # What `dev as` runs is a mention of its own.
+    words = (text.partition(" lockflight ")[0] if text.startswith("dev as ") else text).split()
     words = words[2:] if words[0] == "-n" else words
     command = named_command(words)
     if command is None:
