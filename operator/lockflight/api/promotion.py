@@ -121,7 +121,7 @@ class Following(Schema):
 
     change: Annotated[str, Field(max_length=317)] = Field(description="Its name; of a bulk change, NAMESPACE/NAME.")
     raised_by: Annotated[tuple[Annotated[str, Field(max_length=1024)], ...], Field(max_length=MAX_RAISERS)] = Field(
-        description="Who had created, submitted, or edited it. Like the creator of a promotion, they cannot sign it off."
+        description="Who had created, submitted, or edited it. Like a promotion's creator, they cannot sign off."
     )
 
 

@@ -85,6 +85,7 @@ async def test_a_fix_may_be_scheduled_within_the_lead_time_that_it_does_not_need
 
 @pytest.mark.parametrize("spec", [{}, {"schedule": {"start": "2027-02-23T08:00:00Z", "end": "2027-03-30T16:00:00Z"}}])
 async def test_a_replacement_that_misses_its_train_takes_the_next_one(company, spec):
+    await company.promotes_by_hand()
     fix = await late_fix(company, "2027-02-22", **spec)
     await approve(company, "late", "carl", "cora", "chris")
     await company.accept(fix, "business")
