@@ -152,8 +152,8 @@ spec:
                     maxLength: 317
                     type: string
                   raisedBy:
-                    description: Who had created, submitted, or edited it. Like the creator of a promotion, they cannot
-                      sign it off.
+                    description: Who had created, submitted, or edited it. Like a promotion's creator, they cannot sign
+                      off.
                     items:
                       maxLength: 1024
                       type: string
