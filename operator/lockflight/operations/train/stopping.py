@@ -1,8 +1,10 @@
 """The items of the steps that delay releases: take them off the train, and move the train."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
+from functools import cache
+from typing import Final
 
 from pydantic import ValidationError
 
@@ -16,6 +18,7 @@ from lockflight.operations.changes import cancel_change, edit_change
 from lockflight.operations.errors import CliError, InputError
 from lockflight.operations.freezes import wall_clock
 from lockflight.operations.objects import edit_by_name, get, invalid, parse
+from lockflight.operations.permissions import may
 from lockflight.operations.promotions import abort_promotion, has_ended
 from lockflight.operations.train.holding import ensure_stop, not_live
 from lockflight.operations.train.holding import to_hold as to_hold
@@ -23,12 +26,16 @@ from lockflight.operations.train.holding import to_unhold as to_unhold
 from lockflight.operations.train.listing import Answers, Item, Member, Train
 from lockflight.policy.calendar.times import YEARS, InvalidTime, parse_wall_time, wall_time_to_instant
 from lockflight.policy.terms.companions import can_wait_for_others, group_of, is_open, own_names
+from lockflight.policy.terms.rights import APPROVAL_ROLES, RELEASE_MANAGER
+
+_NO_REVIEW: Final = "whoever edits these changes cannot review them: leave this drop to the team"
 
 
 def to_drop(train: Train, _answers: Answers) -> Iterator[Item]:
     """Each release that is not in production yet, or that others wait for."""
     waiting = [*not_live(train), *(each for each in train.members if each.passenger.standing is Standing.DROPPED)]
-    return (_drop(each) for each in train.members if each in waiting or _changes_that_wait_for(each))
+    is_reviewer = cache(lambda stack: bool(may(train.in_namespace(stack), "review", APPROVAL_ROLES, RELEASE_MANAGER)))
+    return (_drop(each, is_reviewer) for each in train.members if each in waiting or _changes_that_wait_for(each))
 
 
 def _changes_that_wait_for(member: Member) -> list[tuple[ChangeRequest, frozenset[str]]]:
@@ -64,7 +71,7 @@ def _names_of(member: Member) -> frozenset[str]:
     )
 
 
-def _drop(member: Member) -> Item:
+def _drop(member: Member, is_reviewer: Callable[[str], bool]) -> Item:
     app = member.app
     promotions = [
         each.metadata.name
@@ -106,7 +113,8 @@ def _drop(member: Member) -> Item:
 
     edited_kinds = ((PROMOTION, promotions), (CHANGE_REQUEST, changes or others))
     rights = tuple(("patch", kind.plural) for kind, objects in edited_kinds if objects)
-    return replace(member.item(", ".join(effects)), act=act, rights=rights, basis=(member.release.metadata.uid,))
+    item = replace(member.item(", ".join(effects)), act=act, rights=rights, basis=(member.release.metadata.uid,))
+    return replace(item, warnings=(_NO_REVIEW,)) if others and is_reviewer(app.namespace) else item
 
 
 def to_move(train: Train, answers: Answers) -> Iterator[Item]:
