@@ -107,8 +107,15 @@ def show_stacks(app: App, root: str, *, all_namespaces: bool, by_cluster: bool =
     namespace = None if all_namespaces else app.chosen_namespace or app.api.namespace
     contents = _read_board(app, namespace)
     environments = contents.environments
-    listed = stacks(environments, contents.releases, contents.promotions)
     objects = [*contents.objects, *_changes_and_rules(app, contents.namespaces, root)]
+    calendars = [each for each in objects if isinstance(each, ReleaseCalendar)]
+    freezes = [each for each in objects if isinstance(each, FreezeWindow)]
+    listed = [
+        stack.with_drops(
+            calendars, (each for each in freezes if each.metadata.namespace in (stack.name, root)), app.now()
+        )
+        for stack in stacks(environments, contents.releases, contents.promotions)
+    ]
     unreadable = _unreadable(app, objects)
     is_one_stack = namespace is not None and contents.namespaces == [namespace]
     for message in (*archive_problems(environments), *filter(None, map(internal_error_of, objects))):

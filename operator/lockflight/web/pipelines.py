@@ -25,15 +25,15 @@ def pipeline_of(visit: Visit, objects: ReadableObjects, name: str) -> Pipeline |
     if stack is None:
         return None
     namespaces = (name, visit.site.root)
-    versions = versions_in_force(objects.all(FreezeWindow, namespaces))
-    declared = [Freeze(f, f.status.active.end) for f in versions if f.status.active]
-    has_dates = any(calendar.spec.critical_dates for calendar in objects.all(ReleaseCalendar, namespaces))
+    windows, calendars = objects.all(FreezeWindow, namespaces), objects.all(ReleaseCalendar, namespaces)
+    declared = [Freeze(f, f.status.active.end) for f in versions_in_force(windows) if f.status.active]
+    has_dates = any(calendar.spec.critical_dates for calendar in calendars)
     freezes = {
         e.metadata.name: [*declared, *(_critical_dates(objects, e, now) if has_dates else ())]
         for e in stack.environments
     }
     changes = [c for c in objects.all(ChangeRequest, namespaces) if not (c.status.phase and c.status.phase.ended)]
-    return Pipeline(stack, now, visit.zone, changes, freezes)
+    return Pipeline(stack.with_drops(calendars, windows, now), now, visit.zone, changes, freezes)
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,8 +2,10 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from typing import Final, TypeVar
+from datetime import datetime
+from typing import Final, Self, TypeVar
 
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
@@ -11,16 +13,21 @@ from lockflight.api.analysis import AnalysisState
 from lockflight.api.common import Tier, find
 from lockflight.api.environment import Environment, TargetStatus, UnknownTarget
 from lockflight.api.environment_rules import DriftStatus
+from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.health import HealthState, TargetHealth
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
+from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.insight.views.drift import drift_in
 from lockflight.insight.views.headline import describe_not_yet
 from lockflight.insight.views.unpromoted import Unpromoted, find_unpromoted
+from lockflight.policy.calendar.aboard import is_drop, place_of, stops_in_force
+from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.removal_words import removal_noun
 from lockflight.policy.environments.fates import Fate, Fates, State
 from lockflight.policy.environments.health_text import brief_health
 from lockflight.policy.terms.progress import PARTLY_REMOVED, is_in_all_clusters
+from lockflight.policy.terms.services import service_of
 from lockflight.policy.terms.status_text import describe_components
 
 T = TypeVar("T", Environment, Release, Promotion)
@@ -156,6 +163,27 @@ class Stack:
             cell = cells.get(key := (waiting.application, waiting.environment)) or Cell(None, ())
             cells[key] = replace(cell, unpromoted=(*cell.unpromoted, waiting))
         return cells
+
+    def with_drops(self, calendars: Sequence[ReleaseCalendar], freezes: Iterable[FreezeWindow], now: datetime) -> Self:
+        """The same, but what was dropped from its train is not called ready for production."""
+        drops = [each for each in stops_in_force(freezes) if is_drop(each)]
+        if not drops:
+            return self
+        production = {each.metadata.name: each for each in self.environments if each.spec.tier is Tier.PRODUCTION}
+        releases = {each.metadata.name: each for each in self.releases}
+
+        def drop_of(waiting: Unpromoted) -> FreezeWindow | None:
+            if waiting.environment not in production or waiting.refusal or waiting.lower_than:
+                return None
+            names = service_of(production[waiting.environment], waiting.application).names
+            for calendar in calendars:
+                place = place_of(releases[waiting.release], calendar, now, drops, names)
+                with suppress(InvalidTime):
+                    if place.recorded is not None and (drop := place.drop_from(place.recorded)) is not None:
+                        return drop
+            return None
+
+        return replace(self, unpromoted=tuple(replace(each, drop=drop_of(each)) for each in self.unpromoted))
 
     def health(self) -> list[tuple[Environment, TargetStatus, TargetHealth]]:
         """The targets whose health has been checked."""

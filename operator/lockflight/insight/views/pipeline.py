@@ -214,7 +214,7 @@ class Pipeline:
             told, is_removed = fate_headline(fate, self.now, self.zone), fate.state.is_removed
             yield Note(told, release=fate.release, version=fate.version, is_settled=is_removed)
         for each in cell.unpromoted:
-            told = Headline(each.text, Tone.QUIET if each.lower_than else Tone.PEOPLE)
+            told = Headline(each.text, Tone.QUIET if each.lower_than or each.drop else Tone.PEOPLE)
             told = refusal_headline(each.refusal.reason) if each.refusal is not None else told
             yield Note(told, is_incoming=not each.lower_than, release=each.release, version=each.version)
         held = {name for name, settings in (environment.spec.applications or {}).items() if settings.hold}

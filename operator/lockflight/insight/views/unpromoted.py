@@ -7,8 +7,10 @@ from dataclasses import dataclass, replace
 from lockflight.api import reasons
 from lockflight.api.common import Tier, find
 from lockflight.api.environment import Environment, Require
+from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Refusal, Release
+from lockflight.policy.calendar.aboard import describe_stop
 from lockflight.policy.environments.upstream import upstream_environments
 from lockflight.policy.terms.versions import version_order
 
@@ -24,12 +26,16 @@ class Unpromoted:
     lower_than: str | None = None
     """The version because of which it is not promoted automatically."""
     refusal: Refusal | None = None
+    drop: FreezeWindow | None = None
+    """What keeps it off its train."""
 
     @property
     def label(self) -> str:
         """Its state, for a cell of the board."""
         if self.refusal is not None:
             return "rejected"
+        if self.drop is not None:
+            return "dropped"
         return "skipped" if self.lower_than else "ready to promote"
 
     @property
@@ -37,6 +43,8 @@ class Unpromoted:
         """Why it is not there."""
         if self.refusal is not None:
             return self.refusal.message
+        if self.drop is not None and self.drop.spec.train is not None:
+            return f"Dropped from train {self.drop.spec.train.name}"
         return f"Skipped: lower than {self.lower_than}" if self.lower_than else "Ready to promote"
 
     def dump(self) -> dict[str, str]:
@@ -44,6 +52,8 @@ class Unpromoted:
         state = {"state": "Skipped", "lowerThan": self.lower_than} if self.lower_than else {"state": "Ready"}
         if (refusal := self.refusal) is not None:
             state = {"state": "Refused", "gate": refusal.gate, "reason": refusal.reason, "message": refusal.message}
+        elif self.drop is not None:
+            state = {"state": "Dropped", "message": describe_stop(self.drop)}
         names = {"application": self.application, "environment": self.environment, "release": self.release}
         return {**names, "version": self.version, **state}
 
