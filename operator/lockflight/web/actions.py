@@ -15,7 +15,7 @@ from lockflight.api.promotion import Action as PromotionAction
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.insight.stack_objects import StackObjects
-from lockflight.insight.views.headline import role_name, verdict_headline
+from lockflight.insight.views.headline import goes_without_saying, role_name, verdict_headline
 from lockflight.operations.errors import InputError
 from lockflight.operations.objects import parse
 from lockflight.policy.calendar.times import YEARS, InvalidTime, parse_wall_time, wall_time_to_instant
@@ -145,10 +145,12 @@ def still_missing(
     # Only the operator compares a release with a pattern. What can be known without it has been checked.
     unjudged = [] if outlook.by_operator(reasons.STANDARD_PATTERN) else [reasons.STANDARD_PATTERN]
     unjudged += [reasons.CHANGE_CONTROL] if new_change else []
-    skipped = []
-    for named in outlook.verdicts(visit.now):
+    # A late fix has its place on the train only once that is approved.
+    unjudged += [reasons.CADENCE] if new_change and new_change.spec.replaces else []
+    skipped, closed = [], [each for each in outlook.verdicts(visit.now) if not each.verdict.open]
+    for named in closed:
         verdict = named.verdict
-        if verdict.open or named.gate in unjudged:
+        if named.gate in unjudged or goes_without_saying(verdict.reason, [each.verdict.reason for each in closed]):
             continue
         if any(each.who == EMERGENCY_APPROVERS for each in verdict.waiting_for):
             skipped.append(named.gate)

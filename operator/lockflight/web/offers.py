@@ -110,6 +110,8 @@ class StackOffers:
             return []
         release = self._next_release(target, application, self._releases[application].values())
         offers = self._promote(release, target) if release else []
+        if release is not None and target.spec.tier.rank >= Tier.UAT.rank:
+            offers += self._replace(release)
         releases = {release.metadata.name: release} if release else {}
         for promotion in self._open[environment]:
             if (promoted := self._releases[application].get(promotion.spec.release_ref.name)) is not None:

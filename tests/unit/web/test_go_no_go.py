@@ -155,3 +155,53 @@ async def test_an_overtaken_fix_is_not_on_the_train(tmp_path: Path) -> None:
     await company.run("jo", f"{NEW} {await company.build('payments', '1.0.2', **hotfix)} --hotfix PAY-1")
     await emergency(company, await company.build("payments", "1.0.3", **hotfix))
     assert not await passengers(company)
+
+
+async def test_the_pipeline_offers_a_late_fix_its_place_and_calls_nothing_missing_that_is_not(tmp_path: Path) -> None:
+    fleet = await small_fleet(tmp_path)
+    fleet.services = {"shop": ("api",)}
+    await fleet.build_all("1.1.0")
+    await fleet.run("jo", RAISE)
+    await fleet.run("quinn", "train sign-off -A --role qa")
+    await fleet.until("2027-02-17")
+    await fleet.build_all("1.1.1")
+    async with pages(fleet, tmp_path) as (browser, api):
+        api.people["jo-token"] = FakeUser("jo", rights=READ | {"create promotions", "create changerequests"})
+        markup = await text(browser, "/pipelines/shop/api?release=api-1.1.0")
+        link = re.search(r'href="([^"]+)"[^>]*>Replace 1.1.0 on its train', markup)[1]
+        form = words(await text(browser, html.unescape(link)))
+    for page in (words(markup), form):
+        assert "Not passed upstream" in page
+        assert "Not running upstream" not in page
+    assert "Train on Mar" not in form
+
+
+async def test_a_drop_warns_a_reviewer_and_leaves_nothing_ready_to_promote(tmp_path: Path) -> None:
+    fleet = await small_fleet(tmp_path)
+    fleet.services = {"shop": ("api", "web")}
+    await fleet.build_all("1.1.0")
+    await fleet.run("jo", f"{RAISE} --together")
+    await fleet.through_uat("2027-02-16")
+    rights = READ | {"patch freezewindows", "patch promotions", "patch changerequests"}
+    for role in ("release-manager", "other"):
+        async with pages(fleet, tmp_path) as (browser, api):
+            api.people["jo-token"] = FakeUser("jo", rights=rights | {f"review approvalroles/{role}"})
+            form = await text(browser, "/trains/drop?stack=shop")
+            assert ("leave this drop to the team" in form) == (role == "release-manager")
+
+    await fleet.run("jo", "train drop web --reason 'A bug'")
+    (shown,) = json.loads(await fleet.run("jo", "board -o json"))["stacks"][0]["unpromoted"]
+    assert (shown["state"], shown["message"]) == ("Dropped", "jo dropped web from train 2027.02: A bug")
+    async with pages(fleet, tmp_path) as (browser, _):
+        assert "Dropped from train 2027.02" in await text(browser, "/")
+    await fleet.run("jo", "train unhold web")
+    assert "(1.1.0 ready to promote)" in await fleet.run("jo", "board")
+
+
+async def test_a_train_that_was_moved_back_is_not_called_moved(tmp_path: Path) -> None:
+    company = await live(tmp_path)
+    for day, is_moved in (("24", True), ("23", False)):
+        await company.run("petra", f"train move --train 2027.02 --to 2027-02-{day}T09:00 --reason Because")
+        await company.approve_rules()
+        async with pages(company, tmp_path) as (browser, _):
+            assert ("moved from" in await text(browser, "/trains?day=2027.02")) == is_moved

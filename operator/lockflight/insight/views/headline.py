@@ -1,6 +1,6 @@
 """What a promotion is waiting for, or how it ended, in a few words. Made from reasons and data, never from messages."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta, tzinfo
 from enum import StrEnum
@@ -429,6 +429,11 @@ def closed_gates(promotion: Promotion) -> list[GateStatus]:
 
     closed = (gate for gate in promotion.status.gates if gate.outcome in (Outcome.WAITING, Outcome.DENIED))
     return sorted(closed, key=lambda gate: (rank(gate), opens_last(gate)))
+
+
+def goes_without_saying(reason: str, others: Collection[str]) -> bool:
+    """Gate Soak cannot count a release that has not passed upstream, even if it runs there."""
+    return reason == reasons.NOT_RUNNING_UPSTREAM and reasons.UPSTREAM_NOT_PASSED in others
 
 
 def gate_headline(gate: GateStatus, now: datetime, zone: tzinfo, change: ChangeRequest | None = None) -> Headline:

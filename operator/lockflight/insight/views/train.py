@@ -400,8 +400,11 @@ def _neighbors(calendar: ReleaseCalendar, train: TrainStatus, now: datetime) -> 
 
 def _planned_start(calendar: ReleaseCalendar, train: TrainStatus) -> datetime | None:
     known = identify(calendar, train)
-    is_moved = known is not None and trains(calendar).moved_to(known.name) is not None
-    return trains(calendar).planned_start(known.index) if known is not None and is_moved else None
+    if known is None or trains(calendar).moved_to(known.name) is None:
+        return None
+    # An entry may move only the cut-off, or move the train back.
+    planned = trains(calendar).planned_start(known.index)
+    return planned if planned != train.production else None
 
 
 def _unapproved(calendar: ReleaseCalendar) -> str | None:

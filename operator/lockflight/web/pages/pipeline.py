@@ -21,7 +21,14 @@ from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.stack_objects import StackObjects
-from lockflight.insight.views.headline import Headline, change_waited_for, closed_gates, day_or_time, gate_headline
+from lockflight.insight.views.headline import (
+    Headline,
+    change_waited_for,
+    closed_gates,
+    day_or_time,
+    gate_headline,
+    goes_without_saying,
+)
 from lockflight.insight.views.pipeline import Pipeline, graph
 from lockflight.insight.views.timeline import earlier_setbacks, progress, timeline
 from lockflight.policy.changes.route_status import route_lines
@@ -114,7 +121,7 @@ async def application(visit: Visit) -> web.Response:
         offers={each: offered.for_cell(name, each) for each in places},
         banners=await banners(visit, objects, (pipeline,), (namespace, visit.site.root)),
         timeline=timeline(pipeline, known, release, promotions) if release else None,
-        sees_all_rules=all(objects.may_list(model, n) for model in _RULES for n in (namespace, visit.site.root)),
+        sees_all_rules=_sees_all_rules(objects, namespace, visit.site.root, release),
         route=list(route_lines(release)),
         release_offers=offered.for_release(release) if release else (),
         releases=[(each, progress(pipeline, each, promotions)) for each in releases],
@@ -135,12 +142,21 @@ async def _read(visit: Visit) -> tuple[ReadableObjects, Pipeline]:
     return objects, pipeline
 
 
+def _sees_all_rules(objects: ReadableObjects, stack: str, root: str, release: Release | None) -> bool:
+    """Teams may not read the changes for all stacks, but those only concern the releases that they list."""
+    unread = {(model, each) for model in _RULES for each in (stack, root) if not objects.may_list(model, each)}
+    is_in_bulk_change = release is not None and bool(release.status.bulk_changes)
+    return not (unread if is_in_bulk_change else unread - {(ChangeRequest, root)})
+
+
 def _other_gates(pipeline: Pipeline, promotion: Promotion) -> list[tuple[str, Headline]]:
     """The closed gates of a promotion that waits, except the one in its headline, each text once."""
     change = change_waited_for(promotion, pipeline.changes)
     gates: dict[Headline, str] = {}
-    for gate in closed_gates(promotion):
-        gates.setdefault(gate_headline(gate, pipeline.now, pipeline.zone, change), gate.name)
+    closed = closed_gates(promotion)
+    for gate in closed:
+        if gate is closed[0] or not goes_without_saying(gate.reason, [each.reason for each in closed]):
+            gates.setdefault(gate_headline(gate, pipeline.now, pipeline.zone, change), gate.name)
     return [(name, headline) for headline, name in gates.items()][1:]
 
 
