@@ -270,6 +270,15 @@ async def test_the_history_has_each_version_that_took_effect(company: Company) -
     assert re.search("24h.*2h", rows[1])
 
 
+async def test_the_history_has_a_moved_train_but_no_hold(company: Company) -> None:
+    await company.run("petra", "train move --to 2027-02-24T09:00 --reason Later")
+    await company.approve_rules()
+    await company.run("jo", "train hold --reason 'No go'")
+    await company.run("jo", "train unhold")
+    rows = re.findall(r"^\| (\w+) [\w-]+/[\w-]+ \| (\d) \|", Auditor(company).written(), re.MULTILINE)
+    assert rows == [("ReleaseCalendar", "2"), ("ReleaseCalendar", "1")]
+
+
 async def test_a_draft_has_the_same_controls_and_holders_but_knows_no_guard(company: Company) -> None:
     result = company.read("report", "process", str(company.folder), "--helm", HELM, "-o", "json")
     draft, installed = controls_in(result), Auditor(company).controls()

@@ -51,7 +51,7 @@ def _versions(records: Sequence[AuditRecord], namespaces: Collection[str], now: 
     by_rule: dict[tuple[str, str, str], list[AuditRecord]] = {}
     for record in versions_that_took_effect(records, now):
         subject = record.spec.subject
-        holds_train = "train" in (record.spec.facts.get("spec") or {})
+        holds_train = subject.kind == "FreezeWindow" and "train" in (record.spec.facts.get("spec") or {})
         if subject.kind in _KINDS and subject.namespace in namespaces and not holds_train:
             by_rule.setdefault((subject.kind, subject.namespace, subject.name), []).append(record)
     for own in by_rule.values():
