@@ -2,6 +2,7 @@
 
 import json
 import re
+from unittest.mock import patch
 
 import pytest
 
@@ -44,6 +45,15 @@ async def test_a_train_goes_live_is_rolled_back_and_closed_with_its_true_outcome
     await fleet.to_production()
     await fleet.until("2027-02-23")
     assert fleet.in_production() == NEW
+
+    api, clock = as_api(fleet)
+    with patch.object(api, "list", wraps=api.list) as listed:
+        assert (
+            "3 of 3?"
+            in run(api, "train", "rollback", "--reason", "Test", clock=clock, stdin="n\n", terminal=True).output
+        )
+    # Once for the train, and once for all of its items.
+    assert [call.args[0].name for call in listed.call_args_list].count("Promotion") == 2
 
     said = await fleet.run("jo", "train rollback --reason 'Refunds are paid twice' --except web")
     assert said.count("Roll back: 2 of 2?") == 1

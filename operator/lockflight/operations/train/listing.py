@@ -20,6 +20,7 @@ from lockflight.insight.views.train import Passenger, TrainView
 from lockflight.insight.views.train_move import Move
 from lockflight.operations.builds import train_scope
 from lockflight.operations.errors import CliError, InputError, NotFoundError, UnreachableError
+from lockflight.operations.objects import listing_once
 from lockflight.operations.permissions import may, may_promote
 from lockflight.operations.session import Session
 from lockflight.operations.stacks import read_stack
@@ -226,7 +227,9 @@ def read_listing(
         if (release := objects[each.stack].store.get(Release, each.stack, each.release)) is not None
     }
     train = Train(views=views, members=[members[key] for key in sorted(members)], in_namespace=in_namespace)
-    return Listing(views=views, items=[*_permitted(step, step.items(train, answers), in_namespace), *unread])
+    with listing_once():
+        items = list(_permitted(step, step.items(train, answers), in_namespace))
+    return Listing(views=views, items=[*items, *unread])
 
 
 def _permitted(step: Step, items: Iterable[Item], in_namespace: Callable[[str], Session]) -> Iterator[Item]:
