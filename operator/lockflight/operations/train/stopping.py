@@ -28,6 +28,8 @@ from lockflight.policy.calendar.times import YEARS, InvalidTime, parse_wall_time
 from lockflight.policy.terms.companions import can_wait_for_others, group_of, is_open, own_names
 from lockflight.policy.terms.rights import APPROVAL_ROLES, RELEASE_MANAGER
 
+_MAX_NAMED: Final = 3
+"""Each release of a group has a row, so the names of a large group would fill the page."""
 _NO_REVIEW: Final = "whoever edits these changes cannot review them: leave this drop to the team"
 
 
@@ -85,13 +87,14 @@ def _drop(member: Member, is_reviewer: Callable[[str], bool]) -> Item:
         for each in member.objects.store.list(ChangeRequest, app.namespace)
         if _takes_the_place(each, names) and not (each.status.phase in ENDED or each.spec.cancel or each.status.used_by)
     ]
-    edited = ", ".join(each.metadata.name for each, _ in others)
+    edited = [each.metadata.name for each, _ in others]
+    named = ", ".join(edited) if len(edited) <= _MAX_NAMED else f"{len(edited)} other changes"
     application, is_dropped = member.release.spec.application, member.passenger.standing is Standing.DROPPED
     effects = [
         *([] if is_dropped else [f"keep {application} off train {member.view.train.name}"]),
         *(f"abort promotion {name}" for name in promotions),
         *(f"cancel change {name}" for name in changes),
-        *([f"take it out of the group in {edited}, which then need new approvals"] if others else ()),
+        *([f"take it out of the group in {named}, which then need new approvals"] if others else ()),
     ]
     if not effects:
         return replace(member.item(member.passenger.why), is_done=True)
@@ -113,7 +116,8 @@ def _drop(member: Member, is_reviewer: Callable[[str], bool]) -> Item:
 
     edited_kinds = ((PROMOTION, promotions), (CHANGE_REQUEST, changes or others))
     rights = tuple(("patch", kind.plural) for kind, objects in edited_kinds if objects)
-    item = replace(member.item(", ".join(effects)), act=act, rights=rights, basis=(member.release.metadata.uid,))
+    basis = (member.release.metadata.uid, *edited)
+    item = replace(member.item(", ".join(effects)), act=act, rights=rights, basis=basis)
     return replace(item, warnings=(_NO_REVIEW,)) if others and is_reviewer(app.namespace) else item
 
 
