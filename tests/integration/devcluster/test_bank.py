@@ -2,7 +2,6 @@
 
 import json
 import os
-import re
 from pathlib import Path
 
 import pytest
@@ -37,6 +36,9 @@ def take_the_train(page: Page) -> None:
     for person, tasks in WAITING.items():
         expect(page.locator(f"#{person}")).to_contain_text(tasks, timeout=PATIENCE)
 
+    continue_as(page, "maya")
+    expect(page.get_by_text("1 of 6 releases went live", exact=True)).to_be_visible(timeout=PATIENCE)
+
     sign_off(page, "quinn", 1)
     page.get_by_role("link", name="Choose another person").click()
     expect(page.locator("#carol")).to_contain_text("3 to sign off", timeout=PATIENCE)
@@ -45,7 +47,7 @@ def take_the_train(page: Page) -> None:
     approve(page, "bob", 5)
 
     continue_as(page, "maya")
-    expect(page.get_by_text(re.compile(r"6( of 6)? releases went live"))).to_be_visible(timeout=PATIENCE)
+    expect(page.get_by_text("6 of 6 releases went live", exact=True)).to_be_visible(timeout=PATIENCE)
 
     continue_as(page, "audra")
     for exception in ("Deployment of authorizer 1.7.1", "Rollback to statements 2.3.0"):

@@ -109,6 +109,9 @@ class History:
         )
         narrator.run("petra", ["kubectl", "apply", "--validate=false", "-f", "-"], stdin=rules)
         self._approve_rules()
+        # Until then, a new release would still board this train.
+        company_rules = Steps(narrator, NAMESPACE, self.process)
+        self._wait(company_rules, "the new calendar to be in force", partial(_is_calendar_in_force, company_rules))
         train = self._steps(builds[0]).status("lfrel", builds[0].name)["train"]
         self.progress(f"petra has moved train {train} to today, with {len(builds)} releases, and the CAB has agreed")
 
@@ -257,6 +260,12 @@ def _has_train(steps: Steps, build: Build) -> bool:
     if not release.get("status", {}).get("train"):
         return False
     return datetime.now(UTC) - datetime.fromisoformat(release["metadata"]["creationTimestamp"]) > timedelta(seconds=1)
+
+
+def _is_calendar_in_force(steps: Steps) -> bool:
+    calendar = steps.n.get("lfcal", steps.stack, "releases")
+    in_force = calendar.get("status", {}).get("inForce")
+    return in_force is not None and in_force["generation"] == calendar["metadata"]["generation"]
 
 
 def _running(build: Build) -> Build:
