@@ -67,9 +67,15 @@ def assume_resolved(gate: str, s: Snapshot, verdict: Verdict, at: datetime, now:
 
 def without_change(s: Snapshot) -> Snapshot:
     """Return the snapshot without its change, as if somebody were about to create a new one."""
-    return _in_all_clusters(
-        s, lambda each: replace(each, changes=(), bulk_change=None, standard_change=None, standard_uses=())
-    )
+
+    def renewed(each: Snapshot) -> Snapshot:
+        promotion = each.promotion
+        if promotion.spec.follows is not None:
+            # The new change gets a promotion of its own.
+            promotion = promotion.with_fields(spec=promotion.spec.with_fields(follows=None, change_request_ref=None))
+        return replace(each, promotion=promotion, changes=(), bulk_change=None, standard_change=None, standard_uses=())
+
+    return _in_all_clusters(s, renewed)
 
 
 def _in_all_clusters(s: Snapshot, change: Callable[[Snapshot], Snapshot]) -> Snapshot:
