@@ -1,13 +1,14 @@
 """``emergency rollback``, ``deploy``, and ``remove``: create all objects for an emergency with one command."""
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any
 
 import click
 
+from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest, Strategy
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import CHANGE_REQUEST, PROMOTION, RELEASE
@@ -245,13 +246,30 @@ def _raise(app: App, request: Emergency, timeout: timedelta, *, current_values: 
         app, release.metadata.name, target.metadata.name, name, action, reason, current_values=current_values
     )
     _show(app, promotion, PROMOTION.plural, result)
-    for test, result in promote_for_tests(app, release.metadata.name, way):
+    tests = promote_for_tests(app, release.metadata.name, way)
+    for test, result in tests:
         _show(app, test, PROMOTION.plural, result)
     change_request = _assessed(app, name, timeout)
     if app.as_data:
         output.show_data(app, {"change": change_request.dump(), "promotion": promotion})
         return
+    if created := [test for test, result in tests if result == "created"]:
+        change_request = _with_tests_under_way(change_request, release, created)
     _tell(app, change_request, target)
+
+
+def _with_tests_under_way(change: ChangeRequest, release: Release, tests: Sequence[Manifest]) -> ChangeRequest:
+    """The operator may have assessed the change before these promotions existed, and then advises creating them."""
+    name, stack = release.metadata.name, change.metadata.namespace
+    environments = ", ".join(test["spec"]["environmentRef"]["name"] for test in tests)
+    message = f"{name} has to pass {environments}, and is on its way: see lockflight -n {stack} why {name}"
+    obstacles = tuple(
+        each.with_fields(message=message)
+        if each.gate == reasons.ORDER and each.reason == reasons.UPSTREAM_NOT_PASSED
+        else each
+        for each in change.status.obstacles
+    )
+    return change.with_fields(status=change.status.with_fields(obstacles=obstacles))
 
 
 def _assessed(app: App, name: str, timeout: timedelta) -> ChangeRequest:

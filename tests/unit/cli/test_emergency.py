@@ -207,3 +207,22 @@ def test_a_freeze_is_named_at_once_with_a_command_that_asks_to_override_it() -> 
     assert result.exit_code == 0, result.output
     asked = server.objects["ChangeRequest", STACK, NAME]["spec"]["freezeOverride"]
     assert asked == {"windows": ["year-end"], "justification": "INC-77"}
+
+
+def test_a_promotion_that_the_command_has_just_created_is_not_advised(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("lockflight.cli.emergency.environments_to_pass", lambda *_: ("system-test",))
+    fix = release("2.4.1")
+    fix["spec"]["source"] = {"branch": "main", "tag": "v2.4.1"}
+    server = api(fix, environment("system-test", "SystemTest", "2.4.0"))
+    advice = "run lockflight promote payments-2.4.1 --env system-test"
+    gate = {"environment": "production", "gate": "Order", "reason": "UpstreamNotPassed", "message": advice}
+
+    def look(_: int) -> None:
+        found = server.objects["ChangeRequest", STACK, "inc-77"]
+        found["status"] = {"observedGeneration": 1, "howToApprove": "kubectl …", "obstacles": [gate]}
+        found["metadata"]["generation"] = 1
+
+    said = run(server, *DEPLOY, "--name", "inc-77", clock=Clock(look)).output
+    assert "payments-2.4.1-system-test created" in said
+    assert advice not in said
+    assert f"has to pass system-test, and is on its way: see lockflight -n {STACK} why payments-2.4.1" in said
