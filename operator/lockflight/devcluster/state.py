@@ -189,7 +189,10 @@ def kubernetes_tools(version: str) -> Path:
 
 
 def default_state(name: str = "default") -> Path:
-    """The state folder of a named cluster."""
+    """The state folder of a named cluster. Raises `DevClusterError` for a path, because the folder gets deleted."""
+    if name in {"", ".", ".."} or "/" in name:
+        msg = f"'{name}' is no name for a cluster: use a word without slashes, such as --name trial"
+        raise DevClusterError(msg)
     state = _work_folder() / "dev" / name
     # An installed version 0.1 kept its clusters below the current folder.
     former = project_root() / ".tools" / "dev" / name

@@ -1,6 +1,7 @@
 """``lockflight demo --bank``: starts a cluster, fills it, and serves its pages until the visitor ends them."""
 
 import asyncio
+import fcntl
 import logging
 import os
 import shlex
@@ -28,7 +29,7 @@ from lockflight.devcluster import Cluster, DevClusterError
 from lockflight.devcluster.external import discard_state
 from lockflight.devcluster.install import install_programs
 from lockflight.devcluster.operator import ensure_operator
-from lockflight.devcluster.state import CONTROL_PLANE, Layout, default_state
+from lockflight.devcluster.state import CONTROL_PLANE, Layout, default_state, private_folder
 from lockflight.ports.errors import PortError
 
 _LOG: Final = "bank"
@@ -36,7 +37,19 @@ _LOG: Final = "bank"
 
 def open_bank(name: str, *, keep: bool, opens_browser: bool) -> None:
     """Replace the embedded cluster with that name by a new bank, and serve it until Ctrl-C. Raises CliError."""
+    state = default_state(name)
     install_programs(CONTROL_PLANE)
+    # Otherwise, the end of the first bank would delete the second one.
+    with (private_folder(state.parent) / f"{name}.lock").open("w") as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError as error:
+            msg = "this bank is open in another terminal: end it there with Ctrl-C, or open a second one with --name"
+            raise CliError(msg) from error
+        _run(name, keep=keep, opens_browser=opens_browser)
+
+
+def _run(name: str, *, keep: bool, opens_browser: bool) -> None:
     # Commands that run in this process take over sys.stdout.
     console = Console(file=sys.stdout, soft_wrap=True, highlight=False, markup=False)
     state, started_at = default_state(name), monotonic()
