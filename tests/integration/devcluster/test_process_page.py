@@ -32,7 +32,7 @@ def test_a_newcomer_sets_up_and_rehearses_the_whole_process(tmp_path: Path) -> N
         newcomer.dev("down", "--purge")
     assert re.search(r"train \S+ may enter UAT and production from now", seen)
     assert re.search(r"^OnHold: .*Year-end rehearsal", seen, re.MULTILINE)
-    assert re.search(r"^payments( +1\.0\.1){5}$", seen, re.MULTILINE)
+    assert re.search(r"^payments +\D+( +1\.0\.1){4}$", seen, re.MULTILINE), "no build enters local by itself"
     assert "late, in place of payments-1.0.0" in seen
     for version in ("1.0.1", "1.0.2", "1.0.3", "1.0.4"):
         assert f"promotion payments-{version}-production succeeded" in seen
