@@ -175,6 +175,7 @@ DEMO_PEOPLE = (
     Person("gus", ("lockflight-break-glass",)),
     Person("robot-ci", ("robots",)),
     Person("audra", ("auditors",)),
+    Person("maya", ("release-managers",)),
 )
 """The people in the demo, and in every cluster started with `lockflight dev up`."""
 

@@ -132,7 +132,7 @@ def test_it_writes_three_short_files_and_says_what_remains(folder: Path) -> None
     files = sorted(folder.rglob("*.yaml"))
     assert [str(file.relative_to(folder)) for file in files] == ["people.yaml", "rules.yaml", "teams/payments.yaml"]
     lines = [line for file in files for line in file.read_text().splitlines()]
-    assert len([line for line in lines if not line.lstrip().startswith(("#", "---"))]) <= 181
+    assert len([line for line in lines if not line.lstrip().startswith(("#", "---"))]) <= 184
     assert max(map(len, lines)) <= 120
     assert conflicts(result) == []
     for expected in (

@@ -78,7 +78,7 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.TARGET_BUSY: "Queued",
         reasons.QUEUED_BEHIND_PROMOTION: "Queued",
         reasons.TEST_IN_PROGRESS: "Waits for another test",
-        reasons.WOULD_DISPLACE: "Would displace a newer version",
+        reasons.WOULD_DISPLACE: "Would displace a newer one",
         reasons.DEPLOYMENT_QUEUED: "Queued",
         reasons.PAUSE_BETWEEN_CLUSTERS: "Pause between clusters",
         reasons.MEASURING: "Last measurements",
