@@ -109,6 +109,20 @@ async def test_a_release_that_stays_keeps_its_fate(fake: FakeWorld) -> None:
     assert (undone.state, undone.ended_by.metadata.name) == ("RolledBack", "back-1")
 
 
+async def test_a_release_that_stays_is_not_said_to_be_replaced_by_the_next_one_that_stays(fake: FakeWorld) -> None:
+    await fake.environment("integration", INTEGRATION)
+    await deploy_many(fake, minors=range(4))
+    for kind, name in (("Release", "1.0.0"), ("Promotion", "1.0.0-integration"), ("Release", "1.2.0")):
+        raw = await fake.raw(kind, f"payments-{name}")
+        await fake.write(raw | {"metadata": raw["metadata"] | {"labels": {"kustomize.toolkit.fluxcd.io/name": "git"}}})
+    await fake.advance(days=15)
+    await prune(fake, Periods.in_days(builds=14, releases=90, finished=1))
+
+    assert ("1.1.0" in names(fake), names(fake, "Promotion")) == (False, {"1.0.0-integration", "1.3.0-integration"})
+    fate = Fates(fake.cluster.everything()).of_release("payments", "payments-1.0.0", "integration")
+    assert (fate.state, fate.successor) == ("Replaced", None)
+
+
 async def test_drafts_that_were_overtaken_do_not_keep_every_build(fake: FakeWorld) -> None:
     await with_production(fake, draft=True)
     await deploy_many(fake, minors=range(3))

@@ -487,11 +487,8 @@ class _Replay:
     def apply(self, step: _Step, replaced_at: Mapping[str, datetime]) -> None:
         """``replaced_at`` says, by release, when a promotion that is gone has replaced it."""
         promotion, release = step.promotion, step.promotion.spec.release_ref.name
-        self._add_orphan_before(step)
-        for stay, cluster in self._in(step.cluster):
-            at = replaced_at.get(stay.release)
-            if at is not None and stay.places[cluster].at <= at < step.order[0]:
-                self._end([(stay, cluster)], _Place(State.REPLACED, at))
+        self._add_orphan_before(step, replaced_at)
+        self._end_replaced(step, replaced_at)
         if promotion.spec.action is Action.REMOVE:
             if step.done_at is not None:
                 removed = State.HANDED_OVER if promotion.spec.hands_over else State.REMOVED
@@ -505,18 +502,28 @@ class _Replay:
         elif promotion.status.finished_at is not None:
             self._after_failure(step, promotion.status.finished_at)
 
-    def _add_orphan_before(self, step: _Step) -> None:
+    def _end_replaced(self, step: _Step, replaced_at: Mapping[str, datetime]) -> None:
+        """End what was replaced before the step, without naming a successor."""
+        for stay, cluster in self._in(step.cluster):
+            at = replaced_at.get(stay.release)
+            if at is not None and stay.places[cluster].at <= at < step.order[0]:
+                self._end([(stay, cluster)], _Place(State.REPLACED, at))
+
+    def _add_orphan_before(self, step: _Step, replaced_at: Mapping[str, datetime]) -> None:
         """What ran until this promotion began, if only the passage of its release still says so."""
         execution = step.promotion.status.execution
         if execution is None or execution.started_at not in self._orphans:
             return
         orphan, deployed_at = self._orphans[execution.started_at]
-        running = self._in(step.cluster)
-        if any(stay.release == orphan.release for stay, _ in running):
+        if any(stay.release == orphan.release for stay, _ in self._in(step.cluster)):
             return
+        release = self._releases.get((self._stack, orphan.release))
+        if release is not None and release.status.pruned:
+            # Whole releases that came before it may have left, too.
+            self._end_replaced(step, replaced_at)
         if not orphan.places:
             self.stays.append(orphan)
-        for stay, cluster in running:
+        for stay, cluster in self._in(step.cluster):
             self._end_by_deleted(stay, cluster, orphan.release, deployed_at)
         self._arrive(orphan, step.cluster, deployed_at)
 
