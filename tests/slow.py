@@ -57,7 +57,6 @@ SLOW = (
     "tests/workflow/test_accepted_values.py",
     "tests/workflow/histories/test_advice.py",
     "tests/workflow/histories/test_breaches.py",
-    "tests/workflow/histories/test_fix_commands.py",
     "tests/simulation/test_long_twins.py",
     "tests/workflow/histories/test_year.py",
     "tests/workflow/histories/test_year_twins.py",
@@ -145,6 +144,7 @@ EXCEPT = (
 """Modules that stay in ``make test`` although a pattern matches."""
 
 CORE = (
+    "tests/e2e/test_drift.py",
     "tests/e2e/test_emergency.py",
     "tests/e2e/test_persons.py",
     "tests/e2e/test_restart.py",
@@ -162,7 +162,9 @@ CORE = (
     "tests/ticket_systems/test_life.py",
     # The generated process works in ordinary use.
     "tests/pasts/test_sample.py",
+    "tests/workflow/histories/test_advice.py",
     "tests/workflow/histories/test_breaches.py",
+    "tests/workflow/histories/test_year.py",
     # Only these run some lines of gates, approvals, or the audit trail.
     "tests/unit/policy/test_change_life.py",
     "tests/workflow/test_bursts.py",
