@@ -16,7 +16,7 @@ from lockflight.web.visit import Visit
 
 _MOST_ROWS: Final = 250
 """Number of applications that are shown without a filter. Applications that need an action are always shown."""
-_MOST_COLUMNS: Final = 7
+_MAX_COLUMNS: Final = 7
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,7 +97,7 @@ def _aligned(sections: Sequence[Section]) -> list[Section]:
     ranks = {each.name: [environment.spec.tier.rank for environment in each.environments] for each in sections}
     columns = Counter[int]()
     for own in sorted(ranks.values(), key=len):
-        if (wider := columns | Counter(own)).total() <= _MOST_COLUMNS:
+        if (wider := columns | Counter(own)).total() <= _MAX_COLUMNS:
             columns = wider
 
     def gaps(own: Sequence[int]) -> tuple[int, ...]:
