@@ -5,11 +5,14 @@ import gc
 import hashlib
 import importlib
 import json
+import os
 import random
 import sys
 import tempfile
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import asdict
+from functools import partial
 from pathlib import Path
 
 import pydantic
@@ -23,19 +26,25 @@ from tests.mutation.trial import Result, Trials
 def _options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.mutation", description=__doc__)
     add = parser.add_argument
-    add("files", nargs="*", type=Path, help="mutate only these files")
+    add("files", nargs="*", type=Path, help="mutate only these files and folders")
     add("--sample", type=int, help="draw this many mutants")
     add("--seed", type=int, default=0, help="the seed of the sample")
     add("--only", nargs="+", metavar="ID", help="try only these mutants")
     add("--survivors", action="store_true", help="leave out the mutants that were noticed before")
     add("--cheap", action="store_true", help="run only the unit tests of policy/")
     add("--seconds", type=float, default=10, help="the processor time after which a mutant survives (default: 10)")
+    add("--unreached", action="store_true", help="try nothing, and list the mutants that no test reaches")
+    add("--jobs", type=int, default=os.cpu_count(), help="how many processes work side by side (default: all cores)")
     add("--renew", action="store_true", help="record again what the tests reach, also for unchanged tests")
     add("--state", type=Path, default=targets.ROOT / "dist/mutation", help="the folder of records and results")
     options = parser.parse_args()
-    if unknown := [str(path) for path in options.files if path.resolve() not in targets.files()]:
+    if unknown := [str(path) for path in options.files if not _files_in([path])]:
         parser.error(f"{', '.join(unknown)} is not mutated: add it to MODULES in tests/mutation/targets.py")
     return options
+
+
+def _files_in(paths: Sequence[Path]) -> list[Path]:
+    return [file for file in targets.files() if any(file.is_relative_to(path.resolve()) for path in paths)]
 
 
 def _units() -> list[Unit]:
@@ -45,7 +54,7 @@ def _units() -> list[Unit]:
 
 
 def _chosen(units: Sequence[Unit], options: argparse.Namespace) -> list[Mutant]:
-    files = [path.resolve() for path in options.files] or targets.files()
+    files = _files_in(options.files or [targets.ROOT])
     mutants = [each for file in files for unit in units if unit.module.__file__ == str(file) for each in unit.mutants]
     print(f"{len(files)} files have {len(mutants)} mutants.", flush=True)
     if options.sample:
@@ -71,6 +80,17 @@ def _build_models(base: type[pydantic.BaseModel]) -> None:
         _build_models(model)
 
 
+def _report(mutants: Sequence[Mutant], results: dict[str, Result]) -> None:
+    survivors = [each for each in mutants if results[each.id].noticed_by is None]
+    for mutant in survivors:
+        print(f"{mutant.id} {mutant} ({results[mutant.id].tried} of {results[mutant.id].covering} tests)")
+    missed = Counter(each.area for each in survivors)
+    for area, count in Counter(each.area for each in mutants).items():
+        print(f"{area}: {count - missed[area]} of {count}")
+    noticed = len(mutants) - len(survivors)
+    print(f"The tests noticed {noticed} of {len(mutants)} mutants. This run took {forks.processor_time():.0f} s.")
+
+
 class _Run:
     """A plugin that lets pytest collect, and then tries mutants in place of running each test."""
 
@@ -92,24 +112,26 @@ class _Run:
         if session.testsfailed:
             raise session.Interrupted("some tests cannot be collected")
         options, units = self._options, self._units
+        # Otherwise each copy would empty the folder, and with it the files of the copies beside it.
+        session.config._tmp_path_factory.getbasetemp()
         swapping.forget_results(units)
         _build_models(pydantic.BaseModel)
         gc.freeze()
-        known = reach.Reach(reach.record(options.state / "reach", session.items, units, renew=options.renew), units)
+        record = partial(reach.record, renew=options.renew, jobs=options.jobs)
+        known = reach.Reach(record(options.state / "reach", session.items, units), units)
+        if options.unreached:
+            print(*(f"{each.id} {each}" for each in _chosen(units, options) if not known.is_reached(each)), sep="\n")
+            return True
+        gc.freeze()
         trials = Trials({item.nodeid: item for item in session.items}, units, known, options.seconds)
         results, noticed_before = self._earlier_results(known)
         mutants = [each for each in _chosen(units, options) if not (options.survivors and each.id in noticed_before)]
-        for mutant in mutants:
-            if mutant.id not in results:
-                results[mutant.id] = trials.run(mutant)
-                self._keep(mutant, results[mutant.id])
-            result = results[mutant.id]
-            if result.noticed_by:
-                known.learn(mutant, result.noticed_by)
-            else:
-                print(f"{mutant.id} {mutant} ({result.tried} of {result.covering} tests)", flush=True)
-        noticed = sum(results[each.id].noticed_by is not None for each in mutants)
-        print(f"The tests noticed {noticed} of {len(mutants)} mutants. This run took {forks.processor_time():.0f} s.")
+        untried = [each for each in mutants if each.id not in results]
+        outcomes = forks.side_by_side([partial(trials.run, each) for each in untried], options.jobs)
+        for mutant, result in zip(untried, outcomes, strict=True):
+            results[mutant.id] = result
+            self._keep(mutant, result)
+        _report(mutants, results)
         return True
 
     def _earlier_results(self, known: reach.Reach) -> tuple[dict[str, Result], set[str]]:
@@ -132,18 +154,10 @@ class _Run:
 def main() -> int:
     options = _options()
     folders = [str(targets.ROOT / each) for each in (targets.CHEAP_TESTS if options.cheap else targets.TESTS)]
-    folders += [f"--ignore={targets.ROOT / each}" for each in targets.TOO_SLOW]
+    folders += [f"--ignore-glob={targets.ROOT / each}" for each in targets.TOO_SLOW]
     plugins = [f"-pno:{name}" for name in ("randomly", "cacheprovider")]
     with tempfile.TemporaryDirectory(prefix="lockflight-mutation-") as scratch:
-        arguments = [
-            "--part=quick",
-            "--part=core",
-            "-m",
-            "not cluster",
-            "-qq",
-            "--capture=sys",
-            f"--basetemp={scratch}/tests",
-        ]
+        arguments = ["-m", "not cluster", "-qq", "--capture=sys", f"--basetemp={scratch}/tests"]
         return pytest.main([*folders, *arguments, *plugins], plugins=[_Run(options)])
 
 

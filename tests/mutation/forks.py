@@ -1,17 +1,36 @@
 """Runs collected tests in copies of this process, so that nothing is imported twice and no mutant leaves a trace."""
 
 import json
+import multiprocessing
 import os
 import signal
 import time
 import traceback
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ProcessPoolExecutor
 from contextlib import suppress
 
 import pytest
 
 HANGS = {"hangs": True}
 """The last message of a copy that exceeded its ``limit``."""
+
+_tasks: Sequence[Callable] = ()
+
+
+def side_by_side(tasks: Sequence[Callable], jobs: int) -> Iterator:
+    """The results of ``tasks`` in their order, from ``jobs`` copies of this process."""
+    if jobs == 1:
+        yield from (task() for task in tasks)
+        return
+    global _tasks
+    _tasks = tasks
+    with ProcessPoolExecutor(jobs, multiprocessing.get_context("fork")) as copies:
+        yield from copies.map(_run_task, range(len(tasks)))
+
+
+def _run_task(number: int) -> object:
+    return _tasks[number]()
 
 
 def forked(work: Callable[[], Iterator[dict]]) -> Iterator[dict]:

@@ -10,13 +10,15 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from types import ModuleType
 
-from tests.mutation.targets import MESSAGE_ARGUMENTS, ONLY_WORDS, SIMILAR_FIELDS
+from tests.mutation.targets import MESSAGE_ARGUMENTS, ONLY_TELLS, ONLY_WORDS, SIMILAR_FIELDS
 
 _BOUNDARIES = {ast.Lt: ast.LtE, ast.LtE: ast.Lt, ast.Gt: ast.GtE, ast.GtE: ast.Gt}
 _SIGNS = {ast.Add: ast.Sub, ast.Sub: ast.Add}
 _OPPOSITES = {"any": "all", "all": "any", "min": "max", "max": "min"}
 _NOT_DECIDING = {"annotation", "returns", "decorator_list", "pattern", "defaults", "kw_defaults"}
 _FEW_MEMBERS = 3
+
+Function = ast.FunctionDef | ast.AsyncFunctionDef
 
 
 @dataclass(kw_only=True, eq=False)
@@ -25,7 +27,7 @@ class Unit:
 
     module: ModuleType
     name: str
-    node: ast.FunctionDef | ast.Assign | ast.AnnAssign
+    node: Function | ast.Assign | ast.AnnAssign
     mutants: list["Mutant"] = field(default_factory=list)
 
     @property
@@ -34,7 +36,7 @@ class Unit:
 
     @property
     def is_constant(self) -> bool:
-        return not isinstance(self.node, ast.FunctionDef)
+        return not isinstance(self.node, Function)
 
 
 @dataclass(kw_only=True, eq=False)
@@ -52,8 +54,13 @@ class Mutant:
     """The name of ``watched``. Like ``id``, it stays the same when other lines change."""
     id: str = ""
 
+    @property
+    def area(self) -> str:
+        """The package below ``lockflight``."""
+        return self.unit.module.__name__.removeprefix("lockflight.").partition(".")[0]
+
     def __str__(self) -> str:
-        place = f"{self.unit.module.__name__.removeprefix('lockflight.policy.')}:{self.watched.lineno}"
+        place = f"{self.unit.module.__name__.removeprefix('lockflight.')}:{self.watched.lineno}"
         if self.watched is not self.original:
             return f"{place}: without `{ast.unparse(self.watched)}`"
         return f"{place}: `{ast.unparse(self.original)}` -> `{ast.unparse(self.replacement)}`"
@@ -75,7 +82,7 @@ def _parsed(module: ModuleType) -> ast.Module:
 def _definitions(body: list[ast.stmt], owner: str = "") -> Iterator[tuple[str, ast.stmt]]:
     for node in body:
         match node:
-            case ast.FunctionDef():
+            case ast.FunctionDef() | ast.AsyncFunctionDef():
                 yield owner + node.name, node
             case ast.ClassDef():
                 yield from _definitions(node.body, f"{owner}{node.name}.")
@@ -103,8 +110,17 @@ def _is_text(node: ast.AST) -> bool:
     match node:
         case ast.JoinedStr() | ast.Constant(value=str()) | ast.Raise() | ast.Assert():
             return True
-        case ast.FunctionDef(name=name) | ast.keyword(arg=str(name)) | ast.Assign(targets=[ast.Name(id=name)]):
+        case (
+            ast.FunctionDef(name=name)
+            | ast.AsyncFunctionDef(name=name)
+            | ast.keyword(arg=str(name))
+            | ast.Assign(targets=[ast.Name(id=name)])
+        ):
             return ONLY_WORDS.fullmatch(name) is not None
+        case ast.Expr(value=ast.Call() as call) | ast.Expr(value=ast.Await(value=ast.Call() as call)):
+            return ONLY_TELLS.fullmatch(ast.unparse(call.func)) is not None
+        case ast.If(body=[ast.Expr() as only], orelse=[]) if not _assigns(node.test):
+            return _is_text(only)
         case ast.IfExp():
             return _is_text(node.body) and _is_text(node.orelse)
         case ast.BinOp():
@@ -117,7 +133,9 @@ def _is_text(node: ast.AST) -> bool:
 def _mutants(unit: Unit, node: ast.AST, *, is_condition: bool, is_operand: bool = False) -> Iterator[Mutant]:
     if _is_text(node):
         return
-    if isinstance(node, ast.BoolOp):
+    if isinstance(node, ast.Expr):
+        yield from _without_the_call(unit, node.value)
+    elif isinstance(node, ast.BoolOp):
         yield from _without_an_operand(unit, node, is_condition=is_condition)
     elif isinstance(node, ast.expr):
         if not is_operand and (is_condition or _is_truth(node)) and not isinstance(node, ast.Constant):
@@ -163,6 +181,14 @@ def _always(node: ast.expr, truth: bool) -> ast.expr:
     if _assigns(node):
         return ast.BoolOp(ast.Or() if truth else ast.And(), [node, ast.Constant(truth)])
     return ast.Constant(truth)
+
+
+def _without_the_call(unit: Unit, value: ast.expr) -> Iterator[Mutant]:
+    """A call whose result nobody uses is made for its effect: it writes, deletes, or refuses."""
+    match value:
+        case ast.Call(func=function) | ast.Await(value=ast.Call(func=function)):
+            # The function is watched, because a call that refuses does not return.
+            yield Mutant(unit=unit, original=value, replacement=ast.Constant(None), watched=function)
 
 
 def _without_an_operand(unit: Unit, node: ast.BoolOp, *, is_condition: bool) -> Iterator[Mutant]:

@@ -4,8 +4,8 @@ import hashlib
 import json
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from functools import partial
-from itertools import groupby
+from functools import cache, partial
+from itertools import groupby, zip_longest
 from pathlib import Path
 
 import pytest
@@ -19,25 +19,34 @@ _RARE = 200
 """A path that more tests take is a usual one."""
 
 
-def record(folder: Path, items: Sequence[pytest.Item], units: Sequence[Unit], *, renew: bool) -> dict[str, dict]:
+def record(
+    folder: Path, items: Sequence[pytest.Item], units: Sequence[Unit], *, renew: bool, jobs: int
+) -> dict[str, dict]:
     """By test that passes: its seconds, which probes there were, what they saw, and where. ``folder`` keeps that.
 
-    A module runs again when its text changes, or if ``renew`` says so. They share one copy, and what they prepare.
+    A module runs again when its text changes, or if ``renew`` says so. The modules of a job share one copy, and what
+    they prepare.
     """
     folder.mkdir(parents=True, exist_ok=True)
     files = {path: folder / f"{_digest(path)}.json" for path in {item.path for item in items}}
-    missing = [item for item in items if renew or not files[item.path].exists()]
-    if missing:
-        print(f"Recording what {len(missing)} tests reach.", flush=True)
-        for message in forks.forked(partial(_record, missing, units)):
+    modules = [list(of_module) for _, of_module in groupby(items, key=lambda item: item.path)]
+    missing = [module for module in modules if renew or not files[module[0].path].exists()]
+
+    def keep(share: Sequence[Sequence[pytest.Item]]) -> None:
+        for message in forks.forked(partial(_record, share, units)):
             if message == forks.HANGS:
                 raise RuntimeError(f"a test takes more than {_MAX_SECONDS} s without any mutant: run `make times`")
             files[Path(message["path"])].write_text(json.dumps(message))
+
+    if missing:
+        print(f"Recording what {sum(map(len, missing))} tests reach.", flush=True)
+        list(forks.side_by_side([partial(keep, missing[job::jobs]) for job in range(jobs)], jobs))
     names = {item.nodeid for item in items}
     recorded = (json.loads(file.read_text()) for file in files.values())
     tests: dict[str, dict] = {}
+    as_set = cache(lambda text: frozenset(text.split()))
     for module in recorded:
-        probes = frozenset(module["probes"].split())
+        probes = as_set(module["probes"])
         tests |= {test: {**facts, "probes": probes} for test, facts in module["tests"].items() if test in names}
     return tests
 
@@ -46,12 +55,12 @@ def _digest(module: Path) -> str:
     return f"{module.stem}-{hashlib.sha256(module.read_bytes()).hexdigest()[:12]}"
 
 
-def _record(items: Sequence[pytest.Item], units: Sequence[Unit]) -> Iterator[dict]:
+def _record(modules: Sequence[Sequence[pytest.Item]], units: Sequence[Unit]) -> Iterator[dict]:
     seen = swapping.watch(units)
     owners = {mutant.probe: unit.key for unit in units for mutant in unit.mutants}
-    for path, of_module in groupby(items, key=lambda item: item.path):
+    for module in modules:
         tests, deadline = {}, forks.processor_time() + SECONDS_PER_MODULE
-        for item in of_module:
+        for item in _first_cases_first(module):
             if forks.processor_time() > deadline:
                 break
             seen.clear()
@@ -64,7 +73,13 @@ def _record(items: Sequence[pytest.Item], units: Sequence[Unit]) -> Iterator[dic
                 reached = sorted({owners[each[:-1]] for each in seen})
                 facts = {"seconds": forks.processor_time() - start, "seen": " ".join(seen), "units": " ".join(reached)}
                 tests[item.nodeid] = facts
-        yield {"path": str(path), "tests": tests, "probes": " ".join(owners) if tests else ""}
+        yield {"path": str(module[0].path), "tests": tests, "probes": " ".join(owners) if tests else ""}
+
+
+def _first_cases_first(items: Sequence[pytest.Item]) -> list[pytest.Item]:
+    """So that a test with many cases leaves time for the others of its module."""
+    cases = (list(each) for _, each in groupby(items, key=lambda item: item.nodeid.partition("[")[0]))
+    return [item for same_place in zip_longest(*cases) for item in same_place if item is not None]
 
 
 class Reach:
@@ -100,6 +115,10 @@ class Reach:
         """Note that a test noticed a mutant, which makes it likely to notice the neighbors."""
         for key in (mutant.id, mutant.unit.key, mutant.unit.module.__name__):
             self._noticed[key].add(test)
+
+    def is_reached(self, mutant: Mutant) -> bool:
+        """Whether a mutant can make a difference in any test."""
+        return bool(self._covering(mutant))
 
     def tests_of(self, mutant: Mutant) -> list[str]:
         """The tests in which the mutant can make a difference, the likeliest and cheapest first."""

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import cached_property, reduce
 from types import CodeType, FunctionType
 
-from tests.mutation.mutants import Mutant, Unit
+from tests.mutation.mutants import Function, Mutant, Unit
 
 
 def apply(mutant: Mutant, units: Sequence[Unit]) -> None:
@@ -82,7 +82,7 @@ def _compiled(unit: Unit, statement: ast.stmt) -> CodeType:
     return compile(tree, unit.module.__file__, "exec", __future__.annotations.compiler_flag)
 
 
-def _swap_code(unit: Unit, definition: ast.FunctionDef) -> None:
+def _swap_code(unit: Unit, definition: Function) -> None:
     """The function stays the same object, so every table and every module that holds it runs the new code."""
     statement: ast.stmt = definition
     if "." in unit.name:

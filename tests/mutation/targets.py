@@ -4,33 +4,69 @@ import re
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
-POLICY = ROOT / "operator/lockflight/policy"
+SOURCE = ROOT / "operator/lockflight"
 
 MODULES = (
-    "gates/*.py",
-    "approvals/*.py",
-    "upstream.py",
-    "calendar/boarding.py",
-    "changes/adverse.py",
-    "changes/authorization.py",
-    "changes/counted.py",
-    "changes/emergency.py",
-    "changes/hotfix.py",
-    "changes/override.py",
-    "changes/replacement.py",
-    "changes/route.py",
-    "changes/standard.py",
-    "promotion/decision.py",
-    "terms/baselines.py",
-    "terms/debts.py",
+    # The gates, the counting of approvals, and the modules that these decide by.
+    "policy/gates/*.py",
+    "policy/approvals/*.py",
+    "policy/upstream.py",
+    "policy/calendar/boarding.py",
+    "policy/changes/adverse.py",
+    "policy/changes/authorization.py",
+    "policy/changes/counted.py",
+    "policy/changes/emergency.py",
+    "policy/changes/hotfix.py",
+    "policy/changes/override.py",
+    "policy/changes/replacement.py",
+    "policy/changes/route.py",
+    "policy/changes/standard.py",
+    "policy/promotion/decision.py",
+    "policy/terms/baselines.py",
+    "policy/terms/debts.py",
+    # What acts on their verdicts, takes decisions in, deletes, or writes records.
+    "workflow/**/*.py",
+    "operations/**/*.py",
+    "admission/*.py",
+    "policy/retention/*.py",
+    # What tells an auditor that the records are complete.
+    "insight/audit.py",
+    "insight/chain_survey.py",
+    "insight/custody/offline.py",
 )
-"""Patterns below ``policy/``: the gates, the counting of approvals, and the modules that these decide by."""
+"""Patterns below ``SOURCE``."""
 
-ONLY_ADVICE = ("gates/way_ahead.py",)
-"""Modules among these that decide nothing."""
+ONLY_ADVICE = (
+    "policy/gates/way_ahead.py",
+    "workflow/analysis/validate.py",
+    "workflow/change/data_obstacles.py",
+    "workflow/change/losses.py",
+    "workflow/change/obstacles.py",
+    "workflow/figures.py",
+    "workflow/helm/failure_log.py",
+    "workflow/helm/start_problems.py",
+    "workflow/limits.py",
+    "workflow/notifications/channel.py",
+    "workflow/notifications/requests.py",
+    "workflow/promotion/failure_log.py",
+    "workflow/runtime/former_fields.py",
+    "workflow/runtime/internal_errors.py",
+    "operations/agenda.py",
+    "operations/dead_ends.py",
+    "operations/discovery.py",
+    "operations/errors.py",
+    "operations/permissions.py",
+    "operations/reading.py",
+    "admission/__main__.py",
+    "admission/null_values.py",
+)
+"""Modules among these that only explain, warn, or show. They let nothing through, and delete and record nothing."""
 
-ONLY_WORDS = re.compile(r"_?(describe|how_to_|first_few|note_).*|__str__|message|advice|note")
+ONLY_WORDS = re.compile(r"_?(describe|how_to_|first_few|note_|why_).*|__str__|_?(message|advice|note|summary)")
 """The names of functions, variables, and arguments that word a message."""
+
+ONLY_TELLS = re.compile(r"log\.\w+|(.*\.)?(events\.emit|metrics\.(count|gauges?|observe)|app\.note|announce|sleep)")
+"""The calls that only log, count, tell people something, or pause."""
 
 MESSAGE_ARGUMENTS = {"passed": 0, "not_applicable": 0, "waiting": 1, "denied": 1}
 """By function: the position of its message."""
@@ -48,17 +84,27 @@ SIMILAR_FIELDS = (
 """Fields that are easily confused. Each is replaced with its neighbors."""
 
 CHEAP_TESTS = ("tests/unit/policy",)
-TESTS = (*CHEAP_TESTS, "tests/unit/insight", "tests/unit/workflow", "tests/workflow")
+TESTS = (
+    *(f"tests/unit/{name}" for name in ("policy", "insight", "workflow", "operations", "admission")),
+    *(f"tests/unit/{name}" for name in ("charts", "cli", "runtime", "web")),
+    "tests/workflow",
+    "tests/pasts/test_sample.py",
+    "tests/stored",
+)
 """A program that a test starts does not see the mutant, and one history of the simulation outlasts a mutant's time."""
 
-TOO_SLOW = ("tests/workflow/histories",)
-"""Folders among these whose tests need longer for their preparation than a mutant gets."""
+TOO_SLOW = (
+    "tests/workflow/histories",
+    "tests/workflow/test_archiving_explored.py",
+    "tests/unit/web/test_*browser*.py",
+)
+"""Tests among these that need longer for their preparation than a mutant gets."""
 
-SECONDS_PER_MODULE = 3
-"""The tests of a module that begin after so much processor time are left out."""
+SECONDS_PER_MODULE = 20
+"""The tests of a module that would begin after so much processor time are left out."""
 
 
 def files() -> list[Path]:
     """The files that ``MODULES`` names."""
-    paths = (path for pattern in MODULES for path in sorted(POLICY.glob(pattern)))
-    return [path for path in paths if path.relative_to(POLICY).as_posix() not in ONLY_ADVICE]
+    paths = (path for pattern in MODULES for path in sorted(SOURCE.glob(pattern)))
+    return [path for path in paths if path.relative_to(SOURCE).as_posix() not in ONLY_ADVICE]

@@ -38,6 +38,8 @@ class Trials:
             if failed and failed not in self._is_sound:
                 self._is_sound[failed] = self._first_failure(None, [failed])[0] is None
             if failed is None or self._is_sound[failed]:
+                if failed:
+                    self._reach.learn(mutant, failed)
                 return Result(noticed_by=failed, tried=tried, covering=len(tests))
 
     def _first_failure(self, mutant: Mutant | None, tests: Sequence[str]) -> tuple[str | None, int]:

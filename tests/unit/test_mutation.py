@@ -50,6 +50,20 @@ def test_decisions_are_mutated_and_messages_are_not(tmp_path, expression, faults
     assert [str(each).removeprefix("door:3: ") for each in found] == faults
 
 
+@pytest.mark.parametrize(
+    ("statement", "faults"),
+    [
+        ("await a.audit.seal(b)", ["without `a.audit.seal`"]),
+        ("refuse(b)", ["without `refuse`"]),
+        ("log.info('%s', b + 1)", []),
+        ("if a: await b.events.emit(a)", []),
+    ],
+)
+def test_a_call_is_left_out_unless_it_only_tells_something(tmp_path, statement, faults):
+    found = mutants(tmp_path, f"async def acts(a, b):\n  {statement}")
+    assert [str(each).removeprefix("door:2: ") for each in found] == faults
+
+
 def test_a_mutant_keeps_its_id_when_other_lines_change(tmp_path):
     before = [each.id for each in mutants(tmp_path, "def opens(a): return a[0], a[0]")]
     after = [each.id for each in mutants(tmp_path, "def opens(a):\n  a = any(a)\n  return a[0], a[0]")]
@@ -57,7 +71,7 @@ def test_a_mutant_keeps_its_id_when_other_lines_change(tmp_path):
 
 
 def test_every_pattern_names_a_file():
-    assert all(any(targets.POLICY.glob(pattern)) for pattern in (*targets.MODULES, *targets.ONLY_ADVICE))
+    assert all(any(targets.SOURCE.glob(pattern)) for pattern in (*targets.MODULES, *targets.ONLY_ADVICE))
 
 
 def test_a_mutant_gets_the_tests_that_it_can_disturb_and_those_recorded_before_it_existed(tmp_path):
@@ -113,7 +127,6 @@ sys.exit(__main__.main())
 def test_a_run_lists_the_survivors_and_the_next_one_resumes(tmp_path):
     (tmp_path / "door.py").write_text(DOOR)
     (tmp_path / "test_door.py").write_text(TESTS)
-    (tmp_path / "conftest.py").write_text("def pytest_addoption(parser): parser.addoption('--part')")
     environment = os.environ | {"PYTHONPATH": str(targets.ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
 
     def run():
