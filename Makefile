@@ -7,9 +7,13 @@ TOUR   ?=
 ARGS   ?=
 MINUTES ?= 30
 KUBERNETES ?= 1.31 1.34
+# As GNU date reads them: a weekend, a year-end freeze, and a working day in three years.
+DATES   ?= 'next saturday 11:00' 'december 28 11:00 next year' 'tuesday 11:00 157 weeks'
 # Tests in parallel: much of what they do is waiting for a cluster, so four workers keep two cores busy.
 WORKERS  ?= 4
 PARALLEL := --dist loadgroup --no-loadscope-reorder -n
+EXAMPLES := $(patsubst %,tests/integration/devcluster/test_%.py,demo process_page adopt_page bank role_paths) \
+            tests/e2e/test_gitops_page.py tests/e2e/test_rule_pages.py tests/integration/api/test_examples.py
 
 # Only make's command line chooses an existing cluster: many people export KUBECONFIG, or CLUSTER, in their profile.
 ifneq ($(origin CLUSTER),command line)
@@ -47,7 +51,7 @@ WORKERS  := 0
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help setup name-cluster venv demo bank test test-core test-slow test-pasts test-all test-image times test-fast test-integration test-e2e test-faults test-charts test-upgrade simulate mutate soak test-platforms test-older older-kubernetes gitops test-gitops test-helm-controller test-tickets test-gitea test-metrics test-canaries real-node test-real-node test-like-kind screenshots check docs audit sbom bench surface crds lock clean
+.PHONY: help setup name-cluster venv demo bank test test-core test-slow test-pasts test-examples test-dates test-all test-image times test-fast test-integration test-e2e test-faults test-charts test-upgrade simulate mutate soak test-platforms test-older older-kubernetes gitops test-gitops test-helm-controller test-tickets test-gitea test-metrics test-canaries real-node test-real-node test-like-kind screenshots check docs audit sbom bench surface crds lock clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -88,6 +92,13 @@ test-slow: setup ## Run all other long scenarios, or a part of them: SHARD=1/3
 
 test-pasts: setup ## Try every action on a service with every past, by command and as YAML
 	@$(RUN) pytest --dist load -n auto -p no:randomly tests/pasts/test_all_cells.py $(ARGS)
+
+test-examples: setup ## Follow the manual's examples as they are printed, and the sample bank
+	@$(RUN) pytest $(PARALLEL) 2 $(EXAMPLES) $(ARGS)
+
+test-dates: setup ## Run `make demo`, `make test`, and the examples as of three other dates, or DATES=2030-01-05 (Linux on amd64)
+	@for day in $(DATES); do time=$$(date -Iminutes -d "$$day") && echo "As of $$time:" && \
+	  $(PYTHON) tools/as_of.py "$$time" $(MAKE) --no-print-directory --keep-going demo test test-examples || exit; done
 
 test-all: ## Run every suite, continue where the last run stopped, and end with a table (takes hours)
 	@$(PYTHON) tools/test_all.py $(ARGS)

@@ -12,4 +12,3 @@ spec:
   environments: [production]
   impact: {services: [payments], downtime: 0m, security: none, customers: No interruption is expected}
   rollbackPlan: {strategy: HelmRollback, steps: [The operator goes back to the last verified revision]}
-  schedule: {start: "2026-12-08T09:00:00+01:00", end: "2026-12-08T12:00:00+01:00"}

@@ -10,6 +10,6 @@ spec:
   reason: Year end
   timeZone: Europe/Berlin
   start: "2026-12-18T18:00:00"
-  end: "2027-01-05T00:00:00"
+  recurrence: {rrule: FREQ=YEARLY, duration: 414h} # until January 5
   environments: {tiers: [Production]}
   exempt: {changeTypes: [Emergency]}

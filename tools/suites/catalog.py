@@ -32,7 +32,7 @@ class Suite:
 
 
 _SHARDS = 3
-_PARTLY_SLOW = ("test-integration", "test-e2e", "test-tickets", "test-pasts")
+_PARTLY_SLOW = ("test-integration", "test-e2e", "test-tickets", "test-pasts", "test-examples")
 _IMAGE_PYTHON = "3.13"
 _PROMETHEUS = (needs.program("prometheus"), needs.program("promtool"))
 _NODE_PACKAGES = ("libseccomp-dev", "nftables")
@@ -51,6 +51,7 @@ SUITES = (
     Suite("mutations", (("mutate", "ARGS=--sample=200"),)),
     Suite("upgrade", (("test-upgrade",),), needs=(needs.history,)),
     Suite("demo", (("clean",), ("demo",), ("demo", "TOUR=1")), 60, in_new_clone=True),
+    Suite("dates", (("test-dates",),), 150, (needs.linux_on_amd64,)),
     Suite("image", (("test-image",),), 60, (needs.root_on_linux,)),
     Suite(
         "image-python",

@@ -29,6 +29,11 @@ def root_on_linux() -> str:
     return "" if os.geteuid() == 0 else 'it needs root: sudo env "PATH=$PATH" make test-all'
 
 
+def linux_on_amd64() -> str:
+    """The only platform for which tools/as_of.py has another clock."""
+    return "" if this_platform() == "linux-amd64" else "it needs Linux on amd64: use a virtual machine"
+
+
 def docker() -> str:
     """An engine, not only the client."""
     answers = shutil.which("docker") and _succeeds("docker", "info")

@@ -142,6 +142,13 @@ def test_every_command_on_a_page_exists(page: str, line: str) -> None:
     parse(words[: ends[0]] if ends else words)
 
 
+_DATE_THAT_HAS_TO_BE_NEAR = re.compile(r"--(until|first-release|(schedule-)?(start|end))[ =]\d{4}-")
+
+
+def test_no_command_on_a_page_stops_working_when_its_date_has_passed() -> None:
+    assert [(page, line) for page, line in commands() if _DATE_THAT_HAS_TO_BE_NEAR.search(line)] == []
+
+
 @pytest.mark.parametrize(("file", "command"), mentions(), ids=lambda value: value[:60])
 def test_a_command_in_a_sentence_is_written_as_it_is_typed(file: str, command: str) -> None:
     assert problem_of(command) is None, f"{file}: lockflight {command}"
