@@ -95,6 +95,16 @@ def test_each_stage_names_who_has_to_act() -> None:
     assert [row.who for row in production.people] == ["delivery team", "requester", "cab"]
 
 
+def test_no_command_is_named_that_a_rejected_sign_off_would_refuse() -> None:
+    rows = [passage("integration"), passage("system-test"), passage("uat", signed_off_at=None)]
+    rejected = promotion("payments-2.4.0-uat", to="uat", phase=Phase.REJECTED, started=NOW - hours(49))
+    way = to_production(objects(environments=four(), releases=(release(passed=rows),), promotions=(rejected,)))
+    assert [stage.people[0].what for stage in way.stages[2:]] == [
+        "lockflight -n payments promote payments-2.4.0 --env uat",
+        "a promotion, which is refused until the release has passed a new test upstream",
+    ]
+
+
 def test_passed_environments_are_not_repeated() -> None:
     rows = [passage(name) for name in ("integration", "system-test", "uat")]
     way = to_production(objects(environments=four(soak="72h"), releases=(release(passed=rows),)))

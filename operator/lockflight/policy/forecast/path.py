@@ -43,7 +43,7 @@ from lockflight.policy.forecast.assumptions import NEW_CHANGE, with_passage
 from lockflight.policy.forecast.clusters import forecast_further_clusters
 from lockflight.policy.forecast.forecast import Delay, StartForecast, forecast_start, people_to_act
 from lockflight.policy.forecast.outlook import Outlook, Stack
-from lockflight.policy.gates import evaluate, evaluate_all
+from lockflight.policy.gates import evaluate, evaluate_all, evaluate_one
 from lockflight.policy.gates.way_ahead import expected_path
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
 from lockflight.policy.terms.commands import promote_command
@@ -201,10 +201,20 @@ def forecast_path(objects: Stack, release: Release, target: str, now: datetime) 
     """Forecast the path of ``release`` to ``target``, which has to exist."""
     objects = _CachingStack(objects)
     release_so_far, stages = release, dict[str, PathStage]()
-    for name in _order(objects, release, target, now):
+    today = {name: objects.outlook(release, name).snapshot for name in _order(objects, release, target, now)}
+    for name, s in today.items():
         stage, release_so_far = _stage(objects, release_so_far, name, stages, now)
-        stages[name] = stage
+        stages[name] = _without_refused_command(stage, s, now)
     return ReleasePath(release.metadata.name, now, tuple(stages.values()))
+
+
+def _without_refused_command(stage: PathStage, today: Snapshot, now: datetime) -> PathStage:
+    """The forecast assumes that the earlier environments are passed. A command has to work before that, too."""
+    command = _promotes(today.promotion)
+    if command not in stage.people or evaluate_one(reasons.ORDER, today, now).outcome is not Outcome.DENIED:
+        return stage
+    later = command.with_fields(what="a promotion, which is refused until the release has passed a new test upstream")
+    return replace(stage, people=tuple(later if each == command else each for each in stage.people))
 
 
 def forecast_return(objects: Stack, release: Release, target: str, now: datetime) -> ReleasePath | None:
