@@ -11,6 +11,7 @@ from lockflight.policy.record_comparison import (
     ActualState,
     ChainComparison,
     SealedComparison,
+    finding_without,
     helm_actions_after,
     last_comparison,
 )
@@ -121,6 +122,15 @@ class ChainSurvey:
                 self._differences = (self._unreadable(str(error)),)
             self._comparison.forget_promotions()
         return self._differences
+
+    def add_late(self, record: AuditRecord) -> None:
+        """After ``differences``: take in a record, if it is new. It is verified, and its decision no longer missed."""
+        if self.last is None or record.spec.sequence <= self.last.spec.sequence:
+            return
+        self.count, self.last = self.count + 1, record
+        self._verifier.add(record)
+        settled = finding_without(record.spec)
+        self._differences = self._differences and tuple(each for each in self._differences if each != settled)
 
     def _unreadable(self, problem: str) -> Finding:
         return Finding(Flaw.UNREADABLE, self.first.metadata.name if self.first else "", problem)

@@ -51,6 +51,8 @@ _LABEL_VALUE = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 _FILES_AT_ONCE: Final = 128
 _MAX_SUBJECTS: Final = 100
 """More would make the address of a request too long."""
+_PAUSES_FOR_RECORDS: Final = (2, 8)
+"""Seconds before each further look for the records of decisions."""
 
 
 def archived(archive: Archive, stack: str) -> tuple[list[AuditRecord], list[Finding]]:
@@ -297,6 +299,26 @@ def check(  # noqa: PLR0913
     """
     observed = None if alone else observe_lazily(app, stack, [])
     return check_chain(stack, chain, observed, holds=holds, complete=complete, ended=ended, due=due)
+
+
+def wait_for_records(app: Session, root: str, compared: Sequence[tuple[ChainSurvey, Observed]]) -> None:
+    """Look again for the records of decisions that have none: the operator writes them a moment later.
+
+    Like the operator's own comparison, this believes a difference that it sees twice. No time in an object excuses
+    one, because people can influence those. Raises CliError.
+    """
+    for seconds in _PAUSES_FOR_RECORDS:
+        incomplete = {
+            survey.stack: survey
+            for survey, observed in compared
+            if any(each.flaw is Flaw.DECISION_WITHOUT_RECORD for each in survey.differences(observed.state))
+        }
+        if not incomplete:
+            return
+        app.sleep(seconds)
+        for record in _stream(app, root, None, incomplete, []):
+            if record.spec.stack in incomplete:
+                incomplete[record.spec.stack].add_late(record)
 
 
 def observe(app: Session, stack: str) -> Observed:

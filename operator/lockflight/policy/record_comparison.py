@@ -16,7 +16,7 @@ from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.removals import recorded_options
 from lockflight.policy.audit.archive import link_of
 from lockflight.policy.audit.chain import PERSON, REPRESENTED_PERSON, AuditEntry, Finding, Flaw, Head, identity
-from lockflight.policy.records import change_entries, ended_at, promotion_entries
+from lockflight.policy.records import audit_subject, change_entries, ended_at, promotion_entries
 from lockflight.policy.terms.plan import HelmStatus, Revision, short_digest
 
 _HelmReleaseKey = tuple[str, str]
@@ -349,7 +349,7 @@ def _objects(
             continue
         is_deployed = promotion.status.deployed_at is not None and promotion.status.deployed_at >= first_record_at
         if is_deployed and not recorded.has_start(promotion.metadata.uid, (w.cluster for w in promotion.status.waves)):
-            yield _without(promotion, AuditAction.APPLIED, "")
+            yield _without(audit_subject(promotion), AuditAction.APPLIED, "")
         yield from _entries(recorded, promotion, promotion_entries(promotion))
     for change in observed.changes:
         created = change.metadata.creation_timestamp
@@ -363,7 +363,7 @@ def _entries(recorded: _RecordedState, obj: Promotion | ChangeRequest, due: Iter
         if record is None and entry.is_among(recorded.kept):
             continue
         if record is None:
-            yield _without(obj, entry.action, entry.key)
+            yield _without(entry.subject, entry.action, entry.key)
             continue
         record_name, (by, groups, facts) = record[0], json.loads(record[1])
         differing = [*(["by"] if by != entry.by else []), *(["groups"] if tuple(groups) != entry.groups else [])]
@@ -382,9 +382,14 @@ def _is_same(name: str, recorded: Any, actual: Any) -> bool:
     return is_removed or all(recorded.get(each) == actual.get(each) for each in _LASTING_OF_TICKET)
 
 
-def _without(obj: Promotion | ChangeRequest, action: AuditAction, key: str) -> Finding:
+def finding_without(spec: AuditRecordSpec) -> Finding:
+    """What the comparison finds as long as this record is missing."""
+    return _without(spec.subject, spec.action, "" if spec.action is AuditAction.APPLIED else spec.key)
+
+
+def _without(subject: AuditSubject, action: AuditAction, key: str) -> Finding:
     entry = f"{action.value} {key}".strip()
-    return Finding(Flaw.DECISION_WITHOUT_RECORD, "", f"{obj.kind} {obj.metadata.name}: {entry} has no audit record")
+    return Finding(Flaw.DECISION_WITHOUT_RECORD, "", f"{subject.kind} {subject.name}: {entry} has no audit record")
 
 
 # What the operator seals, so that auditors need not read Helm's storage, which consists of Secrets

@@ -92,8 +92,8 @@ def api() -> FakeApi:
 
 
 def test_an_intact_trail_has_no_findings(api: FakeApi) -> None:
-    result = run(api, "audit", "verify")
-    assert result.exit_code == 0, result.output
+    result = run(api, "audit", "verify", clock=(clock := Clock()))
+    assert (result.exit_code, clock.slept) == (0, 0), result.output
     assert "payments  4        1     4" in result.stdout
 
 
@@ -112,6 +112,32 @@ def test_verify_lists_every_problem(api: FakeApi) -> None:
         ("DeploymentWithoutRecord", "payments-0000000003"),
         ("DecisionWithoutRecord", ""),
     }
+
+
+@pytest.mark.parametrize(
+    ("recorded_after", "key", "is_edited", "flaws"),
+    [
+        (1, "approvals/1", False, []),
+        (2, "approvals/1", False, []),
+        (3, "approvals/1", False, ["DecisionWithoutRecord"]),
+        (1, "approvals/2", False, ["DecisionWithoutRecord"]),
+        (1, "approvals/1", True, ["Edited"]),
+    ],
+)
+def test_verify_waits_a_moment_for_the_record_of_a_decision(
+    api: FakeApi, recorded_after: int, key: str, flaws: list[str], *, is_edited: bool
+) -> None:
+    approvals = api.objects["ChangeRequest", STACK, "chg-1042"]["status"]["approvals"]
+    approvals.append({**approvals[0], "by": "bob"})
+    late = manifests((*ENTRIES, entry(AuditAction.APPROVED, "ChangeRequest", "chg-1042", "bob", key)))[-1]
+    late["spec"]["by"] = "eve" if is_edited else "bob"
+
+    def record(sleeps: int) -> None:
+        if sleeps == recorded_after:
+            api.put(late)
+
+    result = run(api, "audit", "verify", "-o", "json", clock=Clock(record))
+    assert ([each["flaw"] for each in data(result)["findings"]], result.exit_code) == (flaws, len(flaws))
 
 
 def test_objects_that_cannot_be_read_are_reported_as_not_compared(api: FakeApi) -> None:

@@ -37,7 +37,7 @@ from lockflight.insight.views.audit import left
 from lockflight.operations.pruned import PrunedFiles, is_pruned, observe_with_archive
 from lockflight.operations.reading import zone_of_stack
 from lockflight.operations.reports import OVERVIEW_SIGNATURES, audit_report
-from lockflight.operations.trail import Trail, archived_records, chosen_stacks, read_trail
+from lockflight.operations.trail import Trail, archived_records, chosen_stacks, read_trail, wait_for_records
 from lockflight.policy.audit.archive import HOLD_ALL, LEGAL_HOLD_PREFIX, RESTORE_PREFIX, restore_order
 from lockflight.policy.audit.chain import Finding, head_of
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone
@@ -94,15 +94,11 @@ def verify(
     trail = read_trail(app, root, archive, chosen_stacks(app), is_pruned, survey=survey, trusts_labels=False)
     chains, unreadable = trail.chains, trail.unreadable
     selected = [app.chosen_namespace] if app.chosen_namespace else sorted({*chains, *heads})
-    checked = [
-        _verified(
-            app,
-            trail.surveys.get(stack) or survey(stack),
-            PrunedFiles(stack, chains.get(stack, []), archive),
-            chain_only=chain_only,
-        )
+    surveys = [
+        (trail.surveys.get(stack) or survey(stack), PrunedFiles(stack, chains.get(stack, []), archive))
         for stack in selected
     ]
+    checked = [_chain_alone(*each) for each in surveys] if chain_only else _compared(app, root, surveys)
     findings = [*unreadable, *(finding for result in checked for finding in result.findings)]
     pending = {result.stack: view.describe_not_compared(result.pending) for result in checked if result.pending}
     if app.as_data:
@@ -137,10 +133,14 @@ def verify(
         raise CliError(msg)
 
 
-def _verified(app: App, survey: ChainSurvey, files: PrunedFiles, *, chain_only: bool) -> view.Checked:
-    if not chain_only:
-        observed = observe_with_archive(app, files, lambda _: True)
-        return view.check_survey(survey, files.records, observed, due=app.now() - _COMPARED_WITHIN)
+def _compared(app: App, root: str, surveys: Sequence[tuple[ChainSurvey, PrunedFiles]]) -> list[view.Checked]:
+    observed = {survey.stack: observe_with_archive(app, files, lambda _: True) for survey, files in surveys}
+    wait_for_records(app, root, [(survey, observed[survey.stack]) for survey, _ in surveys])
+    due = app.now() - _COMPARED_WITHIN
+    return [view.check_survey(survey, files.records, observed[survey.stack], due=due) for survey, files in surveys]
+
+
+def _chain_alone(survey: ChainSurvey, files: PrunedFiles) -> view.Checked:
     checked = view.check_survey(survey, files.records, None)
     findings = list(checked.findings)
     deque(files.checked_objects(lambda _: True, findings), maxlen=0)
