@@ -203,7 +203,7 @@ def _health_elsewhere(app: App, release: str, explained: Collection[str]) -> Ite
 def _dead_ends(app: App, release: str, root: str) -> "list[DeadEnd]":
     # Only this question needs the gates.
     from lockflight.operations.dead_ends import read_way, with_refusal
-    from lockflight.policy.promotion.dead_ends import find_dead_end, recorded_dead_ends
+    from lockflight.policy.promotion.dead_ends import find_dead_end, is_skipped_by_emergency, recorded_dead_ends
 
     way = read_way(app, release, root)
     if way is None:
@@ -213,7 +213,7 @@ def _dead_ends(app: App, release: str, root: str) -> "list[DeadEnd]":
     on_the_way = (each for each in by_tier if each.spec.auto_promote or each.spec.tier is not Tier.LOCAL)
     in_use = (each.name for each in on_the_way if not each.spec.retired)
     ends = dict.fromkeys(end for name in in_use if (end := find_dead_end(way, name, app.now())) is not None)
-    return [with_refusal(app, release, end) for end in ends]
+    return [with_refusal(app, release, end) for end in ends if not is_skipped_by_emergency(way, end, app.now())]
 
 
 def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> None:

@@ -8,7 +8,7 @@ from click.testing import Result
 
 from lockflight.cli.client import Manifest
 from lockflight.operations.errors import NotFoundError
-from tests.unit.cli.fakes import DIGEST, Clock, FakeApi, data, environment, promotion, release, run
+from tests.unit.cli.fakes import DIGEST, Clock, FakeApi, change, data, environment, promotion, release, run
 
 CREATE = ("release", "create", "--application", "payments", "--version", "2.4.0", "--branch", "main", "--tag", "v2.4.0")
 CHART = ("--chart", "oci://registry.example/charts/payments:2.4.0", "--digest", DIGEST)
@@ -106,3 +106,31 @@ def test_why_says_where_a_release_without_promotions_stops() -> None:
     assert "2.4.0 is lower than 2.5.0" in run(stack(*HIGHER), "why", "payments-2.4.0").stdout
     first, *_ = data(run(stack(*HIGHER), "why", "payments-2.4.0", "-o", "json"))["stops"]
     assert (first["environment"], first["reason"]) == ("integration", "LowerVersion")
+
+
+OWED = {"gate": "Order", "upstream": "uat", "since": "2026-11-24T11:00:00Z", "dueBy": "2026-11-30T11:00:00Z"}
+USED = {"usedBy": [{"environment": "production", "promotionUID": "uid-p", "planDigest": DIGEST, "at": OWED["since"]}]}
+
+
+@pytest.mark.parametrize(
+    ("kind", "bypass", "status", "stop"),
+    [
+        ("Emergency", ["Order"], {}, "production"),
+        ("Emergency", ["Order"], {"phase": "Review", "debts": [OWED], **USED}, "uat"),
+        ("Emergency", ["Order"], {"phase": "Closed", "debts": [{**OWED, "settledBy": "lapsed"}], **USED}, "production"),
+        ("Emergency", ["Order"], {"phase": "Canceled"}, "uat"),
+        ("Emergency", ["Soak"], {}, "uat"),
+        ("Normal", ["Order"], {}, "uat"),
+    ],
+)
+def test_why_sends_an_emergency_only_where_it_has_to_go(
+    kind: str, bypass: list[str], status: dict[str, Any], stop: str
+) -> None:
+    approvals = {"approvals": [{"role": "cab", "count": 1}]}
+    skips = {"bypass": bypass, **({"orderDownTo": "SystemTest"} if "Order" in bypass else {})}
+    control = {"normal": approvals, "emergency": {**approvals, **skips}}
+    raised = change(**status)
+    raised["spec"] |= {"type": kind, "incident": {"id": "INC-1", "severity": "Sev1", "openedAt": OWED["since"]}}
+    api = stack(environment("production", "Production", promotesFrom=["uat"], changeControl=control), raised)
+    stops = data(run(api, "why", "payments-2.4.0", "-o", "json"))["stops"]
+    assert {each["environment"] for each in stops} & {"uat", "production"} == {stop}

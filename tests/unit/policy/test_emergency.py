@@ -160,7 +160,7 @@ def test_before_its_approval_skipped_gates_wait_instead_of_denying() -> None:
     s = at_work(strict(), release=release(evidence=[]), changes=(emergency(approvals=()),))
     found = verdict(reasons.EVIDENCE, s)
     assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.EVIDENCE_MISSING)
-    assert found.message.endswith("; emergency chg-77 skips this gate once it is approved")
+    assert found.message.endswith("; emergency chg-77 skips this gate once it is approved: see gate ChangeControl")
     assert isinstance(decide(s, evaluate_all(s, NOW), NOW), Wait)
     approved = replace(s, changes=(emergency(),))
     assert isinstance(decide(approved, evaluate_all(approved, NOW), NOW), Start)

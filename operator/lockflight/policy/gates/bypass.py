@@ -71,7 +71,7 @@ class EmergencyBypass:
     def _skipped(self, verdict: Verdict, owes: tuple[SkippedGate, ...]) -> Verdict:
         name, incident = self.change.metadata.name, self.change.spec.incident
         if not self.approved:
-            message = f"{verdict.message}; emergency {name} skips this gate once it is approved"
+            message = f"{verdict.message}; emergency {name} skips this gate once it is approved: see gate ChangeControl"
             # Waiting, not Denied, because a denial would end the promotion.
             row = WaitingFor(who=EMERGENCY_APPROVERS, what=f"approval of {name}, which skips this gate")
             return Verdict(Outcome.WAITING, verdict.reason, message, verdict.retry_at, (row,))

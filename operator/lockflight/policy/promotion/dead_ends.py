@@ -16,10 +16,12 @@ from lockflight.policy.changes.expected_route import is_built_for_a_route
 from lockflight.policy.changes.following import Follower, following_promotions, missing_change
 from lockflight.policy.changes.route_advice import change_command
 from lockflight.policy.environments.absence import why_it_stays_away
-from lockflight.policy.environments.settings import hold_in_force
+from lockflight.policy.environments.settings import emergency_terms, hold_in_force
+from lockflight.policy.gates.bypass import may_skip_environment
 from lockflight.policy.promotion.refusals import content_refusal
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.commands import plan_command
+from lockflight.policy.terms.debts import open_debts
 from lockflight.policy.terms.versions import version_order
 
 
@@ -74,6 +76,25 @@ def recorded_dead_ends(release: Release) -> list[DeadEnd]:
     return [_rejection(each.environment, each.reason, each.message) for each in release.status.refusals or ()]
 
 
+def is_skipped_by_emergency(way: Way, end: DeadEnd, now: datetime) -> bool:
+    """Whether it only asks for a first promotion to an environment that an emergency skips, and does not owe."""
+    if end.reason != reasons.NOT_AUTOMATIC or _promotions_into(way, end.environment):
+        return False
+    changes = (each for each in way.follower.changes if each.status.used_by or not _has_ended(each))
+    change = max(changes, key=lambda each: each.metadata.creation_timestamp or now, default=None)
+    if change is None or not is_emergency(change):
+        return False
+    here = way.effective_environments[end.environment]
+    destinations = filter(None, map(way.effective_environments.get, change.spec.environments))
+    rules = [emergency_terms(each.spec.change_control) for each in destinations if here.spec.tier.rank < each.spec.tier.rank]
+    is_owed = any(debt.upstream == end.environment for debt in open_debts(change))
+    return bool(rules) and not is_owed and all(each and may_skip_environment(each, here) for each in rules)
+
+
+def _has_ended(change: ChangeRequest) -> bool:
+    return change.status.phase is not None and change.status.phase.ended
+
+
 def _rejection(environment: str, reason: str, message: str) -> DeadEnd:
     return DeadEnd(environment, reason, f"{environment} rejects it: {message}")
 
@@ -114,7 +135,7 @@ def _dead_end(way: Way, name: str, now: datetime, visited: frozenset[str]) -> De
         message = f"{name} refused it under earlier rules ({refusal.reason}): to try again, {again}"
         return _rejected(way, name, now) or DeadEnd(name, reasons.NOT_AUTOMATIC, message)
     found = (_refused(way, name, now), _upstream(way, name, now, visited), _not_automatic(way, name, promote))
-    return _first_final(list(filter(None, found)))
+    return _first_final(sorted(filter(None, found), key=lambda end: is_skipped_by_emergency(way, end, now)))
 
 
 def _promotions_into(way: Way, environment: str) -> list[Promotion]:
