@@ -55,6 +55,12 @@ async def test_a_train_goes_live_is_rolled_back_and_closed_with_its_true_outcome
     # Once for the train, and once for all of its items.
     assert [call.args[0].name for call in listed.call_args_list].count("Promotion") == 2
 
+    returning = {"release": "api-1.0.0", "pointers": ["/password"], "count": 1, "fromSecrets": 1}
+    api.objects["Environment", "shop", "production"]["status"]["returningValues"] = [returning]
+    result = run(api, "train", "rollback", "--reason", "Test", "--yes", "-o", "json", clock=clock)
+    assert [each["result"] for each in json.loads(result.stdout)["items"]] == ["done"] * 3
+    assert "brings back the earlier values of /password" in result.stderr
+
     said = await fleet.run("jo", "train rollback --reason 'Refunds are paid twice' --except web")
     assert said.count("Roll back: 2 of 2?") == 1
     assert fleet.in_production() == {**NEW, "api": "1.0.0", "ledger": "1.0.0"}

@@ -104,11 +104,11 @@ class Sources:
     def _not_in_cluster(
         self, model: type[T], name: str, files: PrunedFiles, records: Sequence[AuditRecord] | None
     ) -> CliError:
-        """Why there is no report about an object. It is only "not found" if the archive cannot have it."""
+        """Why there is no report about an object. It names the archive only if that can have it."""
         word = "release" if model is Release else "change"
         advice = f"run {self._app.command(f'report {word} {name} {WITH_ARCHIVE}')}"
         if any((model.__name__, name) in names_in(entry) for entry in files.entries()):
-            return CliError(f"{word} {name} has moved to the archive: {advice}")
+            return NotFoundError(f"{word} {name} has moved to the archive: {advice}")
         has_all_records = records is not None and archived_before(records, self._stack) is None
         is_doubtful = self._archive is None and not has_all_records
         if is_doubtful and any(each.status.pruned for each in list_all(self._app, Environment, self._stack)):

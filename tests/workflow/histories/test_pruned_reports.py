@@ -191,6 +191,11 @@ def test_a_release_that_never_existed_is_not_found(states: dict[str, State]) -> 
         assert "archive" not in result.output
 
 
+def test_what_is_only_in_the_archive_is_not_found_without_it(states: dict[str, State]) -> None:
+    result = states["pruned"].run("report release payments-1.0.0")
+    assert (result.exit_code, "has moved to the archive: run" in result.stderr) == (3, True)
+
+
 def test_a_release_that_is_back_counts_once(states: dict[str, State]) -> None:
     def sections(state: State, line: str, **options: bool) -> dict[str, object]:
         return {s["title"]: s for s in json.loads(state.run(f"{line} -o json", **options).stdout)["sections"]}

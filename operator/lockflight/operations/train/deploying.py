@@ -207,13 +207,14 @@ def _rollback(member: Member, environment: str) -> Item:
         return f"promotion {promotion['metadata']['name']} {result}{waits}"
 
     text = f"roll {environment} back {retreat.describe(running)}" + (f", under change {change}" if change else "")
-    topics: tuple[str, ...] = (
-        ("no change covers its rollback anymore, so a new one has to be approved",) if needs_change else ()
-    )
-    topics += (retreat.warning,) if retreat.warning else ()
+    topics = ("no change covers its rollback anymore, so a new one has to be approved",) if needs_change else ()
+    # Returning values are no topic: a script must not end well without having rolled back.
+    warnings = (retreat.warning,) if retreat.warning else ()
     basis = (running.promotion_uid, release.metadata.uid)
     rights = (("create", CHANGE_REQUEST.plural),) if needs_change else ()
-    return replace(item(text), act=act, topics=topics, basis=basis, rights=rights, promotes_to=environment)
+    return replace(
+        item(text), act=act, topics=topics, warnings=warnings, basis=basis, rights=rights, promotes_to=environment
+    )
 
 
 def _rollback_under_way(member: Member, environment: str) -> Promotion | None:

@@ -86,7 +86,9 @@ def is_skipped_by_emergency(way: Way, end: DeadEnd, now: datetime) -> bool:
         return False
     here = way.effective_environments[end.environment]
     destinations = filter(None, map(way.effective_environments.get, change.spec.environments))
-    rules = [emergency_terms(each.spec.change_control) for each in destinations if here.spec.tier.rank < each.spec.tier.rank]
+    rules = [
+        emergency_terms(each.spec.change_control) for each in destinations if here.spec.tier.rank < each.spec.tier.rank
+    ]
     is_owed = any(debt.upstream == end.environment for debt in open_debts(change))
     return bool(rules) and not is_owed and all(each and may_skip_environment(each, here) for each in rules)
 
