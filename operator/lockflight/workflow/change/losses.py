@@ -52,8 +52,12 @@ def _replaced_by(deps: Deps, release: Release) -> Iterator[tuple[str, Release]]:
     """By environment, what runs where the release may still go. Only a route lets it replace a higher version."""
     stack, own = release.metadata.namespace, version_order(release.spec.version)
     has_been_in = {each.name for each in release.status.environments}
+    # The environment's status says so later, and that does not wake the release.
+    runs_in = {each.name for each in release.status.environments if each.running_since is not None}
     for environment in deps.store.list(Environment, stack):
         name = environment.metadata.name
+        if name in runs_in:
+            continue
         may_displace = release.status.route is not None and name not in has_been_in
         for row in environment.targets_of(release.spec.application):
             other = deps.store.get(Release, stack, row.release) if row.release != release.metadata.name else None
