@@ -19,7 +19,7 @@ def main() -> int:
     modules = {PACKAGES["helm-engine"]: tools, VERIFIER["sigstore-verifier"]: tools / "sigstore-verifier"}
     for package, module in modules.items():
         build = GoBuild(module, WORK, Environment(ROOT), go_lock=tools / "go.lock")
-        recipe, passed = build.recipe(package), WORK / f"vetted-{Path(package).name}"
+        recipe, passed = build.recipe(package, with_tests=True), WORK / f"vetted-{Path(package).name}"
         if passed.is_file() and passed.read_text() == recipe:
             continue
         try:

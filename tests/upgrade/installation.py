@@ -142,7 +142,7 @@ class Installation:
         self.process.wait_ready(180)
 
     def _has_todays_engine(self) -> bool:
-        command = ["git", "diff", "--quiet", self.commit, "--", "tools/helm-engine", "tools/go.mod"]
+        command = ["git", "diff", "--quiet", self.commit, "--", "tools/helm-engine", "tools/go.mod", ":!*_test.go"]
         return subprocess.run(command, cwd=ROOT, check=False).returncode == 0
 
     def stop_operator(self) -> None:

@@ -61,10 +61,11 @@ class GoBuild:
         self._required = required_modules(modules / "go.mod")
         self._flags = [*COMPILER_FLAGS, "-ldflags", " ".join(["-s -w", *version_flags(self._required)])]
 
-    def recipe(self, package: str) -> str:
-        """Changes with everything that the program of a package is built from."""
+    def recipe(self, package: str, *, with_tests: bool = False) -> str:
+        """Changes with everything that the program of a package is built from, and with its tests only if asked."""
         pinned = digest(self._modules / "go.mod", self._modules / "go.sum")
-        own = sorted((self._modules / package).glob("*.go")) if package.startswith(".") else []
+        files = sorted((self._modules / package).glob("*.go")) if package.startswith(".") else []
+        own = [file for file in files if with_tests or not file.name.endswith("_test.go")]
         return hashlib.sha256(f"{pinned} {self._flags} {digest(*own)}".encode()).hexdigest()
 
     def build(self, packages: Sequence[str], into: Path) -> None:

@@ -26,6 +26,9 @@ FAKE_GO = """
     elif command == "env":
         print(os.environ.get("GOCACHE", os.environ["HOME"] + "/go-cache"))
         print(os.environ.get("GOMODCACHE", os.environ["HOME"] + "/go-modules"))
+    elif command in ("vet", "test"):
+        with open(os.environ["FAKE_LOG"], "a") as log:
+            print("go", command, arguments[-1], file=log)
     elif command == "build":
         folder = Path(arguments[arguments.index("-o") + 1])
         packages = arguments[arguments.index("-o") + 2:]

@@ -1,6 +1,8 @@
 """Programs are built from what `tools/go.mod` pins."""
 
 import re
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -47,6 +49,19 @@ def test_a_program_of_ours_is_built_again_when_its_source_changes(checkout: Chec
     (checkout.root / "tools/celcheck/main.go").write_text("package main // changed\n")
     assert checkout.prepare("--only", "helm,celcheck").returncode == 0
     assert checkout.log()[-1] == "go build ./celcheck"
+
+
+def test_a_changed_go_test_runs_again_and_builds_no_program(checkout: Checkout) -> None:
+    def set_up_and_check() -> list[str]:
+        before = len(checkout.log())
+        assert checkout.prepare("--only", "helm-engine").returncode == 0
+        subprocess.run([sys.executable, checkout.root / "tools/vet.py"], env=checkout.env, check=True)
+        return checkout.log()[before:]
+
+    assert "go build ./helm-engine" in set_up_and_check()
+    assert set_up_and_check() == []
+    (checkout.root / "tools/helm-engine/gone_test.go").write_text("package main // changed\n")
+    assert set_up_and_check() == ["go vet ./helm-engine", "go test ./helm-engine"]
 
 
 def test_programs_are_told_the_versions_that_go_mod_requires(tmp_path: Path) -> None:
