@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 
-	"github.com/fluxcd/cli-utils/pkg/kstatus/status"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/cli-runtime/pkg/resource"
 
@@ -54,24 +53,24 @@ func readLive(info *resource.Info) (*unstructured.Unstructured, error) {
 
 // ClearFailures removes what would make this action fail like the one before.
 func (c *kubeClient) clearFailures() error {
-	return errors.Join(c.stopEarlierHooks(), c.clearFailedJobs())
+	return errors.Join(c.stopEarlierHooks(), c.clearFailedRuns())
 }
 
-// ClearFailedJobs deletes the failed Jobs of failed revisions, so that they run again if the next one has them, too.
-func (c *kubeClient) clearFailedJobs() error {
-	var jobs kube.ResourceList
+// ClearFailedRuns deletes the failed Jobs and pods of failed revisions, so that they run again if the next one has them, too.
+func (c *kubeClient) clearFailedRuns() error {
+	var runs kube.ResourceList
 	for _, failed := range c.history.failedSinceDeployed() {
 		objects, err := c.buildRecorded(failed.Manifest, false)
 		if err != nil {
 			return err
 		}
-		jobs = append(jobs, objects.Difference(jobs).Filter(func(info *resource.Info) bool {
-			if kindOf(info) != "Job" {
+		runs = append(runs, objects.Difference(runs).Filter(func(info *resource.Info) bool {
+			if kindOf(info) != "Job" && kindOf(info) != "Pod" {
 				return false
 			}
 			live := c.owned(info)
-			return live != nil && jobStatus(live).Status == status.FailedStatus
+			return live != nil && hasFailed(live)
 		})...)
 	}
-	return c.deleteAndWait(jobs)
+	return c.deleteAndWait(runs)
 }

@@ -10,7 +10,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 )
 
-// StatusOf tells whether an object is ready: as kstatus does, except for objects that by design do not become so.
+// StatusOf tells whether an object is ready: as kstatus does, except for objects that by design do not become so,
+// and for Jobs and pods, whose result counts.
 func statusOf(object *unstructured.Unstructured) status.Result {
 	strategy, _, _ := unstructured.NestedString(object.Object, "spec", "updateStrategy", "type")
 	switch kind := object.GetKind(); {
@@ -18,6 +19,9 @@ func statusOf(object *unstructured.Unstructured) status.Result {
 		return current("Suspended")
 	case kind == "Job" && object.GroupVersionKind().Group == "batch":
 		return jobStatus(object)
+	case kind == "Pod" && object.GroupVersionKind().Group == "" && hasFailed(object):
+		// For kstatus, a pod that has ended is ready, whatever its result.
+		return status.Result{Status: status.FailedStatus, Message: "Pod Failed"}
 	case kind == "DaemonSet" && strategy == "OnDelete":
 		return current("Its pods are replaced when somebody deletes them")
 	case kind == "Rollout" && object.GroupVersionKind().Group == "argoproj.io":
