@@ -46,11 +46,17 @@ func (c *kubeClient) deletable(objects kube.ResourceList) (kube.ResourceList, er
 		}
 		annotations := live.GetAnnotations()
 		isOfAnother := annotations["meta.helm.sh/release-name"] != "" && !c.owns(live)
-		if !isOfAnother && annotations[kube.ResourcePolicyAnno] != kube.KeepPolicy && !c.keeps(info, live) {
+		if !isOfAnother && annotations[kube.ResourcePolicyAnno] != kube.KeepPolicy && !movedToFolder(live) && !c.keeps(info, live) {
 			found.Append(info)
 		}
 	}
 	return found, nil
+}
+
+// MovedToFolder tells that the operator has applied a CRD from the chart's folder crds. Helm would delete it, with all of
+// its objects, because the templates no longer have it.
+func movedToFolder(live *unstructured.Unstructured) bool {
+	return live.GetKind() == "CustomResourceDefinition" && live.GetLabels()["lockflight.dev/manifest-digest"] != ""
 }
 
 // HasBecomeHook tells that the revision of this action has the object as a hook, which Helm takes for one that is dropped.

@@ -123,8 +123,8 @@ func (c *kubeClient) Update(original, target kube.ResourceList, options ...kube.
 	if err := c.applier(original, !c.history.appliedByServer()).all(touched); err != nil {
 		return result, err
 	}
-	removed := slices.DeleteFunc(append(original.Difference(target), leftovers...), movedToFolder)
-	if removed, err = c.deletable(removed); err != nil || len(removed) == 0 {
+	removed, err := c.deletable(append(original.Difference(target), leftovers...))
+	if err != nil || len(removed) == 0 {
 		return result, err
 	}
 	deleted, err := c.Client.Update(removed, kube.ResourceList{}, options...)
@@ -135,16 +135,6 @@ func (c *kubeClient) Update(original, target kube.ResourceList, options ...kube.
 func (c *kubeClient) applier(original kube.ResourceList, migrate bool) *applier {
 	patched := func() { c.history.patched.Store(true) }
 	return &applier{original: original, migrate: migrate, ignoreUnknownFields: c.ignoreUnknownFields, patched: patched}
-}
-
-// MovedToFolder tells that the operator has applied a CRD from the chart's folder crds. Helm would delete it, with all of
-// its objects, because the templates no longer have it.
-func movedToFolder(info *resource.Info) bool {
-	if kindOf(info) != "CustomResourceDefinition" {
-		return false
-	}
-	live, err := readLive(info)
-	return err == nil && live.GetLabels()["lockflight.dev/manifest-digest"] != ""
 }
 
 // HasName is false for an object with generateName, until it is created.
