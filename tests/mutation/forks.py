@@ -15,6 +15,9 @@ import pytest
 HANGS = {"hangs": True}
 """The last message of a copy that exceeded its ``limit``."""
 
+_SLOWEST_MACHINE = 10
+"""How many seconds a very busy machine needs for one of processor time."""
+
 _tasks: Sequence[Callable] = ()
 
 
@@ -48,7 +51,7 @@ def forked(work: Callable[[], Iterator[dict]]) -> Iterator[dict]:
         with suppress(ProcessLookupError, PermissionError):
             os.killpg(pid, signal.SIGKILL)
         status = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
-    if status == -signal.SIGPROF:
+    if -status in (signal.SIGPROF, signal.SIGALRM):
         yield HANGS
     elif status > 0:
         raise RuntimeError("a copy of this process failed: see its traceback above")
@@ -68,8 +71,9 @@ def _work_and_exit(work: Callable[[], Iterator[dict]], writing: int) -> None:
 
 
 def limit(seconds: float) -> None:
-    """End this copy after so much more processor time. A busy machine does not shorten it."""
+    """End this copy after so much more processor time, or much later on the clock if it waits forever."""
     signal.setitimer(signal.ITIMER_PROF, seconds)
+    signal.setitimer(signal.ITIMER_REAL, seconds * _SLOWEST_MACHINE)
 
 
 def processor_time() -> float:

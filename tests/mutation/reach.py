@@ -118,7 +118,7 @@ class Reach:
 
     def is_reached(self, mutant: Mutant) -> bool:
         """Whether a mutant can make a difference in any test."""
-        return bool(self._covering(mutant))
+        return bool(self._seeing(mutant)) or bool(self._covering(mutant))
 
     def tests_of(self, mutant: Mutant) -> list[str]:
         """The tests in which the mutant can make a difference, the likeliest and cheapest first."""
@@ -143,8 +143,11 @@ class Reach:
         if unit.is_constant:
             readers = (each.key for each in self._units if unit.name in swapping.names_in(each.node))
             return self._reaching(*readers, unit.module.__name__)
+        return self._seeing(mutant) | self._unrecorded(mutant)
+
+    def _seeing(self, mutant: Mutant) -> set[str]:
         truths = (True, False) if mutant.differs_if is None else (mutant.differs_if,)
-        return self._reaching(*(swapping.seen_as(mutant.probe, truth) for truth in truths)) | self._unrecorded(mutant)
+        return self._reaching(*(swapping.seen_as(mutant.probe, truth) for truth in truths))
 
     def _unrecorded(self, mutant: Mutant) -> set[str]:
         """The tests nearby whose record is older than the expression."""

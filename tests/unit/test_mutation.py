@@ -105,12 +105,16 @@ class Lock:
     def holds(self): return True
 def turn():
     while not Lock().holds: pass
+def wait(bell):
+    bell.set()
+    return bell.wait()
 """
 TESTS = """
-import door
+import door, threading
 door.opens(4)
 def test_enough(tmp_path): assert door.opens(4)
 def test_turn(): door.turn()
+def test_wait(): door.wait(threading.Event())
 def test_broken(): assert door.opens(0)
 """
 RUN = """
@@ -147,8 +151,9 @@ def test_a_run_lists_the_survivors_and_the_next_one_resumes(tmp_path):
         "door:9: `True` -> `False`": "test_turn",
         "door:11: `not Lock().holds` -> `True`": "test_turn",
         "door:11: `not Lock().holds` -> `False`": "",
+        "door:13: without `bell.set`": "test_wait",
     }
     assert "fails without any mutant: test_door.py::test_broken" in output
     assert "`count >= DOUBLE` -> `True` (0 of 0 tests)" in output
-    assert "The tests noticed 6 of 8 mutants." in output
+    assert "The tests noticed 7 of 9 mutants." in output
     assert run()[1] == log
