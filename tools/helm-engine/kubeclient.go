@@ -120,6 +120,9 @@ func (c *kubeClient) Update(original, target kube.ResourceList, options ...kube.
 	if err := keepSelectors(touched); err != nil {
 		return result, err
 	}
+	if err := c.clearFailedPods(touched); err != nil {
+		return result, err
+	}
 	if err := c.applier(original, !c.history.appliedByServer()).all(touched); err != nil {
 		return result, err
 	}

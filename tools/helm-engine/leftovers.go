@@ -56,6 +56,18 @@ func (c *kubeClient) clearFailures() error {
 	return errors.Join(c.stopEarlierHooks(), c.clearFailedRuns())
 }
 
+// ClearFailedPods deletes the pods among these objects that have failed since they were deployed, as by an eviction.
+// Such a pod never starts again, so the action would fail with it.
+func (c *kubeClient) clearFailedPods(objects kube.ResourceList) error {
+	return c.deleteAndWait(objects.Filter(func(info *resource.Info) bool {
+		if info.Mapping.GroupVersionKind.GroupKind().String() != "Pod" || !c.awaits(info) {
+			return false
+		}
+		live := c.owned(info)
+		return live != nil && hasFailed(live)
+	}))
+}
+
 // ClearFailedRuns deletes the failed Jobs and pods of failed revisions, so that they run again if the next one has them, too.
 func (c *kubeClient) clearFailedRuns() error {
 	var runs kube.ResourceList

@@ -48,6 +48,29 @@ func TestWhatAnUpgradeDeletesOfAFailedRevision(t *testing.T) {
 	})
 }
 
+func TestAPodThatHasFailedSinceItWasDeployedStopsNoUpgrade(t *testing.T) {
+	type example struct {
+		state     string
+		flags     names
+		isDeleted bool
+	}
+	inWorlds(t, map[string]example{
+		"it is replaced":                 {podFailed, nil, true},
+		"unless nothing waits for it":    {podFailed, names{"--no-wait-for=Pod/*"}, false},
+		"a ready one stays":              {podReady, nil, false},
+		"one that has succeeded as well": {podSucceeded, nil, false},
+	}, func(w *world, each example) {
+		const name = "Pod/worker"
+		w.deployed(object(name))
+		w.add(object(name, ours, each.state))
+		w.start(name)
+
+		must(w.upgrade(objects{object(name)}, each.flags...))
+
+		w.equal("deleted", w.sent("DELETE"), onlyIf(each.isDeleted, name))
+	})
+}
+
 func TestOnlyFailuresSinceTheLastDeploymentLeaveSomethingBehind(t *testing.T) {
 	const deployed, failed, superseded = common.StatusDeployed, common.StatusFailed, common.StatusSuperseded
 	type example struct {

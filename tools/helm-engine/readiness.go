@@ -78,6 +78,12 @@ func waitsForConsumer(ctx context.Context, clients kubernetes.Interface, claim *
 	return false
 }
 
+// HasLostVolume tells that a claim was bound, and its volume is gone. The event of its first pod may still exist.
+func hasLostVolume(claim *unstructured.Unstructured) bool {
+	phase, _, _ := unstructured.NestedString(claim.Object, "status", "phase")
+	return phase == "Lost"
+}
+
 func current(message string) status.Result {
 	return status.Result{Status: status.CurrentStatus, Message: message}
 }

@@ -44,7 +44,7 @@ func (w *waiter) WaitWithJobs(resources kube.ResourceList, timeout time.Duration
 		// The next component may look for them.
 		defer w.client.session.cluster.readAgain()
 	}
-	objects := w.client.touched(resources).Filter(w.awaits)
+	objects := w.client.touched(resources).Filter(w.client.awaits)
 	results := make([]status.Result, len(objects))
 	for i, info := range objects {
 		results[i] = statusOf(contentOf(info))
@@ -77,8 +77,8 @@ func (w *waiter) WaitWithJobs(resources kube.ResourceList, timeout time.Duration
 	return problems(objects, results, nil)
 }
 
-func (w *waiter) awaits(info *resource.Info) bool {
-	return !slices.ContainsFunc(w.client.unawaited, func(pattern string) bool {
+func (c *kubeClient) awaits(info *resource.Info) bool {
+	return !slices.ContainsFunc(c.unawaited, func(pattern string) bool {
 		matches, _ := path.Match(pattern, kindOf(info)+"/"+info.Name)
 		return matches
 	})
@@ -100,7 +100,7 @@ func (w *waiter) observe(ctx context.Context, info *resource.Info, applied statu
 	case ready:
 	case kind.GroupKind().String() == "StatefulSet.apps":
 		go replaceStuckPods(ctx, w.client.clients, info.Namespace, info.Name)
-	case kind.GroupKind().String() == "PersistentVolumeClaim" && applied.Status == status.InProgressStatus:
+	case kind.GroupKind().String() == "PersistentVolumeClaim" && applied.Status == status.InProgressStatus && !hasLostVolume(contentOf(info)):
 		go func() {
 			if waitsForConsumer(ctx, w.client.clients, contentOf(info)) {
 				report(current("It waits for its first pod"), true)

@@ -84,6 +84,9 @@ func TestWhenTheWaitEnds(t *testing.T) {
 		"not without a claim that waits for something else": {
 			applied: objects{claim}, others: objects{merged(waitsForPod, "reason: ProvisioningFailed")}, took: timeout, failure: "not Bound",
 		},
+		"not without a claim that has lost its volume since": {
+			applied: objects{merged(claim, "status: {phase: Lost}")}, others: objects{waitsForPod}, took: timeout, failure: "not Bound",
+		},
 		"not without a claim whose predecessor waited for a pod": {
 			applied: objects{claim}, others: objects{merged(waitsForPod, "involvedObject: {uid: earlier}")}, took: timeout, failure: "not Bound",
 		},
