@@ -133,7 +133,7 @@ screenshots: setup ## Renew the pictures in docs/pictures from the sample bank (
 simulate: setup ## Check the invariants in new random histories of the whole engine, for 30 minutes or MINUTES=…
 	@$(RUN) tests.simulation --minutes $(MINUTES) $(ARGS)
 
-mutate: setup ## List the small faults in the gates that no test notices, for example with ARGS='--sample 200'
+mutate: setup ## List the small faults that no test notices, for example with ARGS='--sample 200'
 	@$(RUN) tests.mutation $(ARGS)
 
 soak: setup ## Inject random faults for 30 minutes, or MINUTES=…
