@@ -217,12 +217,12 @@ class Tools(FakeTools):
         await call()
 
     async def observe(self, site):
-        return self.pins.setdefault((site.helm_release, site.tool.type), Pin(site.helm_release))
+        return replace(self.pins.setdefault((site.helm_release, site.tool.type), Pin(site.helm_release)))
 
     async def patch(self, site, patch):
         if "patch" in self.errors:
             raise self.errors["patch"]
-        pin, request = await self.observe(site), patch.changes["request"]
+        pin, request = self.pins[site.helm_release, site.tool.type], patch.changes["request"]
         self._cluster.changes.append(f"{'pin' if request else 'unpin'} {site.helm_release}")
         pin.request, pin.pinned = request, request.digest if request else ""
         pin.applied = pin.pinned or pin.applied
@@ -231,8 +231,6 @@ class Tools(FakeTools):
             self._cluster.objects[ref(each)] = {**each, "status": self.status}
 
     async def read_chart(self, chart, approved):
-        if "read" in self.errors:
-            raise self.errors["read"]
         return self.chart
 
     async def apply_definitions(self, namespace, objects, *, only_missing):
@@ -284,7 +282,7 @@ class Bench:
     def ran(self, helm_release, *objects, status=HelmStatus.DEPLOYED, tool=None, generated=None, **row):
         """Add a revision of an earlier promotion, whose status has ``row``. Its objects are live."""
         number = 1 + sum(each.helm_release == helm_release for each in self.revisions)
-        name, artifact = f"{helm_release}-{number}", digest(f"artifact {helm_release} {number}")
+        name, artifact = f"{helm_release}-{number}", digest(f"{number} {helm_release}")
         made = builders.revision(number, helm_release=helm_release, status=status, promotion_uid=f"uid-{name}")
         if tool is not None:
             made = replace(made, tool=tool, artifact=short_digest(artifact))

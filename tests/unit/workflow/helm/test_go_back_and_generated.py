@@ -7,7 +7,7 @@ import pytest
 from lockflight.api.replacing import KeptField
 from lockflight.ports.deployer import Rollback
 from lockflight.workflow.helm.go_back import with_kept_fields
-from tests.unit.policy.builders import world
+from tests.unit.policy.builders import NOW, promotion, world
 from tests.unit.workflow.helm.bench import (
     APP,
     CLAIM,
@@ -112,11 +112,28 @@ async def test_a_rollback_to_a_rollback_also_names(row, expected):
     assert [*bench.stored_row().kept] == expected
 
 
+async def test_a_revision_number_means_that_of_this_component_since_its_last_installation():
+    bench, rollback = returning(WEB, WEB, kept=(SIZE,))
+    made = bench.deps.store.promotion(rollback.revision.promotion_uid)
+    own = made.status.components[0].with_fields(kept=(OTHER,))
+    rows = own.with_fields(name="db", helm_release=DB, kept=(SIZE,)), own
+    later = promotion("later", started=NOW)
+    bench.deps.store.put(later.with_fields(status=later.status.with_fields(components=rows)))
+    await with_kept_fields(bench.run(snapshot=world()), APP, rollback)
+    assert bench.stored_row().kept == (OTHER,)
+
+
 @pytest.mark.parametrize("renders_again", [False, True])
 async def test_objects_of_a_kind_that_is_gone_are_left_out_and_named(renders_again):
     bench = Bench(action="Rollback")
     first = bench.ran(APP, WEB, DATABASE)
     bench.helm.gone.add(("db.example", "Database"))
+    gone_kinds = bench.helm.gone_kinds
+
+    async def only_fresh(namespace, kinds, *, fresh):
+        return await gone_kinds(namespace, kinds if fresh else (), fresh=fresh)
+
+    bench.helm.gone_kinds = only_fresh
     action = bench.job(WEB, DATABASE) if renders_again else Rollback(first, TIMEOUT)
     action = await with_kept_fields(bench.run(), APP, action)
     assert (action.options.left_out, bench.stored_row().left_out) == (bench.helm.gone, ("Database/main",))

@@ -174,8 +174,24 @@ async def test_the_keys_of_others_are_carried_to_the_successor(namespace):
     assert await upgrade(bench, desired) is None
     assert changes(bench) == ["apply keys", "orphan settings", "apply settings", "patch settings", "delete keys"]
     assert [*bench.cluster.objects] == [ref(desired)]
+    await carry_over.set_keys_aside(bench.run(), desired, live, ())
+    assert {each.namespace for each in bench.cluster.objects} == {namespace or ""}
     assert bench.live(desired)["data"] == {"color": "red", "token": "abc"}
     assert "immutable" not in bench.live(desired)
+
+
+async def test_a_successor_is_applied_even_if_somebody_has_created_the_object_again():
+    bench = refusing(FROZEN)
+    delete = bench.cluster.delete_object
+
+    async def delete_and_create(namespace, live, *, orphan):
+        await delete(namespace, live, orphan=orphan)
+        bench.put(SETTINGS)
+        return True
+
+    bench.cluster.delete_object = delete_and_create
+    await upgrade(bench, FROZEN)
+    assert bench.changes == ["orphan settings", "apply settings"]
 
 
 async def test_without_keys_of_others_the_successor_is_immutable_at_once():
@@ -247,8 +263,8 @@ async def test_only_secrets_and_config_maps_have_copies():
 @pytest.mark.parametrize("is_kept", [False, True])
 async def test_a_rollback_replaces_an_immutable_config_map_unless_it_may_stay_so(is_kept):
     bench = Bench()
-    bench.ran(APP, SETTINGS)
-    bench.ran(APP, FROZEN)
+    bench.ran(APP, SETTINGS, WEB)
+    bench.ran(APP, FROZEN, WEB)
     bench.cluster.fixed["settings"] = ("immutable",)
     bench.note(APP, kept=(KeptField(object="ConfigMap/settings", field="immutable"),) if is_kept else None)
     assert await replace_for_rollback(bench.run(), APP, 1) is None

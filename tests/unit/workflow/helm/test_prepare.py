@@ -1,0 +1,170 @@
+"""The real values of Secrets may change nothing that approvers have not seen; fields of others go back to Helm."""
+
+from dataclasses import replace
+
+import pytest
+
+from lockflight.policy.plans.approved_objects import ApprovedObjects
+from lockflight.policy.plans.stand_ins import StandIns
+from lockflight.policy.plans.values import MergedValues
+from lockflight.workflow.helm import prepare
+from lockflight.workflow.plans.rendering import footprint_of
+from tests.unit.policy import builders, catalog
+from tests.unit.workflow.helm.bench import APP, BY_ARGO, DB, ROUTE, SECRET, SETTINGS, TARGET, WEB, Bench, edited, obj
+
+STAND_IN, REAL = "a0123456789abcdef0123456789abcde", "correct horse"
+
+
+def secret(value):
+    return obj("Secret", "login", stringData={"password": value})
+
+
+async def approve(chart, *, running=None, unstable=False, environment=None, planned_for_upgrades=None, bench=None):
+    """``chart`` renders the objects for a password. The second of two components has it."""
+    bench = bench or Bench(parts=["db", "app"], environment=environment)
+    if running is not None:
+        bench.ran(DB)
+        bench.ran(APP, *running)
+
+    def render(job):
+        assert (job.helm_release, job.by_tool) == (APP, environment is not None)
+        return chart(job.values["password"])
+
+    bench.helm.renders = render
+    values = {"values": {"app": {"password": REAL}}, "rendered_with": {"app": {"password": STAND_IN}}}
+    run = bench.planned_run(*chart(STAND_IN), stand_ins=StandIns({STAND_IN: REAL}), **values)
+    db, app = run.planned.plan.components
+    app, none = replace(app, unstable=unstable), MergedValues({}, ())
+
+    def footprint(objects):
+        part = bench.release.spec.parts("production")[1]
+        return footprint_of(part, app, none, none, objects, bench.deps.digest_key, TARGET)
+
+    own = replace(footprint(chart(STAND_IN)), upgrade=planned_for_upgrades and footprint(planned_for_upgrades))
+    plan = replace(run.planned.plan, components=(db, app), parts=(run.planned.plan.parts[0], own))
+    run.planned = replace(run.planned, plan=plan)
+    return await prepare.approve_component(run, app, 1 if running is None else 2)
+
+
+def with_image(password):
+    image = builders.OTHER_IMAGE if password == REAL else builders.IMAGE
+    return [WEB, obj("Pod", "extra", spec={"containers": [{"name": "main", "image": image}]})]
+
+
+def in_config_map(password):
+    return [edited(SETTINGS, data={"password": password})]
+
+
+def by_length(password):
+    return [edited(SETTINGS, data={"length": str(len(password))})]
+
+
+REFUSED = {
+    "a field depends on the value": (by_length, {}, "depends on a value from a Secret"),
+    "the artifact would have the value": (in_config_map, {"environment": BY_ARGO}, "Argo CD cannot deploy"),
+    "a random chart renders another object": (
+        lambda password: [SETTINGS, *[ROUTE] * (password == REAL)],
+        {"unstable": True},
+        "Ingress route is not in the plan",
+    ),
+    "a random chart renders another image": (with_image, {"unstable": True}, "not in the plan"),
+    "an image is not among those of the component": (lambda _: with_image(REAL), {}, "not in the plan"),
+    "a Secret changes that the plan leaves alone": (
+        lambda password: [secret(password)],
+        {"running": [secret(STAND_IN)]},
+        "changes Secrets that are not in the plan",
+    ),
+    "the plan of an upgrade counts": (
+        lambda password: [secret(password)],
+        {"running": [secret("before")], "planned_for_upgrades": [secret("before")]},
+        "changes Secrets that are not in the plan",
+    ),
+}
+
+
+@pytest.mark.parametrize(("chart", "given", "message"), REFUSED.values(), ids=REFUSED)
+async def test_the_real_values_are_not_applied_if(chart, given, message):
+    refusal = await approve(chart, **given)
+    assert isinstance(refusal, str)
+    assert (message in refusal, REAL in refusal) == (True, False)
+
+
+APPROVED = {
+    "in a Secret": (lambda password: [WEB, secret(password)], {}),
+    "in a Secret beside an artifact": (lambda password: [WEB, secret(password)], {"environment": BY_ARGO}),
+    "in a Secret that the plan changes": (lambda password: [secret(password)], {"running": [secret("before")]}),
+    "in an installation, whatever upgrades do": (lambda each: [secret(each)], {"planned_for_upgrades": [WEB]}),
+    "anywhere with Helm": (in_config_map, {"running": in_config_map(STAND_IN)}),
+    "in any field of a random chart": (by_length, {"unstable": True}),
+}
+
+
+@pytest.mark.parametrize(("chart", "given"), APPROVED.values(), ids=APPROVED)
+async def test_the_real_values_are_applied(chart, given):
+    approved = await approve(chart, **given)
+    assert ([*approved.planned], [*approved.planned_again], approved.all_fields) == (chart(REAL), chart(REAL), True)
+
+
+async def test_nothing_is_approved_while_what_runs_cannot_be_read():
+    bench = Bench(parts=["db", "app"])
+    bench.ran(APP)
+    bench.helm.records.clear()
+    assert "not readable" in await approve(in_config_map, bench=bench)
+
+
+STANDARD = {"type": "Standard", "standardChangeRef": {"name": "patch-upgrade"}}
+LIMITS = {
+    "a pattern without Secrets": (STANDARD, ["Deployment"], [SECRET], [secret("before")]),
+    "a pattern that was deleted": (STANDARD, None, [SECRET], [secret("before")]),
+    "a pattern with Secrets": (STANDARD, ["Secret"], [SECRET], None),
+    "a chart without Secrets": (STANDARD, ["Deployment"], [], None),
+    "a normal change": ({}, ["Deployment"], [SECRET], None),
+}
+
+
+@pytest.mark.parametrize(("change", "kinds", "secrets", "kept"), LIMITS.values(), ids=LIMITS)
+@pytest.mark.parametrize("is_installed", [True, False])
+async def test_under_a_standard_change_secrets_may_only_keep_their_data(is_installed, change, kinds, secrets, kept):
+    bench = Bench()
+    if is_installed:
+        bench.ran(APP, WEB, secret("before"))
+    if kinds:
+        bench.deps.store.put(catalog.standard(pattern={"kinds": kinds}))
+    run = replace(bench.planned_run(), change=builders.change(**change))
+    limited = await prepare.limit_secrets(run, run.planned.plan.components[0], ApprovedObjects([WEB, *secrets]))
+    assert limited.kept_secrets == (kept if is_installed or kept is None else [])
+
+
+def with_key_by_hand(manifest):
+    entry = {"manager": "kubectl-edit", "operation": "Update", "fieldsV1": {"f:data": {"f:debug": {}}}}
+    return edited(manifest, data={"debug": "MQ=="}, metadata={"managedFields": [entry]})
+
+
+RECLAIMED = {
+    "all": ({}, False, ["patch settings", "patch login"]),
+    "not the keys of Secrets, which no approver has seen go": ({}, True, ["patch settings"]),
+    "not what the environment ignores": ({"drift": {"ignore": ["/data/debug"]}}, False, []),
+}
+
+
+@pytest.mark.parametrize(("environment", "keeps_secrets", "expected"), RECLAIMED.values(), ids=RECLAIMED)
+async def test_which_added_fields_go_back_to_helm(environment, keeps_secrets, expected):
+    bench = Bench(environment=environment)
+    made = bench.ran(APP, SETTINGS, SECRET)
+    bench.put(with_key_by_hand(SETTINGS))
+    bench.put(with_key_by_hand(SECRET))
+    await prepare.reclaim_fields(bench.deps, TARGET, APP, [made], bench.effective, keeps_secrets=keeps_secrets)
+    assert bench.changes == expected
+    assert bench.deps.now() == builders.NOW
+
+
+async def test_a_field_that_was_changed_by_hand_goes_back_to_helm_without_an_environment_too():
+    bench, desired = Bench(), edited(WEB, spec={"template": {"spec": {"hostname": "web"}}})
+    made = bench.ran(APP, desired)
+    fields = {"f:spec": {"f:template": {"f:spec": {"f:hostname": {}}}}}
+    entry = {"manager": "kubectl-edit", "operation": "Update", "fieldsV1": fields}
+    bench.put(edited(WEB, spec={"template": {"spec": {"hostname": "other"}}}, metadata={"managedFields": [entry]}))
+    await prepare.reclaim_fields(bench.deps, TARGET, APP, [made], None)
+    assert [each["manager"] for each in bench.live(WEB)["metadata"]["managedFields"]] == ["helm"]
+    bench.helm.records.clear()
+    await prepare.reclaim_fields(bench.deps, TARGET, APP, [made], None)
