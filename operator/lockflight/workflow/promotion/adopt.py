@@ -1,5 +1,6 @@
 """Make what already runs the starting point of a target. Nothing is applied, so nothing is ever backed out."""
 
+from contextlib import suppress
 from datetime import datetime
 
 from lockflight.api.common import Manifest
@@ -28,6 +29,10 @@ async def adopt(run: Run, gathered: Gathered, *, resumed: bool) -> datetime | No
     """
     await seal_intent(run, gathered, ())
     run.revisions = gathered.snapshot.revisions
+    if run.release is None or run.effective is None:
+        # The snapshot has no revisions then, but the record has to say whether an interrupted attempt has added one.
+        with suppress(RefusedError):
+            run.revisions = await run.history()
     failure: Failure | None = Failure("its release, its rules, or its target changed while it was interrupted")
     try:
         if isinstance(run, PlannedRun):
