@@ -1,0 +1,33 @@
+"""The gates of the other releases of a group, before one of them starts."""
+
+from dataclasses import replace
+
+import pytest
+
+from lockflight.api import reasons
+from lockflight.policy.terms.companions import Companion, Companions, Progress
+from lockflight.workflow.gather.gatherer import gather_cached
+from lockflight.workflow.promotion.companions import check_companions, with_checked_gates
+from tests.unit.workflow.promotion.site import site_with
+
+
+@pytest.mark.parametrize(("third", "sees_freeze"), [(Progress.NOT_PROMOTED, True), (Progress.DONE, False)])
+async def test_those_that_wait_are_checked_and_before_the_first_start_with_fresh_reads(third, sees_freeze):
+    site = await site_with(place="production")
+    waiting = await site.seen()
+    read = await gather_cached(site.deps, waiting)
+    members = (
+        (Progress.WAITING, waiting),
+        (Progress.UNDER_WAY, site.get("old")),
+        (third, None),
+        (Progress.WAITING, None),
+    )
+    group = Companions(
+        others=tuple(Companion(release=read.snapshot.release, progress=a, promotion=b) for a, b in members)
+    )
+    read = replace(read, snapshot=replace(read.snapshot, companions=group))
+    site.freeze_before_watch()
+    checked = await check_companions(site.deps, read.snapshot)
+    gates, *others = (each.checked_gates for each in with_checked_gates(read, checked).snapshot.companions.others)
+    assert [bool(each.freezes) for each in gates if each.name == reasons.FREEZE] == [sees_freeze]
+    assert others == [(), None, None]

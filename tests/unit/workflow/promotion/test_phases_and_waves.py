@@ -1,0 +1,142 @@
+"""The status of a promotion as it enters a phase, and what revokes its permission."""
+
+from dataclasses import replace
+
+import pytest
+
+from lockflight.api import reasons
+from lockflight.api.analysis import AnalysisState, WatchStatus
+from lockflight.api.promotion import Execution, Outcome, Phase, PromotionStatus, VerificationStatus
+from lockflight.policy.terms.verdicts import NamedVerdict, Verdict
+from lockflight.ports.errors import ConflictError
+from lockflight.ports.operator import Severity
+from lockflight.workflow.promotion import phases
+from lockflight.workflow.promotion.waves import finish_cluster
+from tests.unit.workflow.promotion.site import DIGEST, HOUR, NOW, ROLLBACK, site_with, waves
+
+WATCHING = WatchStatus(state=AnalysisState.RUNNING, until=NOW + HOUR)
+BETWEEN = waves(eu="Deployed", us="Pending")
+HALF = "upgrade payments-web"
+
+
+@pytest.mark.parametrize(
+    ("phase", "status", "in_use"),
+    [
+        (Phase.DEPLOYING, {}, True),
+        (Phase.WAITING, {}, False),
+        (Phase.WAITING, {"waves": BETWEEN}, True),
+        (Phase.FAILED, {"waves": BETWEEN}, False),
+        (Phase.SUCCEEDED, {"watch": WATCHING}, True),
+    ],
+)
+def test_a_promotion_cannot_be_deleted_while_it_executes_is_between_clusters_or_is_watched(phase, status, in_use):
+    assert phases.enter_phase(PromotionStatus(**status), phase, NOW, "").in_use is in_use
+
+
+def test_the_history_has_the_latest_changes_of_the_phase():
+    status = PromotionStatus()
+    for hour in range(80):
+        status = phases.enter_phase(status, (Phase.WAITING, Phase.ON_HOLD)[hour // 2 % 2], NOW + hour * HOUR, "x" * 600)
+    assert [each.at for each in status.history] == [NOW + hour * HOUR for hour in range(16, 80, 2)]
+    assert len(status.history[0].message) == 512
+
+
+@pytest.mark.parametrize(
+    ("remediation", "state"),
+    [
+        ("Rollback", "RolledBack"),
+        ("Uninstall", "RolledBack"),
+        ("None", "RolledBack"),
+        ("Hold", "Failed"),
+        (None, "Failed"),
+    ],
+)
+def test_the_end_says_what_became_of_each_cluster_and_check(remediation, state):
+    status = PromotionStatus(
+        execution=Execution(holder="a", fencing=1, started_at=NOW - HOUR, remediation=remediation),
+        waves=waves(eu="Deploying", us="Pending"),
+        verification=[VerificationStatus(name="smoke", state="Running")],
+    )
+    ended = phases.finished_status(status, Phase.FAILED, "Failed", "", NOW, generation=1)
+    assert [each.state for each in (*ended.waves, *ended.verification)] == [state, "NotStarted", "Canceled"]
+    assert ended.execution.finished_at == ended.finished_at == NOW
+
+
+@pytest.mark.parametrize(
+    ("phase", "severity", "true"),
+    [(Phase.SUCCEEDED, Severity.NORMAL, reasons.SUCCEEDED), (Phase.REJECTED, Severity.WARNING, reasons.STALLED)],
+)
+async def test_an_end_is_recorded_and_overwrites_no_newer_status(phase, severity, true):
+    site = await site_with(until=HALF)
+    outdated, current = site.get(), site.set()
+    with pytest.raises(ConflictError):
+        await phases.end_promotion(site.deps, outdated, phase, "Why", "")
+    await phases.end_promotion(site.deps, current, phase, "Why", "")
+    assert site.has_ended(phase)
+    assert [each.type for each in site.state.conditions if each.status == "True"] == [true]
+    assert ([each.severity for each in site.events.events], site.state.plan) == ([severity], current.status.plan)
+
+
+@pytest.mark.parametrize(
+    ("gate", "outcome", "reason", "revokes"),
+    [
+        (reasons.CHANGE_CONTROL, Outcome.WAITING, reasons.APPROVALS_MISSING, True),
+        (reasons.CHANGE_CONTROL, Outcome.PASSED, "Approved", False),
+        (reasons.FREEZE, Outcome.WAITING, "Frozen", False),
+        *(
+            (reasons.CHANGE_CONTROL, Outcome.WAITING, each, False)
+            for each in ("CannotEvaluate", "PlanMissing", "PlanChanged", "ApprovalExpired", "ScheduleEnded")
+        ),
+        *(
+            (reasons.EVIDENCE, Outcome.WAITING, each, True)
+            for each in ("EvidenceMissing", "EvidenceFailed", "FindingsNotWaived")
+        ),
+        (reasons.ORDER, Outcome.WAITING, reasons.UPSTREAM_RESULT_WITHDRAWN, True),
+        (reasons.ORDER, Outcome.DENIED, reasons.UPSTREAM_SIGN_OFF_REJECTED, True),
+    ],
+)
+async def test_people_revoke_a_permission_but_time_does_not(monkeypatch, gate, outcome, reason, revokes):
+    site = await site_with(until=HALF)
+    monkeypatch.setattr(phases, "evaluate_all", lambda *_: [NamedVerdict(gate, Verdict(outcome, reason, "so"))])
+    assert bool(await phases.permission_revoked(site.deps, await site.seen())) is revokes
+
+
+async def test_a_rollback_is_never_stopped_halfway():
+    site = await site_with(until="rollback payments-web", spec=ROLLBACK)
+    await site.freeze_all()
+    assert await phases.permission_revoked(site.deps, await site.seen()) is None
+
+
+async def test_long_verdicts_and_plans_fit_into_the_status():
+    run = await (await site_with(until=HALF)).run()
+    names = tuple(f"n{number}" for number in range(70))
+    verdict = Verdict(Outcome.WAITING, "Why", "x" * 5000, freezes=names, evidence=names, polled=True)
+    plan = run.planned.plan
+    large = replace(plan.components[0], images=names, values_from=names)
+    snapshot = replace(run.snapshot, plan=replace(plan, components=(large,), secrets_digest=DIGEST))
+    status = phases.status_with_gates(PromotionStatus(), snapshot, (NamedVerdict("Gate", verdict),))
+    (gate,), (component,) = status.gates, status.plan.components
+    lengths = [
+        len(each) for each in (gate.message, gate.freezes, gate.evidence, component.images, component.values_from)
+    ]
+    assert (lengths, gate.polled, status.plan.secrets_digest) == ([4096, 64, 64, 64, 32], True, DIGEST)
+
+
+@pytest.mark.parametrize("clusters", [(), BETWEEN])
+async def test_a_plan_that_is_no_longer_known_only_stays_between_two_clusters(clusters):
+    run = await (await site_with(until=HALF)).run()
+    snapshot = replace(run.snapshot, plan=None, release=None)
+    assert bool(phases.status_with_gates(run.status.with_fields(waves=clusters), snapshot, ()).plan) is bool(clusters)
+
+
+@pytest.mark.parametrize(("watch", "skips_pause", "again"), [(None, False, 2), (None, True, 0), (WATCHING, False, 0)])
+async def test_the_next_cluster_follows_after_the_pause_but_the_watch_begins_now(watch, skips_pause, again):
+    site = await site_with(until=HALF)
+    run = await site.run()
+    run.status = run.status.with_fields(waves=waves(eu="Deploying", us="Pending"))
+    await site.edit("Environment", "integration", target={"clusters": ["eu", "us"], "pauseBetweenClusters": "2h"})
+    environment = await site.cluster.get("Environment", "payments", "integration")
+    assert await finish_cluster(run, environment, watch, skips_pause=skips_pause) == NOW + again * HOUR
+    assert (site.state.phase, [each.state for each in site.state.waves]) == (Phase.WAITING, ["Deployed", "Pending"])
+    assert site.state.waits_for.endswith("follows now") is skips_pause
+    assert site.records()

@@ -1,0 +1,294 @@
+"""Backing out: what is chosen, which components go back, and what is recorded."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from lockflight.api.auditrecord import AuditAction
+from lockflight.api.promotion import Phase
+from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.ports.errors import NotLeaderError
+from lockflight.ports.helm import Rendered
+from lockflight.workflow.helm.run import Failure
+from lockflight.workflow.promotion import remediate as module
+from lockflight.workflow.promotion.remediate import remediate
+from lockflight.workflow.runtime.caches import RevisionCache
+from tests.fakes.helm import rendering
+from tests.unit.workflow.promotion.site import API, HOUR, NEW, OLD, ROLLBACK, TARGET, WEB, site_with, waves
+
+BROKEN, ABORTED = Failure("it broke", summary="It broke"), Failure("aborted", aborted=True)
+MIXED = {"api": "1.1.0", "web": "1.0.0"}
+HALF = "upgrade payments-web"
+FAILING = {"values": {"api": {}, "web": {"failHook": True}}}
+
+
+@pytest.fixture
+async def site():
+    """It has deployed api, and not yet web."""
+    return await site_with(until=HALF)
+
+
+async def back_out(site, failure=BROKEN):
+    await remediate(await site.run(), failure)
+
+
+def states(site):
+    return [each.state for each in site.state.components]
+
+
+async def test_only_what_it_has_touched_goes_back_after_the_intent_is_recorded(site):
+    seen = []
+    site.before(f"rollback {API}", lambda: seen.append((site.state.execution, site.sealed(AuditAction.ROLLED_BACK))))
+    await back_out(site)
+    assert site.has_ended(Phase.ROLLED_BACK, "every component is back")
+    assert (site.helm.calls, states(site)) == ([("rollback", API)], ["RolledBack", "Pending"])
+    assert [(each.remediation, each.failure, len(sealed)) for each, sealed in seen] == [("Rollback", "It broke", 1)]
+    assert "runs now" not in site.outcome().message
+
+
+async def test_nothing_is_backed_out_before_anything_was_changed():
+    site = await site_with(until="upgrade payments-api")
+    await back_out(site)
+    assert site.has_ended(Phase.ROLLED_BACK, "nothing was changed")
+    assert (site.helm.calls, site.sealed(AuditAction.ROLLED_BACK), site.state.left) == ([], [], None)
+
+
+async def test_a_first_deployment_is_uninstalled():
+    site = await site_with(until=HALF, is_empty=True)
+    await back_out(site)
+    assert site.has_ended(Phase.ROLLED_BACK, "uninstalled, because it was the first")
+    assert site.helm.calls == [("uninstall", API)]
+
+
+async def test_a_replaced_object_is_a_change_even_without_a_revision():
+    site = await site_with(until="upgrade payments-api")
+    api, web = site.state.components
+    site.set(components=(api.with_fields(replaced=("Service/api",)), web))
+    await back_out(site)
+    assert (site.state.execution.remediation, site.helm.calls) == ("Rollback", [("rollback", API)])
+
+
+async def test_a_revision_of_its_plan_for_another_cluster_is_not_its_own(site):
+    site.relabel(API, plan="another")
+    await back_out(site)
+    assert site.state.execution.remediation == "None"
+
+
+@pytest.mark.parametrize(
+    ("clusters", "phase", "remediation"),
+    [
+        pytest.param({"eu": "Deployed", "us": "Deployed"}, Phase.FAILED, "Hold", id="it runs in all clusters"),
+        pytest.param({"eu": "Deployed", "us": "Deploying"}, Phase.FAILED, "Rollback", id="an earlier one keeps it"),
+        pytest.param({"eu": "Deploying", "us": "Pending"}, Phase.ROLLED_BACK, "Rollback", id="in the first"),
+        pytest.param({"eu": "Deployed"}, Phase.FAILED, "Rollback", id="in the only one"),
+    ],
+)
+async def test_with_several_clusters_only_the_current_one_goes_back(site, clusters, phase, remediation):
+    run = await site.run()
+    run.status = run.status.with_fields(waves=waves(**clusters))
+    assert module._choose_remediation(run, None, run.status.components) == remediation
+    await module._finish_remediation(run, BROKEN, remediation, [], deleted=False, kept="")
+    assert site.state.phase is phase
+
+
+async def test_a_step_that_was_never_opened_does_not_prevent_a_rollback(site):
+    await site.write_status("Promotion", "new", {"steps": [{"name": "load", "state": "Pending", "role": "ledger"}]})
+    await back_out(site)
+    assert await site.versions() == OLD
+
+
+@pytest.mark.parametrize(
+    ("lost", "versions"), [("plan", OLD), ("Release", MIXED), ("Environment", MIXED), ("reversibility", MIXED)]
+)
+async def test_without_its_plan_it_only_goes_back_if_the_release_is_known_to_be_reversible(lost, versions):
+    site = await site_with(until=HALF, release={"irreversible": ["api"]} if lost == "reversibility" else {})
+    if lost in ("Release", "Environment"):
+        await site.delete(lost, "payments-1.1.0" if lost == "Release" else "integration")
+    else:
+        await site.edit("Environment", "integration", exit={"signOffs": [{"role": "qa"}]})
+    await site.step()
+    assert site.has_ended(Phase.ROLLED_BACK if versions == OLD else Phase.FAILED)
+    assert (await site.versions(), "no way back" in site.outcome().message) == (versions, False)
+
+
+@pytest.mark.parametrize(
+    ("namespace", "phrase"),
+    [({"stack": "shop"}, "it broke; left as it is"), ({"stack": "payments", "terminating": True}, ""), (None, "")],
+    ids=["another stack", "terminating", "deleted"],
+)
+@pytest.mark.parametrize("begun", [None, "Rollback", "None"])
+async def test_nothing_is_changed_in_a_namespace_that_is_not_the_stacks(site, namespace, phrase, begun):
+    site.set_execution(remediation=begun)
+    run, reads = await site.run(), site.helm.reads + 1
+    site.cluster.put_namespace(TARGET, **namespace) if namespace else site.cluster.namespaces.clear()
+    await remediate(run, BROKEN)
+    assert site.has_ended(Phase.ROLLED_BACK if begun == "None" else Phase.FAILED, "" if begun else phrase)
+    assert (site.helm.calls, site.helm.reads <= reads, site.state.execution.remediation) == ([], True, begun or "Hold")
+    assert site.outcome().message.endswith("then promote the release again") is not bool(phrase)
+
+
+@pytest.mark.parametrize("namespace", ["stays", "terminating", "deleted"])
+async def test_a_failed_rollback_says_what_runs_or_that_the_namespace_is_gone(site, namespace):
+    site.helm.fail(API, "no", "hook")
+    if namespace == "terminating":
+        site.helm.on_rollback = lambda: site.cluster.put_namespace(TARGET, terminating=True)
+    elif namespace == "deleted":
+        site.helm.on_rollback = site.cluster.namespaces.clear
+    await back_out(site)
+    assert site.has_ended(Phase.FAILED, "now: " if namespace == "stays" else "was deleted during the deployment")
+    assert (states(site)[0], "a person has to decide" in site.outcome().message) == ("Failed", namespace == "stays")
+
+
+@pytest.mark.parametrize(
+    ("urgent", "abort", "failure", "phase", "versions"),
+    [
+        pytest.param("back", False, ABORTED, Phase.SUPERSEDED, MIXED, id="an urgent promotion replaces it anyway"),
+        pytest.param("back", True, ABORTED, Phase.ABORTED, OLD, id="a person has aborted it, too"),
+        pytest.param("back", False, BROKEN, Phase.ROLLED_BACK, OLD, id="it has failed by itself"),
+        pytest.param("", False, ABORTED, Phase.ABORTED, OLD, id="a freeze has aborted it"),
+    ],
+)
+async def test_only_what_gives_way_is_not_backed_out(site, urgent, abort, failure, phase, versions):
+    if abort:
+        site.abort()
+    run = await site.run()
+    run.running.gives_way_to = urgent
+    await remediate(run, failure)
+    assert (site.state.phase, await site.versions()) == (phase, versions)
+
+
+@pytest.mark.parametrize(("failure", "phase"), [(BROKEN, Phase.ROLLED_BACK), (ABORTED, Phase.ABORTED)])
+@pytest.mark.parametrize("is_back", [False, True])
+async def test_another_operator_finishes_a_back_out_without_repeating_it(site, failure, phase, is_back):
+    def die():
+        raise NotLeaderError
+
+    site.before(f"rollback {API}", (lambda: site.before("patch Promotion new", die)) if is_back else die)
+    with pytest.raises(NotLeaderError):
+        await back_out(site, failure)
+    site.process = site.start()
+    await site.step()
+    assert site.has_ended(phase, failure.message)
+    assert (site.helm.calls, states(site)) == ([("rollback", API)], ["RolledBack", "Pending"])
+
+
+async def test_a_back_out_without_its_recorded_cause_still_ends(site):
+    site.set_execution(remediation="Rollback")
+    site.set(conditions=())
+    await back_out(site, None)
+    assert site.has_ended(Phase.ROLLED_BACK, "the operator was restarted")
+
+
+async def test_a_rollback_that_an_older_operator_did_not_record_is_not_repeated(site):
+    await site.helm.rollback(TARGET, API, 1, HOUR)
+    run = await site.run()
+    run.revisions = await site.helm.revisions(TARGET, "payments")
+    assert await module._remediate_components(run, "Rollback", []) == []
+    assert site.helm.calls == [("rollback", API)]
+
+
+@pytest.mark.parametrize(
+    ("status", "phrase"), [(HelmStatus.DEPLOYED, "not created by Lockflight"), (HelmStatus.PENDING_UPGRADE, "pending")]
+)
+async def test_a_revision_of_somebody_else_is_left_as_it_is(site, status, phrase):
+    site.helm.put(TARGET, Revision(API, 3, status))
+    await back_out(site)
+    assert site.has_ended(Phase.FAILED, phrase)
+    assert (site.helm.calls, site.helm.history(TARGET, API)[-1].revision.status) == ([], status)
+
+
+async def test_its_own_lock_is_cleared_even_if_a_person_decides(site):
+    await site.edit("Environment", "integration", onFailure="Hold")
+    site.helm.mark(TARGET, API, HelmStatus.PENDING_UPGRADE)
+    await back_out(site)
+    assert (site.helm.calls, site.helm.history(TARGET, API)[-1].revision.status) == ([], HelmStatus.FAILED)
+    assert (site.state.phase, site.sealed(AuditAction.ROLLED_BACK)) == (Phase.FAILED, [])
+
+
+async def test_only_the_leader_rolls_back(site):
+    run = await site.run()
+    site.lose_lease()
+    with pytest.raises(NotLeaderError):
+        await remediate(run, BROKEN)
+    assert site.helm.calls == []
+
+
+@pytest.mark.parametrize(
+    ("revisions", "returns"),
+    [
+        pytest.param([(1, "superseded", "a"), (2, "deployed", "b")], True, id="an unverified release runs"),
+        pytest.param([(1, "deployed", "a"), (2, "failed", "b")], True, id="an attempt has failed"),
+        pytest.param([(0, "superseded", "b"), (1, "superseded", "a"), (3, "deployed", "a")], False, id="it is back"),
+        pytest.param([(2, "deployed", "b")], False, id="the verified revision is gone"),
+        pytest.param([(1, "superseded", "a"), (2, "deployed", "")], False, id="somebody else has deployed"),
+    ],
+)
+async def test_a_component_that_an_earlier_failure_has_left_goes_back_too(site, revisions, returns):
+    history = [Revision(WEB, number, HelmStatus(status), promotion_uid=uid) for number, status, uid in revisions]
+    assert module._is_left_from_earlier_failure(site.state.components[1], history, history[-1]) is returns
+
+
+@pytest.mark.parametrize(
+    ("revision", "remediation"),
+    [
+        pytest.param(Revision(WEB, 7, HelmStatus.FAILED, promotion_uid="old"), "Hold", id="its own revision"),
+        pytest.param(Revision(WEB, 7, HelmStatus.FAILED), "None", id="somebody else took the number"),
+        pytest.param(Revision(API, 7, HelmStatus.FAILED, promotion_uid="old"), "None", id="another component"),
+        pytest.param(Revision(WEB, 6, HelmStatus.FAILED, promotion_uid="old"), "None", id="another number"),
+    ],
+)
+async def test_after_a_failed_rollback_a_person_decides_if_it_has_changed_anything(revision, remediation):
+    site = await site_with(until=f"rollback {API}", spec=ROLLBACK)
+    api, web = site.state.components
+    site.set(components=(api, web.with_fields(made=(7,))))
+    run = await site.run()
+    run.revisions = (revision,)
+    assert module._choose_remediation(run, None, ()) == remediation
+
+
+async def test_a_failed_rollback_says_what_runs_even_if_that_is_one_release():
+    site = await site_with(until=f"rollback {API}", spec=ROLLBACK)
+    site.helm.fail(API, "no", "hook")
+    await site.step()
+    assert site.has_ended(Phase.FAILED, "what runs now")
+    assert await site.versions() == NEW
+
+
+async def test_the_record_says_that_there_is_no_way_back_across_another_release():
+    site = await site_with({"onFailure": "Hold"}, "rest", release={"irreversible": ["api"], **FAILING})
+    await site.edit("Environment", "integration", onFailure="Rollback")
+    await site.release("1.2.0", **FAILING)
+    await site.settle()
+    await site.promote("payments-1.2.0", "integration", name="next")
+    await site.step("next", after=HOUR)
+    assert site.has_ended(Phase.FAILED, "there is no way back", "next")
+
+
+def with_worker(job):
+    """The Deployment ``worker`` was a part of web in 1.0.0, and is one of each other component in 1.1.0."""
+    (own,) = rendering(job).objects
+    has_worker = (job.helm_release == WEB) == (job.values["greeting"] == "1.0.0")
+    return Rendered((own, {**own, "metadata": {"name": "worker"}}) if has_worker else (own,))
+
+
+@pytest.mark.parametrize(
+    ("names", "changed"),
+    [
+        pytest.param(["api", "web"], {"api": "Deployed", "web": "HandedOver"}, id="it was not reached"),
+        pytest.param(["api"], {"api": "Deployed", WEB: "HandedOver"}, id="the release no longer has it"),
+        pytest.param([WEB, "other"], {WEB: "Deployed", f"former-{WEB}": "HandedOver"}, id="another has its name"),
+    ],
+)
+async def test_a_component_whose_objects_another_has_taken_gets_them_back(site, names, changed):
+    run = await site.run()
+    api, web = site.state.components
+    rows = [api.with_fields(name=names[0], state="Deployed"), *[web] * ("web" in names)]
+    rows += [api.with_fields(name="other", helm_release="payments-other")] * ("other" in names)
+    run.status, site.helm._render = run.status.with_fields(components=tuple(rows)), with_worker
+    site.deps.revision_cache = RevisionCache()
+    verified = {name: site.helm.history(TARGET, name)[0].revision for name in (API, WEB)}
+    found = await module._with_donors(run, SimpleNamespace(revisions=verified))
+    assert {each.name: each.state for each in found if each.name != "other"} == changed
+    run.status = run.status.with_fields(components=found)
+    await module._remediate_components(run, "Rollback", [])
+    assert ("rollback", WEB) in site.helm.calls
