@@ -1,0 +1,120 @@
+"""The period of a report, whose records it has, and up to when they are complete."""
+
+from datetime import datetime
+from zoneinfo import ZoneInfo
+
+from lockflight.api.auditrecord import AuditRecord
+from lockflight.insight.views.audit import Scope
+from lockflight.operations import reports
+from tests.unit.cli.fakes import STACK
+from tests.unit.operations.desk import (
+    PATTERN,
+    ROOT,
+    Desk,
+    Refused,
+    ago,
+    cases,
+    change,
+    edited,
+    environment,
+    expect,
+    in_root,
+    promotion,
+)
+from tests.unit.operations.records import Past, in_stack
+
+
+def at(hours):
+    return datetime.fromisoformat(ago(hours))
+
+
+@cases(
+    "text now zone expected",
+    {
+        "a named quarter": ("2027-Q1", "2026-11-24", "UTC", "2027-01-01T00 2027-04-01T00"),
+        "the last of a year": ("2026q4", "2026-11-24", "UTC", "2026-10-01T00 2027-01-01T00"),
+        "in local time": ("2027-Q1", "2026-11-24", "Europe/Berlin", "2026-12-31T23 2027-03-31T22"),
+        "the last complete one": (None, "2026-12-31", "UTC", "2026-07-01T00 2026-10-01T00"),
+        "on the first day of the next": (None, "2026-10-01", "UTC", "2026-07-01T00 2026-10-01T00"),
+        "in January": (None, "2027-01-01", "UTC", "2026-10-01T00 2027-01-01T00"),
+        "no quarter": ("2027-Q5", "2026-11-24", "UTC", Refused("not a quarter")),
+    },
+)
+def test_quarters(text, now, zone, expected):
+    moment = datetime.fromisoformat(f"{now}T12:00:00Z")
+    expect(
+        expected,
+        lambda: " ".join(f"{each:%Y-%m-%dT%H}" for each in reports.quarter_period(text, moment, ZoneInfo(zone))),
+    )
+
+
+def submissions(*stacks):
+    past = Past()
+    for stack in stacks:
+        past.seal("Submitted", in_stack(stack, change()), 70)
+    return past
+
+
+@cases(
+    "chosen only also expected",
+    {
+        "the session's stack": (STACK, (), (), [STACK]),
+        "and a further one": (STACK, (), ("cards",), ["cards", STACK]),
+        "only the named one": (STACK, ("cards",), ("loans",), ["cards"]),
+        "all but the operator": (None, (), (), ["cards", "loans", STACK]),
+    },
+)
+def test_whose_records_are_checked(chosen, only, also, expected):
+    desk = Desk(*submissions(STACK, "cards", "loans", ROOT).records)
+    desk.chosen_namespace = chosen
+    period, _ = reports.read_period(desk, ROOT, None, at(100), at(50), only=only, also=also)
+    report = reports.audit_report(desk, ROOT, Scope(at(100), at(50), stacks=only), also=also)
+    for each in (period, report.period):
+        assert (
+            [checked.stack for checked in each.checked]
+            == sorted(record.spec.stack for record in each.records)
+            == expected
+        )
+
+
+def checked(past, begin=100, finish=50, bound=()):
+    chain = [AuditRecord.model_validate(each) for each in past.records]
+    desk = Desk()
+    desk.api.bound_namespaces = lambda _: bound
+    return reports.check_period(desk, {STACK: chain}, [STACK], at(begin), at(finish))
+
+
+@cases(
+    "begin finish up_to",
+    {"a past period": (100, 50, 50), "one that has not ended": (100, -50, 0), "one that begins now": (0, -50, None)},
+)
+def test_a_sound_chain_is_verified_up_to_now_at_most(begin, finish, up_to):
+    assert checked(submissions(STACK), begin, finish).verified_up_to == (None if up_to is None else at(up_to))
+
+
+def test_nothing_is_verified_if_a_record_was_edited():
+    past = submissions(STACK)
+    past.records[0]["spec"]["by"] = "mallory"
+    assert checked(past).verified_up_to is None
+
+
+def test_nothing_is_verified_if_nobody_has_read_the_storage_of_helm():
+    period = checked(Past().start(promotion("1.0.0"), 70), bound=["payments-production"])
+    assert (period.verified_up_to, {each.flaw.value for each in period.findings}) == (None, {"NotCompared"})
+
+
+def test_a_change_record_shows_its_pattern_and_prefers_the_one_for_all_stacks():
+    follows = change(spec={"type": "Standard", "standardChangeRef": {"name": "patches"}, "impact": None})
+    other = in_root(edited(PATTERN, metadata={"name": "another"}, spec={"securityImpact": "unrelated"}))
+    shared = in_root(edited(PATTERN, spec={"securityImpact": "for all stacks"}))
+    own = edited(PATTERN, spec={"securityImpact": "for this stack"})
+    for patterns, impact in (([other], "for this stack"), ([other, shared], "for all stacks")):
+        document, _ = reports.change_document(Desk(environment(), follows, own, *patterns), "chg", ROOT)
+        assert impact in str(document)
+
+
+def test_a_spreadsheet_has_empty_cells_instead_of_dashes():
+    desk = Desk(*Past().start(promotion("1.0.0"), 70).records)
+    changes = reports.audit_report(desk, ROOT, Scope(at(100), at(50))).changes
+    cells = reports.population_csv(changes).splitlines()[1].strip('"').split('","')
+    assert ({"Deployment", ""} <= set(cells), {"-", "'-"} & set(cells)) == (True, set())
