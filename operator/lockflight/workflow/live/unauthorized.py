@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import Final
 
 from lockflight.api import legacy, reasons
-from lockflight.api.address import namespace_in
+from lockflight.api.address import cluster_of, namespace_in
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import API_VERSION, ENVIRONMENT_LABEL, STACK_LABEL, Condition, condition
 from lockflight.api.environment import Environment
@@ -181,8 +181,9 @@ async def _record_guard_changes(
         if not change.without_writers(named).loosens:
             continue
         running = sorted(row.application for row in (*targets, *copies) if row.namespace == namespace.name)
+        selected = current.in_cluster(cluster_of(namespace.name))
         for index, application in enumerate(running):
-            await record_findings(deps, current, application, [finding], warn=index == 0)
+            await record_findings(deps, selected, application, [finding], warn=index == 0)
 
 
 async def reconcile_break_glass(deps: Deps, name: str) -> datetime | None:
