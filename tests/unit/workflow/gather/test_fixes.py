@@ -1,0 +1,124 @@
+"""The record of fixes in the status of production, and the obstacles of a release that would undo one."""
+
+from typing import Any
+
+from lockflight.api.changerequest import ChangePhase
+from lockflight.api.promotion import Phase
+from lockflight.ports.errors import UnreachableError
+from lockflight.workflow.gather.fixes import current_fixes, fix_obstacles
+from lockflight.workflow.gather.snapshot import effective_environment
+from tests.unit.policy import builders as b
+from tests.unit.workflow.gather.installation import (
+    NEW,
+    OLD,
+    Installation,
+    bulk_change,
+    cases,
+    deployed,
+    failing,
+    release_of,
+    row,
+    showing,
+    with_status,
+)
+
+FIX = {"release": "payments-2.3.2", "version": "2.3.2", "route": "Emergency", "created_at": b.ONE_HOUR_AGO}
+
+
+def record(application: str = "payments", *fixes: Any) -> dict[str, Any]:
+    at = b.NOW - b.hours(24)
+    return {"application": application, "release": f"{application}-2.3.2", "version": "2.3.2", "at": at, "fixes": fixes}
+
+
+async def versions(site: Installation, environment: Any, *targets: Any) -> Any:
+    found = await current_fixes(site.deps, environment, effective_environment(site.deps, environment), targets)
+    return found and [(each.application, each.version) for each in found]
+
+
+RENAME = {"former_name": "billing", "application": "payments", "renamed_at": b.ONE_HOUR_AGO}
+
+
+@cases(
+    "objects, environment, targets, expected",
+    {
+        "only production has one": ([], b.FIVE[3], [row(NEW)], None),
+        "nothing runs": ([], showing(), [], None),
+        "what runs": ([NEW], showing(), [row(NEW)], [("payments", "2.4.0")]),
+        "although its release was deleted": ([], showing(), [row(NEW)], [("payments", "2.4.0")]),
+        "the highest of several clusters": ([], showing(), [row(NEW), row(OLD)], [("payments", "2.4.0")]),
+        "not while a deployment may still fail": (
+            [NEW, deployed(NEW, phase=Phase.DEPLOYING)],
+            showing(),
+            [row(NEW)],
+            None,
+        ),
+        "a removed application keeps its fixes, behind those that run": (
+            [],
+            showing(fixes=[record("billing", FIX), record("cards")]),
+            [row(NEW)],
+            [("payments", "2.4.0"), ("billing", "2.3.2")],
+        ),
+        "a renamed one passes them on": (
+            [],
+            showing(fixes=[record("billing", FIX)], renames=[RENAME]),
+            [row(NEW)],
+            [("payments", "2.4.0")],
+        ),
+        "not before it runs": (
+            [],
+            showing(fixes=[record("billing", FIX), record()], renames=[RENAME]),
+            [],
+            [("billing", "2.3.2")],
+        ),
+        "in the order of their names": (
+            [],
+            showing(fixes=[record()]),
+            [row(NEW), row(release_of("cards"))],
+            [("cards", "1.0.0"), ("payments", "2.4.0")],
+        ),
+    },
+)
+async def test_the_record(objects: list[Any], environment: Any, targets: list[Any], expected: Any) -> None:
+    assert await versions(Installation(*objects), environment, *targets) == expected
+
+
+async def test_the_record_stands_still_while_the_audit_trail_cannot_be_read() -> None:
+    site = Installation(NEW)
+    site.cluster.reach = failing(UnreachableError("no answer"))
+    environment = showing(fixes=[record()], pruned={"promotions_until": b.NOW})
+    assert await versions(site, environment, row(NEW)) == [("payments", "2.3.2")]
+
+
+def accepted(change: Any, environment: str = "production") -> Any:
+    undone = {"environment": environment, "fix": FIX["release"], "route": "Emergency", "message": "it undoes the fix"}
+    return with_status(change, undoes=[{**undone, "accepted_by": "alice@example"}])
+
+
+@cases(
+    "fixes, changes, waits",
+    {
+        "it lacks a fix": ([FIX], [], [True]),
+        "a hotfix cannot be accepted": ([{**FIX, "route": "Hotfix", "is_hotfix": True}], [], [None]),
+        "there is no fix": ([], [], []),
+        "it was built after the fix": ([{**FIX, "created_at": b.NOW - b.hours(72)}], [], []),
+        "its change has not judged that yet": ([FIX], [b.change()], [True]),
+        "its change accepts the loss": ([FIX], [accepted(b.change())], []),
+        "before it has a phase": ([FIX], [accepted(with_status(b.change(), phase=None))], []),
+        "that change has ended": ([FIX], [accepted(b.change(phase=ChangePhase.EXPIRED))], [True]),
+        "it is for another environment": ([FIX], [accepted(b.change(environments=["uat"]))], [True]),
+        "a bulk change accepts it": ([FIX], [accepted(bulk_change(), "payments/production")], []),
+        "for another stack": ([FIX], [accepted(bulk_change(), "other/production")], [True]),
+        "for another release": (
+            [FIX],
+            [accepted(bulk_change(release="payments-9.0.0"), "payments/production")],
+            [True],
+        ),
+    },
+)
+def test_a_release_that_would_undo_a_fix_is_held_back(fixes: list[Any], changes: list[Any], waits: list[Any]) -> None:
+    environment = showing(fixes=[record("cards"), record("payments", *fixes)])
+    deps = Installation(environment, NEW, *changes).deps
+    found = fix_obstacles(
+        deps, NEW, {"production": environment}, {"production": effective_environment(deps, environment)}
+    )
+    assert [each.waits for each in found] == waits

@@ -1,0 +1,162 @@
+"""Why Argo CD cannot deploy a plan, and which of its settings are judged."""
+
+from dataclasses import replace
+from typing import Any
+
+from lockflight.api.deployer import DeployerType, Tool
+from lockflight.policy.access.selftest import AdmissionStatus
+from lockflight.policy.terms.plan import HelmStatus
+from lockflight.policy.tools.objects import Site
+from lockflight.ports.errors import RefusedError, UnreachableError
+from lockflight.ports.helm import Rendered
+from lockflight.workflow.gather import tool_settings, tools
+from lockflight.workflow.gather.snapshot import effective_environment
+from lockflight.workflow.runtime.caches import Planned
+from lockflight.workflow.runtime.deps import ClusterTest
+from tests.fakes.tool_settings import FakeToolSettings, window
+from tests.unit.policy import builders as b
+from tests.unit.workflow.gather.installation import TARGET, Installation, cases, deployed, failing, target_cluster
+
+ARGO_CD = {"type": "ArgoCD", "namespace": "argocd", "repository": "oci://registry.example/deployments"}
+CENTRAL = {**ARGO_CD, "runsIn": "tools", "destination": "hub"}
+TOOL, PLANNED = Tool(DeployerType.ARGO_CD, "argocd"), Planned(b.planned(), {}, {})
+UNSUPPORTED = replace(PLANNED, unsupported="it has a hook")
+
+
+def snapshot(deployer: Any = ARGO_CD, **given: Any) -> Any:
+    return b.world(environment=b.environment(deployer=deployer), **given)
+
+
+def rollback(tool: Tool | None) -> Any:
+    history = b.revision(status=HelmStatus.SUPERSEDED, tool=tool), b.revision(2, "2.4.0", tool=TOOL)
+    promotion = b.promotion("back", release_name="payments-2.3.1", action="Rollback")
+    return snapshot(promotion=promotion, release=b.BEFORE, revisions=history, other_promotions=(deployed(),))
+
+
+def with_application(*objects: Any) -> Installation:
+    site = Installation(*objects)
+    site.deps.tool_settings = FakeToolSettings()
+    site.tools.add_application(TARGET, Site(b.STACK, "production", TARGET, "payments-app", TOOL).consent)
+    site.tools.applications[TARGET]["spec"]["project"] = TOOL.project(TARGET)
+    return site
+
+
+@cases(
+    "s, is_needed",
+    {
+        "a deployment": (snapshot(), True),
+        "with Helm": (snapshot(None), False),
+        "without an environment": (snapshot(effective=None), False),
+        "a removal": (snapshot(promotion=b.promotion(action="Remove")), False),
+        "a rollback to what it has deployed": (rollback(TOOL), True),
+        "a rollback to what Helm has deployed": (rollback(None), False),
+    },
+)
+def test_when_the_tool_is_needed(s: Any, is_needed: bool) -> None:
+    assert len(tools.sites_to_pin(s, PLANNED)) == is_needed
+
+
+@cases(
+    "s, planned, reason",
+    {
+        "nothing is wrong": (snapshot(), PLANNED, None),
+        "it cannot deploy the chart": (snapshot(), UNSUPPORTED, "UnsupportedByTool"),
+        "which does not stop the way back": (rollback(TOOL), UNSUPPORTED, None),
+        "unless a part has no way back": (
+            rollback(TOOL),
+            replace(UNSUPPORTED, plan=b.planned("app", "db")),
+            "UnsupportedByTool",
+        ),
+        "which does not matter to Helm": (snapshot(None), UNSUPPORTED, None),
+        "one component has no Application": (
+            snapshot(),
+            replace(PLANNED, plan=b.planned("app", "db")),
+            "ToolObjectMissing",
+        ),
+        "its Cluster is missing": (snapshot(CENTRAL), PLANNED, "ToolNotInstalled"),
+    },
+)
+async def test_why_the_tool_cannot_deploy(s: Any, planned: Planned, reason: str | None) -> None:
+    problem = await tools.find_tool_problem(with_application().deps, s, planned)
+    assert (problem and problem.reason) == reason
+
+
+@cases(
+    "deployer, namespace, outdated, reason",
+    {
+        "central": (CENTRAL, TARGET, True, "ToolTooOld"),
+        "up to date, but not accepted in the target": (CENTRAL, TARGET, False, "DeployerLacksPermissions"),
+        "not tested yet": (CENTRAL, TARGET, None, "DeployerLacksPermissions"),
+        "in the target's cluster": (ARGO_CD, f"tools/{TARGET}", True, "ToolObjectMissing"),
+    },
+)
+async def test_old_policies_do_not_protect_a_central_one(
+    deployer: Any, namespace: str, outdated: Any, reason: str
+) -> None:
+    deps = Installation(target_cluster("tools")).deps
+    if outdated is not None:
+        deps.last_seen.record_cluster_test("tools", ClusterTest(AdmissionStatus(outdated=outdated), b.NOW, {}))
+    planned = replace(PLANNED, plan=replace(PLANNED.plan, namespace=namespace))
+    problem = await tools.find_tool_problem(deps, snapshot(deployer), planned)
+    assert (problem and problem.reason) == reason
+
+
+@cases(
+    "tool, sets, reason",
+    {
+        "before the first pin": (None, {"shop": {"metadata": {"name": "shop"}, "spec": {}}}, "ToolObjectInvalid"),
+        "afterwards": (TOOL, {"shop": {"metadata": {"name": "shop"}, "spec": {}}}, None),
+        "it was deleted": (None, {}, None),
+    },
+)
+async def test_an_application_set_that_would_undo_the_pin(tool: Any, sets: Any, reason: str | None) -> None:
+    site = with_application()
+    site.tools.applications[TARGET]["metadata"]["ownerReferences"] = [{"kind": "ApplicationSet", "name": "shop"}]
+    site.tools.application_sets = sets
+    problem = await tools.find_tool_problem(site.deps, snapshot(revisions=(b.revision(tool=tool),)), PLANNED)
+    assert (problem and problem.reason) == reason
+
+
+async def test_windows_are_matched_with_the_applications_that_exist_and_unreadable_objects_close_the_gate() -> None:
+    site, planned = with_application(), replace(PLANNED, plan=b.planned("app", "db"))
+    site.deps.tool_settings.windows = [window("deny", "0 22 * * *", "1h")]
+    judgment: Any = await tool_settings.judge_before_start(site.deps, snapshot(), planned, fresh=True)
+    assert (len(judgment.windows), judgment.stopping()) == (1, [])
+    site.tools.observe = failing(UnreachableError("no answer"))
+    judgment = await tool_settings.judge_before_start(site.deps, snapshot(), planned, fresh=True)
+    problem: Any = await tools.find_tool_problem(site.deps, snapshot(), planned)
+    assert ("no answer" in judgment.flaws[0].message, problem.reason) == (True, "ToolUnreadable")
+
+
+@cases("error", {"refused": (RefusedError("forbidden"),), "lost": (UnreachableError("no answer"),)})
+async def test_only_argo_cd_has_settings_to_read(error: Any) -> None:
+    deps = with_application().deps
+    deps.tool_settings.error = error
+    for kind in (DeployerType.ARGO_CD, DeployerType.FLUX):
+        site = Site(b.STACK, "production", TARGET, "payments-app", replace(TOOL, type=kind))
+        found = await tool_settings.read_settings(deps, site, fresh=True)
+        assert (str(error) in str(found)) == (kind is DeployerType.ARGO_CD)
+
+
+async def test_a_new_release_names_the_environments_whose_tool_cannot_deploy_it() -> None:
+    flux = {**ARGO_CD, "type": "Flux"}
+    mixed = {"type": "Helm", "clusters": [{"name": "us", **flux}]}
+    stack = (
+        b.environment(deployer=mixed, target={"clusters": ["eu", "us"]}),
+        b.environment("uat", "UAT", deployer=flux),
+        b.environment("retired", "UAT", deployer=flux, retired=True),
+        b.environment("helm", "UAT", deployer={"type": "Helm"}),
+        b.FIVE[0],
+    )
+    site = Installation(*stack)
+    hook = {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"name": "a", "annotations": {"helm.sh/hook": "pre-install"}},
+    }
+    site.helm._render, site.deps.options = lambda _: Rendered((hook,)), replace(site.deps.options, helm_program=True)
+    environments = {each.metadata.name: each for each in stack}
+    effective = {name: effective_environment(site.deps, each) for name, each in environments.items()}
+    found = await tools.find_unsupported(site.deps, site.release(), environments, effective)
+    assert [(each.environments, each.waits) for each in found] == [(("uat", "production"), True)]
+    assert await tools.find_unsupported(site.deps, b.release("9.0.0"), environments, effective) == ()
