@@ -6,6 +6,7 @@ from zoneinfo import ZoneInfo
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.insight.views.audit import Scope
 from lockflight.operations import reports
+from tests.fakes.archive import FakeArchive
 from tests.unit.cli.fakes import STACK
 from tests.unit.operations.desk import (
     PATTERN,
@@ -22,6 +23,8 @@ from tests.unit.operations.desk import (
     promotion,
 )
 from tests.unit.operations.records import Past, in_stack
+
+TARGET = "payments-production"
 
 
 def at(hours):
@@ -99,7 +102,7 @@ def test_nothing_is_verified_if_a_record_was_edited():
 
 
 def test_nothing_is_verified_if_nobody_has_read_the_storage_of_helm():
-    period = checked(Past().start(promotion("1.0.0"), 70), bound=["payments-production"])
+    period = checked(Past().start(promotion("1.0.0"), 70), bound=[TARGET])
     assert (period.verified_up_to, {each.flaw.value for each in period.findings}) == (None, {"NotCompared"})
 
 
@@ -113,8 +116,56 @@ def test_a_change_record_shows_its_pattern_and_prefers_the_one_for_all_stacks():
         assert impact in str(document)
 
 
+def test_a_normal_change_has_no_pattern():
+    document, _ = reports.change_document(Desk(environment(), change(), PATTERN), "chg", ROOT)
+    assert "patches" not in str(document)
+
+
 def test_a_spreadsheet_has_empty_cells_instead_of_dashes():
     desk = Desk(*Past().start(promotion("1.0.0"), 70).records)
     changes = reports.audit_report(desk, ROOT, Scope(at(100), at(50))).changes
     cells = reports.population_csv(changes).splitlines()[1].strip('"').split('","')
     assert ({"Deployment", ""} <= set(cells), {"-", "'-"} & set(cells)) == (True, set())
+
+
+@cases(
+    "compared facts finish up_to has_findings",
+    {
+        "after the period": (40, {}, 50, 50, False),
+        "within it": (60, {}, 50, 60, True),
+        "it has left out the deployment": (40, {"upTo": {"sequence": 0}}, 50, 70, True),
+        "the period has not ended": (10, {}, -50, 10, False),
+        "it ends now": (10, {}, 0, 10, True),
+        "the operator could not read it either": (60, {"notCompared": [{"namespace": TARGET}]}, 50, None, True),
+        "it has found a fault": (60, {"findings": [{"flaw": "DeploymentWithoutRecord"}]}, 50, None, True),
+    },
+)
+def test_the_comparison_of_the_operator_verifies_what_came_before_it(compared, facts, finish, up_to, has_findings):
+    past = Past().start(promotion("1.0.0"), 70)
+    past.seal("Compared", environment(), compared, **{"upTo": {"sequence": 1}, "namespaces": [TARGET], **facts})
+    period = checked(past, finish=finish, bound=[TARGET])
+    assert (period.verified_up_to, bool(period.findings)) == (up_to and at(up_to), has_findings)
+
+
+def test_a_stack_without_records_is_checked_too():
+    report = reports.audit_report(Desk(), ROOT, Scope(at(100), at(50)))
+    assert ([each.stack for each in report.period.checked], report.changes) == ([STACK], ())
+
+
+@cases(
+    "archive headline",
+    {
+        "without an archive": (None, "Verified for the whole period"),
+        "with one that lacks them": (FakeArchive(), "Not verified"),
+    },
+)
+def test_records_that_have_left_the_cluster_have_to_be_in_the_archive(archive, headline):
+    past = submissions(STACK)
+    first = {key: past.records[0]["spec"][key] for key in ("sequence", "hash")}
+    (_, link) = past.seal("Archived", environment(), 60, upTo=first, began=ago(70), records=1).records
+    desk, scope = Desk(link), Scope(at(40), at(30))
+    assert reports.audit_report(desk, ROOT, scope, archive).assurance.headline.startswith(headline)
+    period = reports.check_period(
+        desk, {STACK: [AuditRecord.model_validate(link)]}, [STACK], at(40), at(30), archive=archive
+    )
+    assert bool(period.findings) is (archive is not None)

@@ -131,6 +131,18 @@ PART = {
             {},
             "Rollback 2.0.0 under next",
         ),
+        "an uninstall is only for what its change has deployed": (
+            [
+                *FIRST,
+                promotion("3.0.0", 1, "Failed"),
+                promotion("2.0.0", 2, "Failed"),
+                environment("production", row("2.0.0", verifiedAt=None)),
+                release("2.0.0"),
+                used(UNINSTALL, usedBy=[use(rollback=True), use("3.0.0", 1)]),
+            ],
+            {},
+            NOWHERE,
+        ),
         "a first deployment is uninstalled": ([*FIRST, used(UNINSTALL)], {}, UNINSTALLS),
         "only if its change plans that": ([*FIRST, used()], {}, NOWHERE),
         "and still covers it": ([*FIRST, used(UNINSTALL, phase="Closed")], {}, NOWHERE),
