@@ -4,8 +4,6 @@ from lockflight.api.change_records import REQUESTER as REQUESTER
 from lockflight.api.changerequest import BEGUN, ENDED, ChangePhase, ChangeRequest
 from lockflight.policy.changes.answers import standing_deferrals
 
-"""The role in which authors submit a change, and answer its deferrals."""
-
 
 def why_not_editable(change: ChangeRequest) -> str | None:
     """Why a change stays as it is; None if its author may edit it."""

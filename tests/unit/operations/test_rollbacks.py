@@ -52,6 +52,13 @@ FIRST = [environment("production", row("2.0.0")), *ran("2.0.0", 2)]
 SECOND = [*FIRST, *ran("1.0.0", 100)]
 THIRD = [*SECOND, *ran("0.9.0", 200)]
 UNDER_BULK = promotion("2.0.0", 2, change=BULK)
+HALF_DEPLOYED = [
+    release("3.0.0"),
+    promotion(
+        "3.0.0", 1, phase="Failed", components=[{"name": "app", "helmRelease": "payments-app", "state": "Failed"}]
+    ),
+    used(UNINSTALL, usedBy=[use("3.0.0", 1)]),
+]
 NEW_VALUES = [
     *SECOND,
     promotion("2.0.0", 50, name="earlier", plan=plan("earlier")),
@@ -145,6 +152,7 @@ PART = {
         ),
         "a first deployment is uninstalled": ([*FIRST, used(UNINSTALL)], {}, UNINSTALLS),
         "only if its change plans that": ([*FIRST, used()], {}, NOWHERE),
+        "but never what ran before that change": ([*FIRST, *HALF_DEPLOYED], {}, "Rollback 2.0.0 under None"),
         "and still covers it": ([*FIRST, used(UNINSTALL, phase="Closed")], {}, NOWHERE),
         "or in an emergency": ([*FIRST, used(UNINSTALL, phase="Closed")], URGENT, "Remove 2.0.0 under None"),
         "never without any change": (FIRST, URGENT, NOWHERE),
