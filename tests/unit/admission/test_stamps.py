@@ -15,7 +15,7 @@ from lockflight.policy.terms.persons import Persons
 
 Object = dict[str, Any]
 GROUP = "lockflight-break-glass"
-INSTALLATION = Installation(OPERATOR, GROUP, Persons(Identities(programs=("relay-*",))))
+INSTALLATION = Installation(OPERATOR, GROUP, Persons(Identities(programs=("relay-*",), shared=("team-*",))))
 DEPLOYER, ACCOUNT = "lockflight:deployer:shop", "system:serviceaccount:tickets:relay"
 BEFORE, UNTIL, AFTER = "2026-12-01T09:59:59Z", "2026-12-01T10:00:00Z", "2026-12-01T10:00:01Z"
 
@@ -139,6 +139,7 @@ PLANNED, HIGH_RISK = {"planDigest": "p"}, {"planDigest": "p", "planDigestDemande
     "a relay with a service account": (RELAYED, PLANNED, {"user": ACCOUNT}, False),
     "a relay in the group of service accounts": (RELAYED, PLANNED, {"groups": ("system:serviceaccounts",)}, False),
     "a relay that the settings call a program": (RELAYED, PLANNED, {"user": "relay-1"}, False),
+    "a shared name, which is no program": (RELAYED, PLANNED, {"user": "team-a"}, True),
     "a service account for itself": (YES, PLANNED, {"user": ACCOUNT}, True),
     "a list without deputies": (RELAYED, PLANNED, {"user": ACCOUNT, "stamp": "stamp-environments-approvals"}, True),
 })  # fmt: skip

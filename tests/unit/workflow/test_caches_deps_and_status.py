@@ -14,7 +14,7 @@ from lockflight.policy.environments.configuration import ValuesOverTime
 from lockflight.policy.plans.renderings import Renderings
 from lockflight.policy.terms.plan import HelmStatus
 from lockflight.ports.errors import ConflictError, GoneError
-from lockflight.ports.helm import Recorded
+from lockflight.ports.helm import HelmOutcome, Recorded
 from lockflight.ports.tools import NoTools
 from lockflight.workflow.plans.rendering import Source
 from lockflight.workflow.plans.returning_values import current_values, read_values_over_time
@@ -23,7 +23,7 @@ from lockflight.workflow.runtime.caches import PlanCache, RenderCache
 from lockflight.workflow.runtime.deps import ToolAction
 from lockflight.workflow.runtime.status import merge_patch, truncate, write_fewer_approvals, write_status
 from tests.fakes import FakeCluster
-from tests.unit.policy.builders import NOW, approval, digest, environment, promotion
+from tests.unit.policy.builders import NOW, approval, digest, environment, promotion, revision
 from tests.unit.workflow.deps import make_deps
 from tests.unit.workflow.target import NAMESPACE, Target, deployment, effective, with_status
 
@@ -107,6 +107,16 @@ def test_only_the_action_of_that_helm_release_is_canceled() -> None:
     assert [action.canceled.is_set() for action in deps.tool_actions.values()] == [True, False]
 
 
+async def test_a_running_helm_action_is_canceled() -> None:
+    deps = make_deps()
+    deps.helm.put(NAMESPACE, revision())
+    deps.helm.hang("payments-app")
+    action = asyncio.create_task(deps.helm.test(NAMESPACE, "payments-app", timedelta(minutes=1)))
+    await asyncio.sleep(0)
+    deps.cancel_action(NAMESPACE, "payments-app")
+    assert (await asyncio.wait_for(action, 5)).outcome is HelmOutcome.CANCELED
+
+
 async def test_only_a_long_wait_frees_its_worker_and_it_ends_with_its_caller(monkeypatch: pytest.MonkeyPatch) -> None:
     freed, slow = asyncio.Event(), asyncio.get_running_loop().create_future()
     deps = make_deps(free_worker=freed.set)
@@ -135,6 +145,10 @@ def test_digests_of_secret_values_outlast_a_restart_only_with_a_configured_key()
 
 
 def test_tools_without_the_engine_have_no_helm_steps() -> None:
+    able = make_deps()
+    assert (able.has_helm_steps, able.helm_steps is able.tools) == (True, True)
+    able.options = replace(able.options, helm_program=True)
+    assert not able.has_helm_steps
     deps = make_deps(tools=object())
     assert (deps.has_helm_steps, type(deps.helm_steps)) == (False, NoTools)
 

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.auditrecord import AuditAction, AuditSubject, record_name
+from lockflight.api.change_records import FindingStatus
 from lockflight.api.changerequest import ChangePhase
 from lockflight.api.notifier import News, Notifier
 from lockflight.api.promotion import Phase
@@ -93,6 +94,39 @@ async def test_a_new_notifier_reports_from_now_on_and_in_order(namespace: str, t
     await office.later(seconds=1)
     await office.later(minutes=5)
     assert (office.told, office.position, office.status.last_digest) == ([told], position, None)
+
+
+async def test_news_that_a_notifier_does_not_ask_for_is_left_out() -> None:
+    office = await started(news=["Failed"])
+    await office.finishes("a")
+    await office.finishes("b", phase="Failed")
+    await office.later()
+    assert office.told == ["b"]
+
+
+async def test_a_mail_is_sent_like_any_other_message() -> None:
+    office = await started(to={"email": {"secretRef": {"name": "channel"}, "to": ["cab@example.com"]}})
+    for key, value in (("url", b"smtps://mail.example"), ("from", b"lockflight@example.com")):
+        office.cluster.configs["Secret", STACK, "channel", key] = value
+    await office.finishes("a")
+    await office.later()
+    assert [mail["To"] for mail in office.notify.mails] == ["cab@example.com"]
+
+
+@pytest.mark.parametrize(
+    ("name", "index", "is_news"), [("edits", 0, True), ("edits", 1, False), ("edits", None, True), ("other", 1, True)]
+)
+async def test_a_further_field_of_a_changed_object_is_no_news(name: str, index: int | None, is_news: bool) -> None:
+    def record(name: str, *objects: str) -> Any:
+        rows = (FindingStatus(object=each, what=f"field {n}", first_seen=NOW) for n, each in enumerate(objects))
+        return with_status(change(name), findings=tuple(rows))
+
+    office = await started(record("edits", "Service/a", "Service/a"), record("other", "Service/a", "Service/b"))
+    subject = AuditSubject(kind="ChangeRequest", namespace=STACK, name=name, uid=f"uid-{name}")
+    facts = {} if index is None else {"index": index}
+    await office.trail.seal(STACK, AuditEntry(AuditAction.UNAUTHORIZED, subject, facts=facts))
+    await office.later()
+    assert office.told == ["Unauthorized"] * is_news
 
 
 async def test_without_notifiers_the_audit_trail_is_not_read() -> None:
@@ -180,7 +214,9 @@ async def test_news_of_yesterday_is_dropped_once_but_fresh_news_behind_it_stays(
 async def test_a_daily_message_with_nothing_to_say_counts_as_sent() -> None:
     office = await started(digest={"at": "13:00", "timeZone": "UTC"})
     await office.finishes("canceled", phase="Canceled")
-    await office.later(hours=1)
+    await office.later(minutes=59)
+    assert office.position == {}
+    await office.later(minutes=1)
     assert office.position == {STACK: 1}
     await office.finishes("a")
     await office.later(hours=23)

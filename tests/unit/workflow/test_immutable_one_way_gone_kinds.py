@@ -83,6 +83,23 @@ async def test_an_object_that_comes_from_a_dropped_component_is_checked(has_run_
     assert await target.changes() == REFUSED
 
 
+async def test_an_object_is_found_in_any_of_several_dropped_components() -> None:
+    target = Upgrade(NEW)
+    earlier = short_digest(target.release("a", "b", version="2.0.0").status.digest)
+    target.stores(helm_release="payments-a", release_digest=earlier)
+    target.runs(OLD, helm_release="payments-b", release_digest=earlier)
+    assert await target.changes() == REFUSED
+
+
+async def test_a_rollback_replaces_what_it_may_instead_of_keeping_its_fields() -> None:
+    old, new = (manifest("Widget", "app", version="example.com/v1", spec={"size": size}) for size in (1, 2))
+    for spec, result in (({}, "Kept"), ({"replace": ["Widget/app"]}, "Allowed")):
+        target = Upgrade(new, **spec)
+        target.cluster.immutable = {"Widget": "size"}
+        target.runs(old)
+        assert await target.changes(rollback=True) == [("Widget/app", result)]
+
+
 async def test_an_object_is_not_compared_with_its_copy_in_another_component() -> None:
     target = Upgrade(NEW, manifest("Service", "new"))
     earlier = short_digest(target.release("former", version="2.0.0").status.digest)

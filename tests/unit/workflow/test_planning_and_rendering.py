@@ -8,6 +8,7 @@ import pytest
 
 from lockflight.api.common import STACK_LABEL, condition
 from lockflight.api.promotion import Action
+from lockflight.api.removals import RemovalOptions
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.plans.adoption import WITHHELD
 from lockflight.policy.terms import former_digests
@@ -207,6 +208,14 @@ async def test_a_tool_cannot_deploy_hooks_without_the_engine_but_can_adopt_them(
     assert (await target.planned(target.release(adopts="production"), where)).unsupported == ""
 
 
+@pytest.mark.parametrize(("key", "leaks"), [("region", False), ("password", True)])
+async def test_a_tool_gets_nothing_that_is_computed_from_a_secret(key: str, leaks: bool) -> None:
+    target = with_sources()
+    target.chart = lambda job: [config(backwards=job.values[key][::-1])]
+    planned = await target.planned(where=environment(deployer=FLUX, valuesFrom=SOURCES))
+    assert ("backwards" in planned.unsupported) is leaks
+
+
 def test_tests_of_a_chart_are_not_compared_with_the_cluster() -> None:
     test = manifest("Pod", "test", {"helm.sh/hook": "test"}, spec={"containers": []})
     assert comparable_objects([deployment(), test, manifest("Service", "app")]) == (deployment(),)
@@ -248,8 +257,12 @@ def test_a_plan_depends_only_on_the_starting_commit_of_its_own_application() -> 
 
 def test_a_removal_of_something_that_does_not_run_has_no_plan() -> None:
     target = Target()
-    problem = planned_removal(target.deps, target.release(), PRODUCTION, effective(), ())
-    assert (problem.reason, problem.final) == ("NothingToRemove", True)
+    release = target.release()
+    runs = (target.stores(release_digest=short_digest(release.status.digest)),)
+    assert planned_removal(target.deps, release, PRODUCTION, effective(), runs).plan.removes
+    for revisions, options in (((), None), (runs, RemovalOptions(left_in="elsewhere"))):
+        problem = planned_removal(target.deps, release, PRODUCTION, effective(), revisions, options)
+        assert (problem.reason, problem.final) == ("NothingToRemove", True)
 
 
 async def from_history(target: Target, release: Any) -> Any:

@@ -8,14 +8,16 @@ from typing import Any
 
 import pytest
 
-from lockflight.api.promotion import Action
+from lockflight.api.promotion import Action, ComponentStatus
+from lockflight.api.removals import GeneratedKeys
+from lockflight.policy.plans.generated import _LEFT_BEHIND
 from lockflight.policy.terms.plan import HelmStatus, PlanProblem
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmJob, Rendered, RenderError
 from lockflight.workflow.plans.generated import find_fates
 from lockflight.workflow.plans.removals import find_removals, read_claims, read_uninstallation
-from tests.unit.policy.builders import environment
-from tests.unit.workflow.target import KEEP, NAMESPACE, Object, Target, manifest
+from tests.unit.policy.builders import environment, promotion
+from tests.unit.workflow.target import KEEP, NAMESPACE, Object, Target, manifest, with_status
 
 VOLUME, SERVICE = manifest("PersistentVolumeClaim", "data"), manifest("Service", "app")
 LOSES_VOLUME = {"PersistentVolumeClaim/data": "NotAllowed"}
@@ -83,6 +85,24 @@ async def test_helm_deletes_nothing_because_of_an_unreadable_or_uninstalled_revi
     target.stores(VOLUME, **fields)
     target.live = [VOLUME]
     assert await removals(target) == {}
+
+
+@pytest.mark.parametrize(("helm_program", "is_lost"), [(False, False), (True, True)])
+async def test_only_the_engine_keeps_a_volume_that_becomes_a_hook(helm_program: bool, is_lost: bool) -> None:
+    target = running(VOLUME)
+    target.options(helm_program=helm_program)
+    target.chart = lambda _: [manifest("PersistentVolumeClaim", "data", {"helm.sh/hook": "pre-install"})]
+    assert (await removals(target) == LOSES_VOLUME) is is_lost
+
+
+@pytest.mark.parametrize(("has_run", "effect"), [(True, "Kept"), (False, "NotAllowed")])
+async def test_the_volume_of_a_failed_upgrade_stays_but_not_that_of_a_failed_installation(
+    has_run: bool, effect: str
+) -> None:
+    target = running() if has_run else Target()
+    target.stores(VOLUME, status=HelmStatus.FAILED)
+    target.live = [VOLUME]
+    assert await removals(target) == {"PersistentVolumeClaim/data": effect}
 
 
 async def test_a_custom_resource_holds_data_once_it_owns_a_volume() -> None:
@@ -175,6 +195,32 @@ async def test_a_hook_of_argo_cd_counts_as_a_hook_only_where_a_tool_deploys() ->
     by_tool = environment(deployer={"type": "ArgoCD", "repository": "oci://registry.example/plans"})
     assert await Generating(annotations=never_now).lost() == LOST
     assert await Generating(annotations=never_now).lost(where=by_tool) == {}
+
+
+@pytest.mark.parametrize(
+    ("planned", "lost"),
+    [([], LOST), ([secret(password="fixed")], LOST), ([secret(password="in-use-by-the-database")], {})],
+    ids=["dropped", "another value", "the same value"],
+)
+async def test_a_password_that_the_running_chart_has_generated_is_data(planned: list[Object], lost: Object) -> None:
+    target, made = Generating(), promotion()
+    (app,) = made.status.plan.components
+    keys = (GeneratedKeys(object="Secret/db", keys=("password",)),)
+    plan = made.status.plan.with_fields(components=(app.with_fields(unstable=True, generated=keys),))
+    row = ComponentStatus(name="app", helm_release="payments-app", state="Pending")
+    target.deps.store.put(with_status(made, plan=plan, components=(row,)))
+    target.helm.records.clear()
+    target.stores(*target.live, promotion_uid=made.metadata.uid)
+    target.chart = lambda _: planned
+    assert await target.lost() == lost
+
+
+async def test_a_generated_password_that_was_left_behind_is_not_overwritten() -> None:
+    target = Generating()
+    target.live = [secret(annotations={_LEFT_BEHIND: "password"}, password="in-use-by-the-database")]
+    target.helm.records.clear()
+    target.chart = lambda _: [secret(password="fixed")]
+    assert await target.lost() == LOST
 
 
 async def test_secrets_without_generated_values_are_not_read() -> None:
