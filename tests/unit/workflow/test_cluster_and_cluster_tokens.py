@@ -60,6 +60,7 @@ class Hub:
         return find(self.cluster.status.conditions, "Ready").message
 
     async def stored(self, _name):
+        assert read_token(self.other.token), "only a token that expires has successors"
         return self.entry
 
     def of_agent(self, _name):
@@ -93,6 +94,7 @@ async def test_the_first_contact_records_which_cluster_it_is(given):
     assert not hub.api.writes
     assert await hub.contact() == timedelta(seconds=10)
     assert (hub.condition(), hub.cluster.status.uid, hub.cluster.status.last_contact) == (CONNECTED, "uid-of-prod", NOW)
+    assert hub.condition("Guarded")
 
 
 async def test_the_last_contact_is_written_every_five_minutes():

@@ -1,14 +1,16 @@
 """One reconciliation of an Environment: its conditions, what it shows as running, and what it records."""
 
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 
 from lockflight.api.cluster import Cluster
-from lockflight.api.common import find
+from lockflight.api.common import Condition, find
 from lockflight.api.environment import TargetStatus, UnknownTarget
 from lockflight.api.health import TargetHealth
 from lockflight.api.identities import Identities
+from lockflight.api.promotion import Phase
 from lockflight.policy.access.selftest import AdmissionStatus, PolicyComparison
 from lockflight.policy.analysis.servers import MetricsServer
 from lockflight.policy.terms.persons import Persons
@@ -16,7 +18,18 @@ from lockflight.ports.errors import ConflictError, UnreachableError
 from lockflight.workflow.environment import reconcile, upstream_withdrawn_condition
 from lockflight.workflow.gather.snapshot import effective_environment
 from tests.fakes import FakeClock
-from tests.unit.policy.builders import NOW, PLAN_DIGEST, ROOT, STACK, digest, environment, meta, passage, release
+from tests.unit.policy.builders import (
+    NOW,
+    PLAN_DIGEST,
+    ROOT,
+    STACK,
+    digest,
+    environment,
+    meta,
+    passage,
+    promotion,
+    release,
+)
 from tests.unit.workflow.deps import make_deps
 
 HOLD = {"hold": {"reason": "audit"}}
@@ -79,6 +92,7 @@ READY = {
     "one whose baseline is held": (local(), [local(ROOT, **HOLD)], ("False", "Held")),
     "a retired one": (local(retired=True), (), ("True", "Retired")),
     "a baseline": (environment(namespace=ROOT), (), ("True", "Baseline")),
+    "a baseline with a field that nobody inherits": (local(ROOT, retired=True), (), ("False", "EnvironmentInvalid")),
     "a held baseline": (local(ROOT, **HOLD), (), ("False", "Held")),
     "one that promotes from a missing one": (
         environment(promotesFrom=["missing"]),
@@ -103,6 +117,32 @@ async def test_the_verdict_on_queries_goes_with_the_last_query():
     measured = await reconciled(deps, MEASURED)
     assert condition(measured, "MetricsValid")
     assert condition(await reconciled(deps, measured.with_fields(spec=local().spec)), "MetricsValid") is None
+
+
+async def test_a_metrics_server_that_does_not_answer_blocks_nothing_and_is_asked_again():
+    deps = deps_with(MEASURED, metrics_servers=SERVERS)
+    first = await reconciled(deps, MEASURED)
+    deps.clock.advance(timedelta(seconds=1))
+    assert (condition(first, "Ready")[0], condition(first, "MetricsValid")[0]) == ("True", "Unknown")
+    assert (await reconciled(deps, first)).status.conditions == first.status.conditions
+
+
+async def test_a_reconciliation_keeps_the_conditions_of_others():
+    other = Condition(
+        type="AccessMatchesSpec", status="True", reason="MatchesSpec", message="", last_transition_time=NOW
+    )
+    obj = with_status(local(), conditions=(other,))
+    assert other in (await reconciled(deps_with(obj), obj)).status.conditions
+
+
+@pytest.mark.parametrize("has_release", [True, False])
+async def test_a_removal_is_remembered_with_the_version_that_has_left(has_release):
+    obj = environment()
+    removal = promotion(action="Remove", phase=Phase.SUCCEEDED, started=NOW, finished=NOW)
+    promotions = (with_status(each, application="payments") for each in (removal, promotion("waiting")))
+    status = (await reconciled(deps_with(obj, *promotions, *[release()] * has_release), obj)).status
+    assert [each.application for each in status.removed_targets] == ["payments"]
+    assert [each.version for each in status.departures] == ["2.4.0" if has_release else None]
 
 
 @pytest.mark.parametrize("namespace", [STACK, ROOT])

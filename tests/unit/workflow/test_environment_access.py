@@ -10,10 +10,12 @@ from lockflight.api.environment_rules import AccessLevel, SubjectAccess
 from lockflight.api.in_force import InForce
 from lockflight.api.routine import ON_CALL_POLICY
 from lockflight.policy.access.selftest import AdmissionStatus, PolicyComparison
+from lockflight.policy.gates.rules import last_approved_digest, rule_digest
 from lockflight.ports.errors import RefusedError
 from lockflight.workflow.environment import reconcile_access
+from lockflight.workflow.gather.snapshot import effective_environment
 from tests.fakes import FakeClock
-from tests.unit.policy.builders import FIVE, NOW, PLAN_DIGEST, ROOT, STACK, emergency, environment
+from tests.unit.policy.builders import FIVE, NOW, PLAN_DIGEST, ROOT, STACK, approval, emergency, environment
 from tests.unit.workflow.deps import make_deps
 
 
@@ -219,6 +221,32 @@ async def test_no_emergency_access_is_granted(obstacle):
     assert (target.granted, bool(target.deps.events.events)) == ([], obstacle == "approver")
 
 
+@pytest.mark.parametrize(("was_approved", "expected"), [(True, ["edit-chg-77"]), (False, [])])
+async def test_while_its_path_is_broken_approved_rules_grant_only_emergency_access(was_approved, expected):
+    target = Target(access=[DEVELOPERS], promotesFrom=["missing"])
+    baseline = target.api.put(environment(namespace=ROOT, **GOVERNED))
+    for rule, digest in (
+        (baseline, last_approved_digest(baseline)),
+        (target.environment, rule_digest(target.environment, ("uat",))),
+    ):
+        in_force = InForce(generation=1, plan_digest=digest, approvals=(0,), promotes_from=("uat",))
+        approved = rule.status.with_fields(
+            in_force=in_force, approvals=(approval("alice@example", plan_digest=digest),)
+        )
+        target.put(rule.with_fields(status=approved) if was_approved else rule)
+    target.declare_emergency()
+    await target.check()
+    assert target.granted == expected
+
+
+async def test_a_valid_environment_grants_nothing_until_its_rules_are_approved():
+    target = Target(access=[DEVELOPERS])
+    target.put(environment(namespace=ROOT, **GOVERNED))
+    assert not effective_environment(target.deps, target.environment).problems
+    await target.check()
+    assert target.granted == []
+
+
 def registered(name, *kinds):
     return [{"kind": f"ValidatingAdmissionPolicy{kind}", "metadata": {"name": name}} for kind in kinds]
 
@@ -303,15 +331,17 @@ async def test_a_binding_that_was_deleted_by_hand_is_restored():
 
 async def test_undeclared_access_is_shown_and_reported_once():
     target = Target(access=[DEVELOPERS])
+    target.set_status(conditions=(condition("Ready", status=True, reason="Open", message="", generation=1, now=NOW),))
     target.bind("lockflight-auditor", "Group/auditors", "view", everywhere=True)
     target.bind("system", "User/system:kube-scheduler", everywhere=True)
     await target.check()
     assert target.shown == [("Group auditors", False), ("Group developers", False)]
     assert (target.verdict.status, target.verdict.reason) == ("True", "MatchesSpec")
     target.bind("by-hand")
-    for _ in range(2):
-        await target.check()
+    await target.check()
+    await target.check()
     assert (target.shown[0], target.verdict.status) == (("Group guests", True), "False")
+    assert not target.verdict.message.endswith("…")
     assert ("guests" in target.verdict.message, "developers" in target.verdict.message) == (True, False)
     assert target.deps.events.reasons == [target.verdict.reason] == ["UndeclaredAccess"]
 

@@ -326,13 +326,12 @@ async def test_an_object_is_taken_from_the_expected_owner_after_its_tool_has_sto
     assert "patch route" not in bench.changes
 
 
-async def test_helm_follows_a_tool_with_its_fields_but_without_its_labels():
+async def test_helm_takes_the_fields_that_a_tool_has_applied():
     generated = obj("Job", "", metadata={"generateName": "seed-"})
     bench = by_argo(applied_by(WEB), applied_by(hook(SETTINGS)), applied_by(generated), has_failed=True)
     del bench.helm.records[APP, 2]
     assert (await deploy(bench, bench.job(WEB))).outcome is HelmOutcome.SUCCEEDED
     assert bench.changes == [f"unpin {APP}", "patch web"]
-    assert {bench.helm.deployed(TARGET, APP).job.labels[each] for each in TOOL_LABELS} == {"null"}
 
 
 @pytest.mark.parametrize(("tool", "number"), [(None, 2), (ARGO, 1)])
@@ -354,15 +353,40 @@ async def test_helm_does_not_start_after_an_abort_during_the_handover():
     assert ((await deploy(bench, bench.job(WEB))).outcome, bench.helm.calls) == (HelmOutcome.CANCELED, [])
 
 
-@pytest.mark.parametrize("has_revision", [False, True])
-async def test_a_tool_goes_on_if_helm_has_failed_without_a_revision(has_revision):
+@pytest.mark.parametrize(
+    ("outcome", "history", "goes_on"),
+    [
+        ("FAILED", "unchanged", True),
+        ("CANCELED", "unchanged", True),
+        ("SUCCEEDED", "unchanged", False),
+        ("FAILED", "longer", False),
+        ("FAILED", "gone", False),
+    ],
+)
+async def test_a_tool_goes_on_only_if_helm_has_ended_without_changing_anything(outcome, history, goes_on):
     bench = by_argo(WEB)
-    if has_revision:
-        bench.helm.fail(APP)
-    else:
-        bench.helm.renders = lambda _: [SETTINGS]
-    assert (await deploy(bench, bench.job(WEB))).outcome is HelmOutcome.FAILED
-    assert bench.pinned() == ("" if has_revision else FIRST)
+
+    async def upgrade(_):
+        if history == "longer":
+            bench.ran(APP, status=FAILED)
+        elif history == "gone":
+            await bench.helm.uninstall(TARGET, APP, TIMEOUT)
+        return HelmResult(HelmOutcome[outcome])
+
+    bench.helm.upgrade = upgrade
+    await deploy(bench, bench.job(WEB))
+    assert bench.pinned() == (FIRST if goes_on else "")
+
+
+async def test_helm_records_that_no_tool_deploys_anymore_and_clears_its_labels_from_the_second_revision():
+    bench, recorded = by_argo(WEB), []
+
+    async def record(tool):
+        recorded.append(tool)
+
+    await deployers.deploy(bench.deps, bench.run().component(APP), None, bench.job(WEB), record)
+    assert recorded == [None]
+    assert {bench.helm.deployed(TARGET, APP).job.labels[each] for each in TOOL_LABELS} == {"null"}
 
 
 @pytest.mark.parametrize(("found", "counts"), [(Pin(APP, FIRST), 1), (Pin(APP, NEW), 0), (Pin(APP), 0), (MISSING, 0)])
@@ -376,7 +400,7 @@ async def test_only_a_pin_of_the_deployed_revision_is_ever_restored(found, count
 
 HALTS = {
     "nothing has failed": (False, Pin(APP, NEW), 0, ""),
-    "it is pinned to the deployed revision": (True, Pin(APP, FIRST), 0, ""),
+    "it is pinned to the deployed revision": (True, Pin(APP, FIRST), 1, ""),
     "it is pinned to what has failed": (True, Pin(APP, NEW, confirms=False), 0, "no longer applies"),
     "it is pinned to the recorded way back": (True, Pin(APP, digest(f"2 {APP}")), 2, ""),
     "its object cannot be judged": (True, INVALID, 0, "may still apply"),

@@ -24,6 +24,7 @@ async def approve(chart, *, running=None, unstable=False, environment=None, plan
     bench = bench or Bench(parts=["db", "app"], environment=environment)
     if running is not None:
         bench.ran(DB)
+        bench.ran("payments-api")
         bench.ran(APP, *running)
 
     def render(job):
@@ -119,6 +120,7 @@ LIMITS = {
     "a pattern with Secrets": (STANDARD, ["Secret"], [SECRET], None),
     "a chart without Secrets": (STANDARD, ["Deployment"], [], None),
     "a normal change": ({}, ["Deployment"], [SECRET], None),
+    "no change": (None, ["Deployment"], [SECRET], None),
 }
 
 
@@ -130,7 +132,7 @@ async def test_under_a_standard_change_secrets_may_only_keep_their_data(is_insta
         bench.ran(APP, WEB, secret("before"))
     if kinds:
         bench.deps.store.put(catalog.standard(pattern={"kinds": kinds}))
-    run = replace(bench.planned_run(), change=builders.change(**change))
+    run = replace(bench.planned_run(), change=None if change is None else builders.change(**change))
     limited = await prepare.limit_secrets(run, run.planned.plan.components[0], ApprovedObjects([WEB, *secrets]))
     assert limited.kept_secrets == (kept if is_installed or kept is None else [])
 
@@ -166,5 +168,17 @@ async def test_a_field_that_was_changed_by_hand_goes_back_to_helm_without_an_env
     bench.put(edited(WEB, spec={"template": {"spec": {"hostname": "other"}}}, metadata={"managedFields": [entry]}))
     await prepare.reclaim_fields(bench.deps, TARGET, APP, [made], None)
     assert [each["manager"] for each in bench.live(WEB)["metadata"]["managedFields"]] == ["helm"]
+
+
+@pytest.mark.parametrize("is_installed", [False, True])
+async def test_without_a_record_of_what_runs_no_field_is_taken(is_installed):
+    bench = Bench()
+    made = bench.ran(APP, with_key_by_hand(SETTINGS))
     bench.helm.records.clear()
-    await prepare.reclaim_fields(bench.deps, TARGET, APP, [made], None)
+    await prepare.reclaim_fields(bench.deps, TARGET, APP, [made] * is_installed, None)
+    assert not bench.changes
+
+
+async def test_without_secret_values_the_plan_is_approved_as_it_is():
+    run = Bench().planned_run(WEB)
+    assert (await prepare.approve_component(run, run.planned.plan.components[0], 1)).planned == [WEB]

@@ -8,7 +8,8 @@ import pytest
 
 from lockflight.api.cluster import Cluster
 from lockflight.api.deployer import ToolStatus
-from lockflight.api.promotion import Phase, Promotion
+from lockflight.api.promotion import Phase, Promotion, StepStatus
+from lockflight.policy.analysis.servers import MetricsServer
 from lockflight.policy.terms.plan import HelmStatus
 from lockflight.ports.errors import GoneError, NotLeaderError, RefusedError, UnreachableError
 from lockflight.ports.helm import ApplyOptions, HelmOutcome, HelmResult
@@ -18,8 +19,8 @@ from lockflight.workflow.helm.run import apply_options, seal_intent, waits_for_d
 from lockflight.workflow.helm.start_problems import Awaited
 from lockflight.workflow.runtime.deps import ToolAction
 from tests.fakes import FakeClock
-from tests.unit.policy.builders import NOW, ROOT, STACK, digest, meta, world
-from tests.unit.workflow.helm.bench import APP, ARGO, BY_ARGO, DB, REPOSITORY, TARGET, Bench, edited, obj, ref
+from tests.unit.policy.builders import NOW, ROOT, STACK, change, digest, meta, world
+from tests.unit.workflow.helm.bench import APP, ARGO, BY_ARGO, DB, FAILED, REPOSITORY, TARGET, Bench, edited, obj, ref
 from tests.waiting import until
 
 TOOL = ToolStatus.of(ARGO, "payments", REPOSITORY, digest("artifact"))
@@ -86,6 +87,9 @@ async def test_only_the_term_that_has_claimed_an_execution_acts():
     with pytest.raises(NotLeaderError):
         await run.clear_lock(pending)
     assert bench.helm.history(TARGET, APP)[0].revision.status.pending
+    bench.deps.leadership.fencing = 1
+    await run.clear_lock(pending)
+    assert bench.helm.history(TARGET, APP)[0].revision.status is FAILED
 
 
 async def test_revisions_are_recorded_once_and_only_the_last_that_fit():
@@ -131,9 +135,13 @@ async def test_an_artifact_is_sealed_and_recorded_once_for_its_component(before,
         await run.seal_tool(APP, TOOL)
     assert (bench.stored_row().tool, bench.stored_row(DB).tool, stored(bench).status.waits_for) == (TOOL, None, after)
     assert (run.component(APP).tool_object, run.component(DB).tool_object) == ("payments", "")
+    restarted = Bench()
+    await replace(run, deps=restarted.deps).seal_tool(APP, TOOL)
+    assert not restarted.cluster.requests
     assert len(bench.cluster.records()) == 1
     await run.seal_tool(DB, TOOL)
-    assert len(bench.cluster.records()) == 2
+    await run.seal_tool(APP, None)
+    assert (len(bench.cluster.records()), bench.stored_row().tool) == (2, None)
 
 
 async def test_nothing_is_pinned_or_applied_without_an_audit_record():
@@ -158,6 +166,35 @@ async def test_the_approvals_are_sealed_before_the_deployment_that_they_permit(b
     await seal_intent(bench.run(), Gathered(snapshot), ())
     subjects = [each.spec.subject.kind for each in bench.cluster.records()]
     assert (subjects[0], subjects[-1], stored(bench).status.waits_for) == ("ChangeRequest", "Promotion", after)
+
+
+@pytest.mark.parametrize("is_bulk", [False, True])
+async def test_the_servers_and_the_whole_bulk_change_are_sealed_before_a_deployment(is_bulk):
+    bench, whole = Bench(), change("bulk")
+    servers = (MetricsServer(name="main", url="https://metrics.example"),)
+    bench.deps.options = replace(bench.deps.options, metrics_servers=servers, trust_roots={"public": "key"})
+    bench.cluster.put(whole)
+    await seal_intent(bench.run(), Gathered(world(bulk_change=whole) if is_bulk else world(changes=())), ())
+    subjects = [each.spec.subject for each in bench.cluster.records()]
+    assert {"MetricsServers", "TrustRoots"} <= {each.kind for each in subjects[:-1]}
+    assert {each.name for each in subjects if each.kind == "ChangeRequest"} == ({"bulk"} if is_bulk else set())
+
+
+async def test_a_promotion_that_waits_for_a_step_goes_on_saying_so():
+    bench = Bench()
+    steps = (StepStatus(name="schema", state="Authorized", role="dba"),)
+    bench.promotion = bench.promotion.with_fields(
+        status=bench.promotion.status.with_fields(waits_for="step schema", steps=steps)
+    )
+    await seal_intent(bench.run(), Gathered(world(changes=())), ())
+    assert stored(bench).status.waits_for == "step schema"
+
+
+def test_what_a_deleted_release_has_deployed_may_be_secret():
+    bench = Bench()
+    made = bench.ran(APP)
+    assert not bench.run().may_quote_secrets
+    assert bench.run(revisions=(replace(made, release_digest="0" * 40),)).may_quote_secrets
 
 
 @pytest.mark.parametrize("phase", Phase)
@@ -202,7 +239,7 @@ class Waiting:
         awaited = Awaited(
             TARGET, APP, action, [ref(obj(*each.split("/"))) for each in ("Pod/web-0", "Pod/web-1", "Job/seed")]
         )
-        self._task = asyncio.create_task(with_causes(self.run, awaited, self.result, subject))
+        self.task = asyncio.create_task(with_causes(self.run, awaited, self.result, subject))
         self.show()
 
     def show(self, *pods):
@@ -220,7 +257,7 @@ class Waiting:
 
     async def end(self, result=SUCCESS):
         self.result.set_result(result)
-        return await self._task
+        return await self.task
 
 
 async def test_the_status_follows_the_pods_and_warns_once():
@@ -232,7 +269,7 @@ async def test_the_status_follows_the_pods_and_warns_once():
     assert not events.reasons
     assert "no such image" in await waiting.after(CHECK, pod(NO_IMAGE), pod(STARTS, "web-1"))
     assert events.reasons == ["PodsNotReady"]
-    again = pod({"waiting": {"reason": "ImagePullBackOff", "message": "second attempt"}})
+    again = pod({"waiting": {"reason": "ErrImagePull", "message": "second attempt"}})
     assert "no such image" in await waiting.after(CHECK, again, pod(STARTS, "web-1"))
     assert await waiting.after(CHECK) == "Helm"
     assert "web-0" in await waiting.after(CHECK, pod(CRASHED))
@@ -254,6 +291,26 @@ async def test_an_earlier_interruption_is_shown_until_the_deployer_is_seen_to_wo
     waiting = Waiting(deployer="cannot continue yet")
     assert await waiting.after(CHECK) == "Helm"
     await waiting.end()
+    unseen = Waiting(deployer="cannot continue yet")
+    await unseen.end()
+    assert unseen.run.status.waits_for == "cannot continue yet"
+
+
+async def test_a_check_that_ends_after_the_action_writes_nothing():
+    waiting = Waiting()
+    warnings = waiting.bench.cluster.warnings
+
+    async def warnings_after_the_end(namespace):
+        waiting.result.set_result(SUCCESS)
+        await asyncio.sleep(0)
+        return await warnings(namespace)
+
+    waiting.bench.cluster.warnings = warnings_after_the_end
+    await until(lambda: waiting.bench.deps.clock.sleepers)
+    waiting.show(pod(NO_IMAGE))
+    waiting.bench.deps.clock.advance(CHECK)
+    await waiting.task
+    assert not waiting.bench.cluster.writes
 
 
 @pytest.mark.parametrize(("subject", "expected"), [("", "Argo CD (argocd/app): Pod"), ("test", "test: Pod")])

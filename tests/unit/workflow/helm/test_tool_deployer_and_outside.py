@@ -129,6 +129,7 @@ async def test_an_aborted_hook_aborts_the_action_and_repeated_hooks_are_reported
     bench.tools.run_hooks = run_hooks
     result = await apply(bench, MIGRATE)
     assert (result.outcome, result.repeated_hooks) == (HelmOutcome.CANCELED, ("Job/migrate",))
+    assert newest(bench).status is FAILED
 
 
 @pytest.mark.parametrize("hooks", [[], [MIGRATE], [NOTIFY]], ids=["none", "pre", "post"])
@@ -341,6 +342,22 @@ async def test_real_values_must_not_change_the_artifact_of_a_chart_with_random_p
     result = await apply(bench, approved=ApprovedObjects([SETTINGS], [SETTINGS], all_fields=False))
     assert ("ConfigMap settings data.color: it differs" in result.message) is (rendered is LOOKED_UP)
     assert bool(bench.changes) is (rendered is SETTINGS)
+
+
+async def test_a_rollback_applies_its_secrets_whoever_has_marked_them_since():
+    bench = running(SECRET)
+    bench.ran(APP, tool=ARGO)
+    bench.put(SECRET, DB)
+    await deployer(bench).apply(Rollback(bench.revisions[0], TIMEOUT))
+    assert "apply login" in bench.changes
+
+
+async def test_a_first_deployment_does_not_wait_for_what_the_environment_exempts():
+    bench = Bench()
+    bench.tools.status = {}
+    result = await apply(bench, WEB, options=ApplyOptions(no_wait_for=("Deployment/w*",)))
+    assert (result.outcome, result.revision) == (HelmOutcome.SUCCEEDED, 1)
+    assert "CRD" not in (await apply(running(), JOB)).message
 
 
 @pytest.mark.parametrize(("tool", "created"), [(FLUX, ["create reader"]), (ARGO, [])])
