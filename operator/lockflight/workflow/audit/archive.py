@@ -210,10 +210,11 @@ class Archiver:
         await self._check_archived(stack, leaves)
         if not archived:
             await self.trail.seal(stack, archived_entry(records, leaves, self._end_times(), summary))
-        for record in leaves:
+        # After a snapshot of etcd, the records between two in the cluster can be only in the archive.
+        for record, following in zip(leaves, records[1:], strict=False):
             meta = record.metadata
             await self.deps.hub.remove("AuditRecord", meta.namespace, meta.name, meta.uid)
-            await self.trail.pruned(stack, record.spec.sequence + 1)
+            await self.trail.pruned(stack, following.spec.sequence)
         log.info("archived audit records were deleted from the cluster", stack=stack, count=len(leaves))
 
     async def _check_archived(self, stack: str, leaves: Sequence[AuditRecord]) -> None:
