@@ -157,13 +157,14 @@ class Site(MeasuredWorld):
         history[-1] = replace(history[-1], revision=replace(history[-1].revision, **fields))
 
     def copy(self) -> "Site":
-        """With a new operator, and an empty audit trail."""
+        """With an empty audit trail, and an operator that only knows the plans. To change a chart, start another."""
         twin = Site()
         twin.place = self.place
         twin.clock.move_to(self.clock.now())
         twin.cluster.namespaces, twin.cluster.deployers = dict(self.cluster.namespaces), set(self.cluster.deployers)
         twin.helm._kept.update({key: list(history) for key, history in self.helm._kept.items()})
-        # Parsing everything again would take a good part of each test's time.
+        twin.deps.plan_cache, twin.deps.process_key = self.deps.plan_cache, self.deps.process_key
+        # Planning and parsing everything again would take a good part of each test's time.
         twin.cluster._versions = itertools.count(next(self.cluster._versions))
         for each in self.cluster.everything():
             key = (each.kind, each.metadata.namespace, each.metadata.name)

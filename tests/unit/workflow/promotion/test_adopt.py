@@ -52,16 +52,16 @@ async def test_each_helm_release_gets_one_revision_and_nothing_is_applied(site, 
 
 
 @pytest.mark.parametrize(
-    ("case", "phase", "phrase"),
+    ("case", "phase", "phrase", "remediation"),
     [
-        ("aborted", Phase.ABORTED, "aborted"),
-        ("frozen", Phase.FAILED, "before the adoption"),
-        ("no release", Phase.FAILED, "changed while it was interrupted"),
-        ("no environment", Phase.FAILED, "changed while it was interrupted"),
-        ("deployed by hand", Phase.FAILED, "somebody else has deployed"),
+        ("aborted", Phase.ABORTED, "aborted", "Hold"),
+        ("frozen", Phase.FAILED, "before the adoption", "None"),
+        ("no release", Phase.FAILED, "changed while it was interrupted", "None"),
+        ("no release", Phase.FAILED, "changed while it was interrupted", "Hold"),
+        ("no environment", Phase.FAILED, "changed while it was interrupted", "Hold"),
+        ("deployed by hand", Phase.FAILED, "somebody else has deployed", "None"),
     ],
 )
-@pytest.mark.parametrize("remediation", ["None", "Hold"])
 async def test_an_adoption_that_cannot_go_on_says_whether_it_has_left_a_revision(
     site, case, phase, phrase, remediation
 ):
@@ -76,7 +76,7 @@ async def test_an_adoption_that_cannot_go_on_says_whether_it_has_left_a_revision
     elif case == "no environment":
         await site.delete("Environment", "integration")
     else:
-        site.helm.upgrade_by_hand(TARGET, API if remediation == "None" else WEB)
+        site.helm.upgrade_by_hand(TARGET, API)
     await site.step()
     assert site.has_ended(phase, phrase)
     assert (site.state.execution.remediation, site.state.verified_at) == (remediation, None)

@@ -9,7 +9,7 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.canaries import CanaryState as State
 from lockflight.api.canaries import CanaryStatus
 from lockflight.api.promotion import Phase
-from lockflight.policy.promotion.canaries.progress import Goal
+from lockflight.policy.promotion.canaries.progress import Goal, Patch, Progress
 from lockflight.policy.terms.plan import Ref
 from lockflight.ports.errors import NotLeaderError, RefusedError
 from lockflight.workflow.helm.run import Failure
@@ -331,3 +331,22 @@ async def test_it_is_not_complete_while_its_service_still_selects_other_pods():
     obj["spec"]["strategy"]["canary"]["stableService"] = "stable"
     r.related = {ref: obj, Ref("v1", "Service", "stable"): {"spec": {"selector": {}}}}
     assert (await r.follow(), r.states) == (Pause(NOW + POLL), [State.RUNNING])
+
+
+async def test_it_is_polled_quickly_for_as_long_as_one_canary_runs():
+    r = await rollouts(canary(), canary("other"), web=PAUSED, other=RUNNING)
+    await r.follow()
+    assert await r.follow(5 * MINUTE) == Pause(NOW + 5 * MINUTE + POLL)
+
+
+@pytest.mark.parametrize(
+    ("goal", "progress", "is_settled"),
+    [
+        (Goal.STOP, Progress(State.ABORTED), True),
+        (Goal.STOP, Progress(State.ABORTED, patch=Patch({})), False),
+        (Goal.RETURN, Progress(State.ABORTED), False),
+        (Goal.RETURN, Progress(State.COMPLETED), True),
+    ],
+)
+def test_an_aborted_canary_has_stopped_but_not_returned(goal, progress, is_settled):
+    assert canaries._is_settled(progress, goal, exists=True) is is_settled

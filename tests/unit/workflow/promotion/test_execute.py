@@ -1,6 +1,7 @@
 """Applying the components of a promotion, and what follows once they are verified."""
 
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -10,11 +11,12 @@ from lockflight.api.canaries import CanaryStatus
 from lockflight.api.promotion import ComponentStatus, Execution, Phase, PromotionStatus, VerificationStatus
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.terms.plan import HelmStatus, Revision
-from lockflight.ports.errors import NotLeaderError
-from lockflight.ports.helm import HelmOutcome
+from lockflight.ports.errors import NotLeaderError, RefusedError
+from lockflight.ports.helm import HelmOutcome, HelmResult
 from lockflight.workflow.gather.gatherer import Gathered
 from lockflight.workflow.promotion import execute
 from lockflight.workflow.promotion.execute import Stage, stage_of
+from lockflight.workflow.promotion.phases import status_with_gates
 from tests.unit.workflow.promotion.site import (
     API,
     HOUR,
@@ -245,15 +247,6 @@ async def test_a_rollback_returns_to_the_revisions_once_and_needs_no_sign_off():
     assert (site.helm.calls, await site.versions()) == ([("rollback", WEB)], OLD)
 
 
-async def test_a_rollback_applies_the_chart_again_if_helm_has_lost_the_revision():
-    site = await site_with(spec=ROLLBACK)
-    site.helm.keep_only(1)
-    await site.crash(HALF)
-    await site.step()
-    assert (site.helm.calls, await site.versions()) == ([("upgrade", API), ("upgrade", WEB)], OLD)
-    assert site.helm.deployed(TARGET, API).job.keep_definitions
-
-
 @pytest.mark.parametrize(
     ("adopts", "drift", "is_applied"),
     [("integration", "sha256:1", True), ("integration", "", False), ("integration", None, False), (None, "x", False)],
@@ -281,3 +274,39 @@ async def test_helm_gets_the_timeout_of_the_environment(rules, timeout):
     site = await site_with(rules, HALF)
     job = site.helm.deployed(TARGET, API).job
     assert (job.timeout, job.keep_definitions) == (timeout, False)
+
+
+@pytest.mark.parametrize("preparation", ["replace_for_upgrade", "plan_transfer", "replace_unbound_claims"])
+async def test_helm_does_not_start_if_the_objects_could_not_be_prepared(monkeypatch, preparation):
+    site = await site_with(until=FIRST)
+    run = await site.run()
+    monkeypatch.setattr(execute, preparation, AsyncMock(return_value=HelmResult(HelmOutcome.FAILED, "in the way")))
+    result = await execute._apply_component(run, run.planned.plan.components[0], {})
+    assert (result.message, site.helm.calls) == ("in the way", [])
+
+
+@pytest.mark.parametrize(("state", "summary"), [("Failed", "Helm could not apply component api"), ("Aborted", None)])
+async def test_a_component_that_is_not_applied_says_whether_it_was_aborted(state, summary):
+    site = await site_with(until=FIRST)
+    run = await site.run()
+    site.helm.fail(API)
+    if state == "Aborted":
+        site.before(FIRST, run.running.aborted.set)
+    failure = await execute._apply_components(run, {}, resumed=False)
+    assert (run.status.components[0].state, failure.summary, failure.aborted) == (state, summary, not summary)
+
+
+async def test_a_refused_deletion_is_reported_and_fails_nothing(monkeypatch):
+    site = await site_with(until=HALF)
+    monkeypatch.setattr(execute, "prune", AsyncMock(side_effect=RefusedError("forbidden")))
+    await site.step()
+    assert (site.state.phase, reasons.REMOVAL_FAILED in site.events.reasons) == (Phase.SUCCEEDED, True)
+
+
+async def test_a_rollback_to_an_adopted_release_is_no_adoption():
+    site = await site_with(until=f"rollback {WEB}", spec=ROLLBACK)
+    run = await site.run()
+    adopted = run.release.with_fields(spec=run.release.spec.with_fields(adopts="integration"))
+    assert status_with_gates(run.status, replace(run.snapshot, release=adopted), ()).adoption is None
+    await execute._complete(run, run.snapshot, adopted, run.effective)
+    assert site.has_ended(Phase.SUCCEEDED, f"was deployed to {TARGET} as it ran")

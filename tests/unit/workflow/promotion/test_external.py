@@ -51,6 +51,7 @@ def sign(site, decision="Approved"):
 async def test_steps_are_opened_one_after_the_other(step):
     assert await step.step(after=HOUR) == NOW + HOUR + MINUTE
     assert (steps(step), step.state.steps[0].due_by) == ((["Authorized", "Pending"], "True"), NOW + 2 * HOUR)
+    assert find(step.state.conditions, reasons.AUTHORIZED).reason == reasons.AUTHORIZED
     assert (len(step.state.waits_for), step.state.waits_for.endswith("--result Passed")) == (512, True)
     step.add("attestations", role="ledger", step="load", result="Passed")
     await step.step()
@@ -59,6 +60,8 @@ async def test_steps_are_opened_one_after_the_other(step):
     step.add("attestations", role="ledger", step="tell", result="Passed")
     await step.step()
     assert (steps(step), step.state.phase) == ((["Done", "Done"], "False"), Phase.SUCCEEDED)
+    assert find(step.state.conditions, reasons.AUTHORIZED).reason == reasons.NOT_AUTHORIZED
+    assert step.events.reasons.count(reasons.AUTHORIZED) == 1
 
 
 @pytest.mark.parametrize(
@@ -224,3 +227,9 @@ def started(at, *revisions, phase=Phase.SUCCEEDED):
 )
 def test_which_promotion_has_deployed_later(peer, own, is_after):
     assert external.deployed_after(peer, own) is is_after
+
+
+async def test_a_report_does_not_count_before_its_step_was_opened(step):
+    step.add("attestations", role="ledger", step="tell", result="Passed")
+    run = await step.run()
+    assert isinstance(await external.run_step(run, run.planned.plan.steps[1]), external.Pause)

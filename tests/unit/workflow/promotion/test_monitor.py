@@ -264,6 +264,8 @@ async def test_an_emergency_owes_the_metrics_of_a_cluster_that_it_leaves_unwatch
     site.prometheus.report()
     authorization = None if permit is None else Authorization(may_skip_metrics=permit or None)
     site.set(watch=site.state.watch.with_fields(cluster=cluster), authorization=authorization)
+    await look(site)
+    assert not await site.owes_metrics()
     await look(site, 5 * MINUTE)
     assert (site.state.watch.state, await site.owes_metrics()) == (State.INCONCLUSIVE, owes)
 
@@ -282,7 +284,9 @@ async def test_between_two_clusters_the_promotion_stays_in_use_after_the_watch(s
     assert (status.in_use, [each.watched_at for each in status.waves]) == (in_use, [NOW] * len(clusters))
 
 
-@pytest.mark.parametrize(("permit", "is_short"), [(None, False), (Authorization(may_skip_metrics=True), True)])
+@pytest.mark.parametrize(
+    ("permit", "is_short"), [(None, False), (Authorization(), False), (Authorization(may_skip_metrics=True), True)]
+)
 async def test_a_cluster_is_watched_alone_and_an_emergency_waits_for_no_long_range(permit, is_short):
     site = await site_with({"watch": {"duration": "3m", "metrics": [{**ERRORS, "query": "rate(e[1h])"}]}}, "rest")
     run = await site.run()
@@ -406,3 +410,12 @@ def test_a_soak_takes_its_measurements_in_batches(given, wait):
     deps = make_deps()
     deps.clock.move_to(NOW)
     assert monitor._next_soak_pass(deps, analysis(**given)) == NOW + wait
+
+
+async def test_a_soak_is_continued_and_begins_when_the_release_last_returned(soaking):
+    assert await look(soaking) == NOW + MINUTE + 3 * SECOND
+    release = await soaking.raw("Release", "payments-1.1.0")
+    release["status"]["environments"][0]["runningSince"] = "2026-12-01T11:00:00Z"
+    soaking.cluster.put(release)
+    await look(soaking, HOUR)
+    assert [(each.started_at, each.healthy) for each in soaking.state.soak] == [(NOW + HOUR, 0)]

@@ -5,8 +5,10 @@ from dataclasses import replace
 import pytest
 
 from lockflight.api import reasons
+from lockflight.api.analysis import AnalysisState, WatchStatus
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.promotion import GateStatus, Outcome, Phase
+from lockflight.policy.promotion.decision import Finish
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.ports.errors import ConflictError, GoneError, NotLeaderError, RefusedError, UnreachableError
 from lockflight.workflow.gather.gatherer import gather_fresh
@@ -21,9 +23,12 @@ from tests.unit.workflow.promotion.site import (
     OLD,
     RETRY,
     ROLLBACK,
+    SECOND,
     TARGET,
     WEB,
+    analysis,
     site_with,
+    waves,
 )
 from tests.workflow.world import SMOKE
 
@@ -188,6 +193,7 @@ async def test_what_this_process_executes_is_not_resumed():
 
 async def test_a_plan_that_has_changed_during_an_interruption_is_backed_out():
     site = await site_with(until=HALF)
+    site.process = site.start()
     site.helm._render = lambda job: rendering(replace(job, values={**job.values, "replicaCount": 3}))
     await site.step()
     assert site.has_ended(Phase.ROLLED_BACK, "not what was approved")
@@ -197,7 +203,7 @@ async def test_a_plan_that_has_changed_during_an_interruption_is_backed_out():
 @pytest.mark.parametrize(("abort", "phase"), [(False, Phase.DEPLOYING), (True, Phase.ABORTED)])
 async def test_a_registry_that_is_down_is_waited_for_until_somebody_aborts(abort, phase):
     site = await site_with(until=HALF)
-    site.charts.down = True
+    site.process, site.charts.down = site.start(), True
     if abort:
         site.abort()
     await site.step()
@@ -311,3 +317,29 @@ async def test_the_end_of_a_promotion_is_recorded_after_a_crash():
     assert (site.state.phase, site.sealed(AuditAction.FINISHED)) == (Phase.SUCCEEDED, [])
     await site.step()
     assert site.has_ended(Phase.SUCCEEDED)
+
+
+@pytest.mark.parametrize(
+    ("phase", "reason", "may_continue"),
+    [
+        (Phase.ABORTED, reasons.ABORTED, True),
+        (Phase.REJECTED, reasons.OVERTAKEN, False),
+        (Phase.FAILED, reasons.UNHEALTHY, False),
+    ],
+)
+async def test_an_end_between_two_clusters_only_advises_to_continue_where_that_is_right(phase, reason, may_continue):
+    site = await site_with(until=HALF)
+    snapshot = (await site.run()).snapshot
+    snapshot = replace(snapshot, promotion=site.set(waves=waves(eu="Deployed", us="Pending")))
+    await module._end_without_deploying(site.deps, snapshot, (), Finish(phase, reason, "so"))
+    assert ("to continue there" in site.outcome().message) is may_continue
+    assert bool(site.state.execution.failure) is (phase is Phase.FAILED)
+
+
+async def test_a_promotion_that_waits_takes_the_measurements_of_its_watch_period():
+    site = await site_with(place="production")
+    await site.freeze_all(end="2027-01-01T00:00:00")
+    checks = (analysis(next_at=NOW, interval="5s"),)
+    site.set(watch=WatchStatus(state=AnalysisState.RUNNING, until=NOW + HOUR, analyses=checks))
+    assert await site.step() == NOW + 5 * SECOND
+    assert (site.state.watch.analyses[0].healthy, bool(site.state.gates)) == (1, True)

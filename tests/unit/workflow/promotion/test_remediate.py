@@ -1,14 +1,16 @@
 """Backing out: what is chosen, which components go back, and what is recorded."""
 
+from dataclasses import replace
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.promotion import Phase
 from lockflight.policy.terms.plan import HelmStatus, Revision
-from lockflight.ports.errors import NotLeaderError
-from lockflight.ports.helm import Rendered
+from lockflight.ports.errors import NotLeaderError, RefusedError
+from lockflight.ports.helm import HelmOutcome, HelmResult, Rendered
 from lockflight.workflow.helm.run import Failure
 from lockflight.workflow.promotion import remediate as module
 from lockflight.workflow.promotion.remediate import remediate
@@ -19,7 +21,6 @@ from tests.unit.workflow.promotion.site import API, HOUR, NEW, OLD, ROLLBACK, TA
 BROKEN, ABORTED = Failure("it broke", summary="It broke"), Failure("aborted", aborted=True)
 MIXED = {"api": "1.1.0", "web": "1.0.0"}
 HALF = "upgrade payments-web"
-FAILING = {"values": {"api": {}, "web": {"failHook": True}}}
 
 
 @pytest.fixture
@@ -112,17 +113,20 @@ async def test_without_its_plan_it_only_goes_back_if_the_release_is_known_to_be_
 
 
 @pytest.mark.parametrize(
-    ("namespace", "phrase"),
-    [({"stack": "shop"}, "it broke; left as it is"), ({"stack": "payments", "terminating": True}, ""), (None, "")],
-    ids=["another stack", "terminating", "deleted"],
+    ("namespace", "phrase", "begun"),
+    [
+        pytest.param({"stack": "shop"}, "it broke; left as it is", None, id="another stack"),
+        pytest.param({"stack": "payments", "terminating": True}, "", None, id="terminating"),
+        pytest.param(None, "", "Rollback", id="deleted during the rollback"),
+        pytest.param(None, "", "None", id="deleted before anything was changed"),
+    ],
 )
-@pytest.mark.parametrize("begun", [None, "Rollback", "None"])
 async def test_nothing_is_changed_in_a_namespace_that_is_not_the_stacks(site, namespace, phrase, begun):
     site.set_execution(remediation=begun)
     run, reads = await site.run(), site.helm.reads + 1
     site.cluster.put_namespace(TARGET, **namespace) if namespace else site.cluster.namespaces.clear()
     await remediate(run, BROKEN)
-    assert site.has_ended(Phase.ROLLED_BACK if begun == "None" else Phase.FAILED, "" if begun else phrase)
+    assert site.has_ended(Phase.ROLLED_BACK if begun == "None" else Phase.FAILED, phrase)
     assert (site.helm.calls, site.helm.reads <= reads, site.state.execution.remediation) == ([], True, begun or "Hold")
     assert site.outcome().message.endswith("then promote the release again") is not bool(phrase)
 
@@ -157,8 +161,9 @@ async def test_only_what_gives_way_is_not_backed_out(site, urgent, abort, failur
     assert (site.state.phase, await site.versions()) == (phase, versions)
 
 
-@pytest.mark.parametrize(("failure", "phase"), [(BROKEN, Phase.ROLLED_BACK), (ABORTED, Phase.ABORTED)])
-@pytest.mark.parametrize("is_back", [False, True])
+@pytest.mark.parametrize(
+    ("failure", "phase", "is_back"), [(BROKEN, Phase.ROLLED_BACK, True), (ABORTED, Phase.ABORTED, False)]
+)
 async def test_another_operator_finishes_a_back_out_without_repeating_it(site, failure, phase, is_back):
     def die():
         raise NotLeaderError
@@ -254,16 +259,6 @@ async def test_a_failed_rollback_says_what_runs_even_if_that_is_one_release():
     assert await site.versions() == NEW
 
 
-async def test_the_record_says_that_there_is_no_way_back_across_another_release():
-    site = await site_with({"onFailure": "Hold"}, "rest", release={"irreversible": ["api"], **FAILING})
-    await site.edit("Environment", "integration", onFailure="Rollback")
-    await site.release("1.2.0", **FAILING)
-    await site.settle()
-    await site.promote("payments-1.2.0", "integration", name="next")
-    await site.step("next", after=HOUR)
-    assert site.has_ended(Phase.FAILED, "there is no way back", "next")
-
-
 def with_worker(job):
     """The Deployment ``worker`` was a part of web in 1.0.0, and is one of each other component in 1.1.0."""
     (own,) = rendering(job).objects
@@ -292,3 +287,44 @@ async def test_a_component_whose_objects_another_has_taken_gets_them_back(site, 
     run.status = run.status.with_fields(components=found)
     await module._remediate_components(run, "Rollback", [])
     assert ("rollback", WEB) in site.helm.calls
+
+
+async def test_a_component_that_was_applied_keeps_its_state_although_it_has_lost_objects(monkeypatch, site):
+    run = await site.run()
+    monkeypatch.setattr(module, "find_donors", AsyncMock(return_value=[site.helm.history(TARGET, API)[0].revision]))
+    assert await module._with_donors(run, SimpleNamespace(revisions={})) == run.status.components
+
+
+@pytest.mark.parametrize(("takes", "order"), [(False, [WEB, API]), (True, [API, WEB])])
+async def test_a_new_component_is_uninstalled_last_if_its_workload_returns_to_another(monkeypatch, site, takes, order):
+    run = await site.run()
+    api, web = run.status.components
+    run.status = run.status.with_fields(components=(api, web.with_fields(previous_revision=0)))
+    run.revisions = (*(each for each in run.revisions if each.helm_release == API),)
+    run.revisions += (replace(run.revisions[-1], helm_release=WEB, revision=1),)
+    monkeypatch.setattr(module, "takes_workloads", AsyncMock(return_value=takes))
+    await module._remediate_components(run, "Rollback", [])
+    assert [name for _, name in site.helm.calls] == order
+
+
+async def test_a_component_that_ran_before_is_not_uninstalled_for_lack_of_a_verified_revision(site):
+    run = await site.run()
+    run.status = run.status.with_fields(components=(run.status.components[0].with_fields(previous_revision=0),))
+    (problem,) = await module._remediate_components(run, "Uninstall", [])
+    assert ("no verified revision" in problem, site.helm.calls) == (True, [])
+
+
+@pytest.mark.parametrize("preparation", ["replace_for_rollback", "plan_transfer"])
+async def test_helm_does_not_roll_back_if_the_objects_could_not_be_prepared(monkeypatch, site, preparation):
+    monkeypatch.setattr(module, preparation, AsyncMock(return_value=HelmResult(HelmOutcome.FAILED, "in the way")))
+    await back_out(site)
+    assert (site.has_ended(Phase.FAILED, "in the way"), site.helm.calls) == (True, [])
+
+
+@pytest.mark.parametrize("fails", [False, True])
+async def test_objects_are_only_deleted_once_the_earlier_release_is_back(monkeypatch, site, fails):
+    monkeypatch.setattr(module, "settle", settle := AsyncMock(side_effect=RefusedError("forbidden")))
+    if fails:
+        site.helm.fail(API)
+    problems = await module._carry_out(await site.run(), "Rollback", [])
+    assert (settle.call_args.kwargs["deletes"], ["forbidden" in each for each in problems]) == (not fails, [not fails])

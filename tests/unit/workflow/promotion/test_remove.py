@@ -95,7 +95,7 @@ async def test_an_abort_or_a_revoked_permission_stops_before_the_next_component(
         site.before(FIRST, site.interrupt if phase is Phase.ABORTED else site.freeze_all)
     await site.step()
     assert site.has_ended(phase)
-    assert await site.versions() == (OLD if is_resumed else {"api": "1.0.0"})
+    assert (await site.versions(), states(site)[0]) == (OLD if is_resumed else {"api": "1.0.0"}, "Pending")
 
 
 async def test_an_abort_right_before_helm_starts_deletes_nothing(site):
@@ -180,8 +180,23 @@ async def test_a_handover_fails_if_the_tool_stays_pinned():
     with_broken_tool(site)
     await site.step()
     assert site.has_ended(Phase.FAILED, "nothing was deleted, and it is still managed here")
+    assert site.state.execution.remediation is None
 
 
 async def test_the_next_cluster_follows_without_a_pause(site):
     site.set(waves=waves(eu="Deploying", us="Pending"))
     assert (await site.step(after=HOUR), site.state.phase) == (NOW + HOUR, Phase.WAITING)
+
+
+async def test_a_component_that_is_locked_may_have_lost_objects(site):
+    run = await site.run()
+    run.revisions = (Revision(API, 1, HelmStatus.UNINSTALLING, earlier_status=HelmStatus.DEPLOYED),)
+    assert not remove._is_intact(run, API)
+
+
+async def test_only_the_leader_unpins_what_is_gone(site):
+    await site.edit("Environment", "integration", deployer=ARGO_CD)
+    run = await site.run()
+    site.lose_lease()
+    with pytest.raises(NotLeaderError):
+        await remove._record_gone(run, run.status.components[0], has_namespace=False)
