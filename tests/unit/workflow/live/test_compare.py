@@ -7,7 +7,13 @@ from types import SimpleNamespace
 import pytest
 
 from lockflight.ports.errors import UnreachableError
-from lockflight.workflow.live.compare import compare_applied, compare_namespace, compare_targets, keep_comparing
+from lockflight.workflow.live.compare import (
+    compare_applied,
+    compare_namespace,
+    compare_soon,
+    compare_targets,
+    keep_comparing,
+)
 from lockflight.workflow.runtime.keys import key_of
 from tests.unit.operations.train.trains import cases, edited
 from tests.unit.policy import builders
@@ -215,7 +221,9 @@ async def test_environments_take_turns_and_a_new_one_begins_the_next_round():
         rounds.scene.deploy("api-1.0.0", to="a")
         rounds.scene.delete(builders.environment("d"))
         assert await rounds.wait(20, 20, 20, 20) == [(80, "a"), (100, "b"), (120, "c")]
-        assert {namespace[-1] for _, namespace in rounds.scene.deps.comparisons.workloads} == set("abc")
+        rounds.scene.delete(builders.environment("c"))
+        assert await rounds.wait(20, 30) == [(140, "a"), (170, "b")]
+        assert {namespace[-1] for _, namespace in rounds.scene.deps.comparisons.workloads} == set("ab")
 
 
 async def test_turns_that_are_overdue_are_made_up_for_but_not_a_long_outage():
@@ -232,5 +240,5 @@ async def test_while_deployments_queue_up_a_round_takes_two_minutes():
 
 async def test_a_request_is_served_at_once_and_a_clock_that_is_set_back_delays_no_turn():
     async with Rounds() as rounds:
-        rounds.scene.deps.comparisons.request(rounds.scene.namespace("api-d"))
+        compare_soon(rounds.scene.deps, rounds.scene.namespace("api-d"))
         assert await rounds.wait(-3600, 20) == [(-3600, "d"), (-3580, "b")]

@@ -134,6 +134,7 @@ async def test_a_check_during_which_a_promotion_starts_counts_for_nothing():
 )
 async def test_how_long_a_correction_stays_in_status(state, minutes, uid, stays):
     scene = Scene(**DETECT)
+    await check(scene)
     revert = {"tries": 1, "promotionUID": uid or scene.target.promotion_uid, "lastAt": NOW - minutes * MINUTE}
     scene.put(edited(scene.environment, drift=[row(state, revert=revert)]))
     assert [(each.state, each.digest, each.revert.tries) for each in await check(scene)] == [

@@ -126,7 +126,7 @@ async def test_what_was_written_with_emergency_access_is_listed_and_has_to_be_re
 
 async def test_the_closing_of_an_activity_compares_once_more_and_finds_nothing_unauthorized():
     scene = Scene(edited(activity(), openings=[opening()]), record({"object": "Job other"}), **DETECT)
-    scene.scale()
+    scene.live[API].clear()
     by_hand(scene, "new")
     assert [each.object for each in (await closed(scene, "repair")).writes] == [APP, "ConfigMap new"]
     assert scene.findings == {RECORD: ["Job other"]}
@@ -202,6 +202,7 @@ async def test_scaling_is_routine_work_unless_the_guard_was_certainly_open(noted
         await compare_targets(scene.deps)
     assert [each.what for each in scene.change("repair").status.openings[0].writes] == listed
     assert [each["what"] for each in scene.sealed(AuditAction.OPERATED)] == [CERTAIN] * (listed != [CERTAIN])
+    assert not any("changedBy" in each for each in scene.sealed(AuditAction.OPERATED))
     assert [each.replicas for each in scene.environment.status.scaled] == [5]
 
 

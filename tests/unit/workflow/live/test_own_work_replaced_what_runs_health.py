@@ -8,6 +8,7 @@ import pytest
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Phase
 from lockflight.api.running import RunningComponent
+from lockflight.policy.access.grants import until_text
 from lockflight.policy.terms.plan import HelmStatus
 from lockflight.ports.errors import ConflictError, RefusedError, UnreachableError
 from lockflight.workflow.live.health import check_health, check_health_before_start
@@ -17,7 +18,7 @@ from lockflight.workflow.live.what_runs import describe_what_runs, with_live_ver
 from lockflight.workflow.runtime.keys import key_of
 from tests.unit.operations.train.trains import build, cases, edited
 from tests.unit.policy import builders
-from tests.unit.policy.builders import NOW
+from tests.unit.policy.builders import NOW, hours
 
 from .scene import API, REGIONS, Scene, config, workload
 
@@ -235,9 +236,10 @@ async def health(scene, environment=None):
     ]
 
 
-def prune(scene):
+def prune(scene, revisions=None):
     """The target keeps its row, also of a component that was uninstalled."""
-    revisions = [*scene.target.revisions, {"helmRelease": "api-old", "revision": 1}]
+    if revisions is None:
+        revisions = [*scene.target.revisions, {"helmRelease": "api-old", "revision": 1}]
     scene.delete(scene.promotion)
     scene.put(edited(scene.environment, targets=[{**dict(scene.target), "revisions": revisions}]))
 
@@ -257,6 +259,7 @@ def prune(scene):
         "its promotion was deleted": (prune, "Healthy"),
         "so was its workload": (lambda s: (prune(s), s.live.clear()), "Gone"),
         "and its records are unreadable": (lambda s: (prune(s), s.helm.records.clear()), "Unknown"),
+        "nothing names its revisions": (lambda s: prune(s, ()), "Healthy"),
         "it has no workloads": (lambda s: s.deploy("api-2.0.0", config()), "Healthy"),
         "it is being deployed": (lambda s: s.start_deploying(), None),
         "a deployment starts meanwhile": (lambda s: s.before(s.cluster, "live", s.start_deploying), None),
@@ -316,3 +319,23 @@ async def test_which_targets_are_checked_before_a_promotion_starts(to, given, so
     scene.cluster.requests.clear()
     await check_health_before_start(scene.deps, promotion)
     assert bool(scene.cluster.requests) == (len(checked) == 2)
+
+
+async def test_environments_that_promote_from_each_other_are_checked_once():
+    scene = Scene(builders.environment("last", promotesFrom=["production"], soak="1h"), promotesFrom=["last"])
+    await check_health_before_start(scene.deps, builders.promotion(to="last", release_name="api-1.0.0"))
+    assert scene.cluster.requests.count(("list", "Pod", API, "")) == 1
+
+
+@pytest.mark.parametrize(("age", "is_refused"), [(0, False), (0, True), (12, False)])
+async def test_events_are_read_for_a_new_pod_that_may_have_been_evicted_but_are_not_needed(age, is_refused):
+    scene, database = Scene(applications=()), workload(kind="StatefulSet")
+    scene.deploy("api-1.0.0", database)
+    scene.edit(database, status=READY)
+    owner = {"kind": "StatefulSet", "name": "app", "controller": True}
+    created = until_text(NOW - hours(age))
+    scene.cluster.pods = [{"metadata": {"name": "app-0", "creationTimestamp": created, "ownerReferences": [owner]}}]
+    if is_refused:
+        scene.cluster.refused["list", "Event"] = RefusedError("forbidden")
+    assert await health(scene) == ["Healthy"]
+    assert (("list", "Event", API, "") in scene.cluster.requests) == (age == 0)

@@ -7,6 +7,7 @@ import pytest
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Phase
+from lockflight.api.release import Release
 from lockflight.policy.terms.plan import HelmStatus
 from lockflight.ports.errors import ConflictError, NotLeaderError, UnreachableError
 from lockflight.ports.helm import Rendered
@@ -90,6 +91,19 @@ def open_guard(world):
     world.deps.store.put_namespace(replace(world.cluster.namespaces[TARGET], break_glass=SESSION))
 
 
+def leave_unverified(world):
+    """The target shows another release than its last revision, which was never verified."""
+    (target,) = world.current.targets
+    world.put(edited(world.deps.store.promotion(target.promotion_uid), verified_at=None))
+    world.put(edited(world.deps.store.get(Release, world.stack, target.release), environments=()))
+    world.put(edited(world.current, targets=[target.with_fields(digest=builders.digest("other"), verified_at=None)]))
+
+
+def break_chart(world):
+    world.helm.render_error = "bad"
+    world.put(edited(world.current, "spec", values={"replicaCount": 2}))
+
+
 def delete_promotion(world):
     world.deps.store.remove(key_of(world.deps.store.promotion(world.current.targets[0].promotion_uid)))
 
@@ -109,6 +123,7 @@ def delete_promotion(world):
         "it was tried three times": (lambda w: tried(w, 3), "reverted 3 times"),
         "the guard is open": (open_guard, "emergency access is open"),
         "its promotion was deleted": (delete_promotion, "was deleted"),
+        "an unverified release would return": (leave_unverified, "which was not verified here"),
         "there is a freeze": (lambda w: w.freeze_before_watch(), "these gates are closed"),
     },
 )
@@ -120,8 +135,8 @@ async def test_nothing_is_reverted_if(event, phrase):
         assert (phrase in message) if phrase else message == ""
     assert (world.helm.calls, world.records(AuditAction.DRIFT_CORRECTED)) == ([], [])
     assert world.events.reasons.count("DriftCorrection") == bool(phrase)
-    if "3 times" in phrase:
-        assert world.current.status.drift[0].revert.tries == 3
+    if phrase:
+        assert world.current.status.drift[0].revert.tries == (3 if "3 times" in phrase else 0)
 
 
 @cases(
@@ -265,6 +280,7 @@ SECRET = ("Secret", "payments", "keys", "values.yaml")
             "differs",
             0,
         ),
+        "the chart no longer renders": (break_chart, "not reverted", 0),
         "the Secret cannot be used": (lambda w: w.cluster.configs.update({SECRET: b"- no values"}), "not reverted", 0),
     },
 )
