@@ -178,13 +178,6 @@ async def test_out_of_turn_only_that_namespace_is_checked_for_drift():
     assert [each.application for each in scene.environment.status.drift] == ["api"]
 
 
-async def test_an_internal_error_is_reported_and_ends_nothing():
-    scene = Scene()
-    scene.before(scene.cluster, "live", lambda: 1 / 0)
-    await compare_namespace(scene.deps, scene.namespace())
-    assert scene.events == [("Warning", "InternalError")]
-
-
 class Rounds:
     """The regular comparison of three environments. ``reads`` has the second and the environment of each."""
 

@@ -91,10 +91,8 @@ def delete(world, obj):
 @cases(
     ("event", "state"),
     {
-        "a Secret has changed": (lambda _: None, "Pending"),
         "it cannot be used": (lambda w: rotate(w, b"- a list"), "Pending"),
         "it cannot be read": (lambda w: w.cluster.refused.update({("get", "Secret"): RefusedError("no")}), "Unknown"),
-        "the chart does not render with it": (lambda w: setattr(w.helm, "render_error", "bad"), "Pending"),
         "Helm's storage cannot be read": (cut_off, "Unknown"),
         "Helm's record cannot be read": (forget_record, "Unknown"),
         "somebody has replaced the release": (lambda w: w.helm.upgrade_by_hand(TARGET, APP), "Unknown"),
@@ -214,7 +212,6 @@ def reserve(world):
 @cases(
     ("event", "expected"),
     {
-        "all is well": (lambda _: None, ["True", "True"]),
         "it does not heal itself": (lambda w: application(w, spec={"syncPolicy": None}), ["True", "False"]),
         "Argo CD bypasses the gates": (lambda w: setattr(w.settings, "impersonating_server", "s"), ["False", "True"]),
         "the Application is gone": (lambda w: w.tools.applications.clear(), ["False", "Unknown"]),

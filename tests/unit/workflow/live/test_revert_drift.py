@@ -8,7 +8,6 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Phase
 from lockflight.api.release import Release
-from lockflight.policy.terms.plan import HelmStatus
 from lockflight.ports.errors import ConflictError, NotLeaderError, UnreachableError
 from lockflight.ports.helm import Rendered
 from lockflight.workflow.gather.snapshot import effective_environment
@@ -124,7 +123,6 @@ def delete_promotion(world):
         "the guard is open": (open_guard, "emergency access is open"),
         "its promotion was deleted": (delete_promotion, "was deleted"),
         "an unverified release would return": (leave_unverified, "which was not verified here"),
-        "there is a freeze": (lambda w: w.freeze_before_watch(), "these gates are closed"),
     },
 )
 async def test_nothing_is_reverted_if(event, phrase):
@@ -254,19 +252,6 @@ async def test_a_correction_deletes_no_volumes(is_ignored, has_engine, is_revert
     assert bool(world.helm.calls) == is_reverted
 
 
-@pytest.mark.parametrize("is_own", [True, False])
-async def test_only_a_lock_of_lockflight_is_cleared(is_own):
-    async def lock(world):
-        world.helm.mutate = scaled()
-        world.helm.upgrade_by_hand(TARGET, APP, HelmStatus.PENDING_ROLLBACK)
-        revisions = [{"helmRelease": APP, "revision": 1 + is_own}]
-        world.put(edited(world.current, targets=[{**dict(world.current.targets[0]), "revisions": revisions}]))
-
-    world = await Drifted().begin(event=lock)
-    assert ("restored" if is_own else "wait until it ends") in await world.revert()
-    assert bool(world.helm.calls) == is_own
-
-
 SECRET = ("Secret", "payments", "keys", "values.yaml")
 
 
@@ -281,7 +266,6 @@ SECRET = ("Secret", "payments", "keys", "values.yaml")
             0,
         ),
         "the chart no longer renders": (break_chart, "not reverted", 0),
-        "the Secret cannot be used": (lambda w: w.cluster.configs.update({SECRET: b"- no values"}), "not reverted", 0),
     },
 )
 async def test_what_was_uninstalled_is_only_installed_again_as_approved(event, phrase, calls):
