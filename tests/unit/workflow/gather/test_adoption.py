@@ -64,7 +64,7 @@ class Target(Installation):
         "the same": ([config()], "none"),
         "annotated by Helm": ([owned_by(APP)], "none"),
         "written by an older Helm": ([written_by("helm")], "none"),
-        "missing": ([], "is missing"),
+        "missing": ([], "is missing: undo that"),
         "edited": ([config(size=2)], "undo that"),
         "of another Helm release": ([owned_by("other")], "belongs to another"),
     },
@@ -180,3 +180,9 @@ def test_differences_are_cut_to_fit_into_a_status() -> None:
     room = 1024 - len(Difference(ref, "", "").readable)
     texts = [describe_with_remedy([Difference(ref, "", "x" * length)]) for length in (room, room + 1)]
     assert [(len(each), each[-1]) for each in texts] == [(1024, "x"), (1024, "…")]
+
+
+async def test_a_field_that_the_old_deployer_has_left_becomes_helms_so_that_a_release_can_remove_it() -> None:
+    live = written_by("kubectl-client-side-apply")
+    found = await adoption.read_adopted(*await Target(live).arguments(takeOver=True))
+    assert [each["manager"] for each in found[0].metadata_for(live)["managedFields"]] == ["helm"]

@@ -91,6 +91,7 @@ def on_platform(index: int) -> str:
         "the first platform has one": ({"sbom": True}, [(on_platform(0), SBOM)], 2, [PLATFORMS[0]]),
         "the second has one": ({"sbom": True}, [(on_platform(1), SBOM)], 3, [PLATFORMS[1]]),
         "a platform's signature is not that of the index": ({"sbom": True}, [(on_platform(0), SIGNATURE)], 3, []),
+        "nor is its provenance": ({"sbom": True}, [(on_platform(0), SLSA_V1)], 3, []),
         "none is required": ({}, [(on_platform(0), SBOM)], 1, []),
     },
 )
@@ -230,3 +231,12 @@ async def test_signatures_are_read_before_there_is_a_promotion() -> None:
     arguments: Any = site.deps, NEW, site.environment, site.snapshot.effective, b.planned()
     assert await artifacts.look_up_ahead(*arguments) == ()
     assert {each.kind: len(each.signatures) for each in artifacts.checked_ahead(*arguments)} == {"Chart": 0, "Image": 1}
+
+
+async def test_the_platforms_of_an_image_are_read_once() -> None:
+    site = Registry({"scan": SCAN})
+    site.snapshot = await site.look_up()
+    site.registry.down = True
+    site.clock.advance(b.hours(1))
+    assert (await site.facts()).problem is None
+    assert not (await site.look_up(promotion=b.promotion("next"), may_ask=False)).signing.not_read

@@ -45,6 +45,11 @@ def handed(application: str = "cards", **given: Any) -> Any:
     {
         "the last to deploy": ([PRODUCTION, promoted(), promoted(OLD)], [BY_CARDS, BY_US], "cards"),
         "an upgrade by hand changes nothing": ([PRODUCTION, promoted()], [BY_CARDS, BY_HAND], "cards"),
+        "a failed upgrade by hand has superseded it": (
+            [PRODUCTION, promoted()],
+            [replace(BY_CARDS, status=HelmStatus.SUPERSEDED)],
+            "cards",
+        ),
         "its own": ([PRODUCTION, promoted(OLD)], [BY_US], None),
         "uninstalled": ([PRODUCTION, promoted()], [replace(BY_CARDS, status=HelmStatus.UNINSTALLED)], None),
         "the environment was deleted": ([promoted()], [BY_CARDS], None),

@@ -107,6 +107,7 @@ async def test_a_namespace_is_tried_regularly_and_before_a_deployment(given: dic
     fleet = Fleet(b.FIVE[0])
     fleet.eu.let_through = {clusters.GUARD}
     fleet.namespace("tools/other")
+    fleet.tools.let_through = {clusters.GUARD}
     fleet.namespace("eu/orphan", environment="deleted")
     namespace = fleet.namespace(ADDRESS, **given)
     assert await fleet.tried_after(0) == ([TARGET] if is_tried else [])

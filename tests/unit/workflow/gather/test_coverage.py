@@ -27,6 +27,7 @@ def snapshot(**given: Any) -> Any:
         "production has only another application": ([showing(row(application="cards"))], {}, ()),
         "production is empty, so everything is new": ([PRODUCTION], {}, ()),
         "there is no production": ([], {}, ("2.3.1",)),
+        "a rollback is signed off too": ([], {"promotion": b.promotion(action="Rollback")}, ("2.3.1",)),
         "another cluster lags": (
             [],
             {"other_clusters": (snapshot(revisions=(b.revision(version="2.2.0"),)),)},
@@ -55,6 +56,7 @@ def test_sign_offs_cover_everything_since(objects: list[Any], given: dict[str, A
             },
             None,
         ),
+        "an adoption": ({"release": b.release(adopts="uat", passed=())}, None),
         "a removal": ({"promotion": b.promotion(action="Remove")}, None),
     },
 )
@@ -110,6 +112,12 @@ def left(name: str) -> Any:
         "one in production remembers": ([b.passage("uat")], [b.passage("production")], (UAT, PRODUCTION), []),
         "the other has left production": ([b.passage("uat")], [left("production")], (UAT, PRODUCTION), ["ann@example"]),
         "none has reached production": ([b.passage("local")], [b.passage("uat")], (*b.FIVE, UAT), ["ann@example"]),
+        "it runs in UAT too": (
+            [b.passage("local"), b.passage("uat")],
+            [b.passage("uat")],
+            (b.FIVE[0], UAT),
+            ["ann@example"],
+        ),
         "there is no production": ([b.passage("local")], [b.passage("uat")], (b.FIVE[0], UAT), []),
         "nobody decides": ([b.passage("local")], [], b.FIVE[:2], []),
     },
@@ -119,3 +127,9 @@ def test_a_running_release_remembers_earlier_authors(own: Any, other: Any, stack
     environments = [merge_baseline(each, None, stack) for each in stack]
     kept = coverage.kept_contributions(site.deps, release_by("bo@example", "2.4.0", *own), environments, runs=True)
     assert [each.name for each in kept if "@example" in each.name and each.name != "ci-robot@example"] == names
+
+
+def test_a_release_that_no_longer_runs_keeps_the_authors_of_deleted_ones() -> None:
+    release = with_status(RELEASES["2.4.0"], contributions=[{"name": "old@example", "versions": ["2.0.0"]}])
+    kept = coverage.kept_contributions(Installation().deps, release, [merge_baseline(UAT, None, [UAT])], runs=False)
+    assert kept == release.status.contributions

@@ -7,6 +7,7 @@ from lockflight.api.promotion import Phase
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.gather.fixes import current_fixes, fix_obstacles
 from lockflight.workflow.gather.snapshot import effective_environment
+from lockflight.workflow.runtime.keys import key_of
 from tests.unit.policy import builders as b
 from tests.unit.workflow.gather.installation import (
     NEW,
@@ -43,6 +44,12 @@ RENAME = {"former_name": "billing", "application": "payments", "renamed_at": b.O
     {
         "only production has one": ([], b.FIVE[3], [row(NEW)], None),
         "nothing runs": ([], showing(), [], None),
+        "what ran last, if the status has not shown it": (
+            [NEW, deployed(NEW)],
+            showing(fixes=[record("payments", FIX)]),
+            [],
+            [("payments", "2.4.0")],
+        ),
         "what runs": ([NEW], showing(), [row(NEW)], [("payments", "2.4.0")]),
         "although its release was deleted": ([], showing(), [row(NEW)], [("payments", "2.4.0")]),
         "the highest of several clusters": ([], showing(), [row(NEW), row(OLD)], [("payments", "2.4.0")]),
@@ -99,6 +106,11 @@ def accepted(change: Any, environment: str = "production") -> Any:
     {
         "it lacks a fix": ([FIX], [], [True]),
         "a hotfix cannot be accepted": ([{**FIX, "route": "Hotfix", "is_hotfix": True}], [], [None]),
+        "whatever else could be": (
+            [{**FIX, "release": "payments-2.3.1", "version": "2.3.1"}, {**FIX, "route": "Hotfix", "is_hotfix": True}],
+            [],
+            [None],
+        ),
         "there is no fix": ([], [], []),
         "it was built after the fix": ([{**FIX, "created_at": b.NOW - b.hours(72)}], [], []),
         "its change has not judged that yet": ([FIX], [b.change()], [True]),
@@ -122,3 +134,12 @@ def test_a_release_that_would_undo_a_fix_is_held_back(fixes: list[Any], changes:
         deps, NEW, {"production": environment}, {"production": effective_environment(deps, environment)}
     )
     assert [each.waits for each in found] == waits
+
+
+def test_an_acceptance_in_its_change_wakes_a_release() -> None:
+    environment, change = showing(fixes=[record("payments", FIX)]), bulk_change()
+    site = Installation(environment, NEW, change)
+    effective = {"production": effective_environment(site.deps, environment)}
+    with site.store.tracking_reads(key_of(NEW)):
+        list(fix_obstacles(site.deps, NEW, {"production": environment}, effective))
+    assert site.store.readers(key_of(change), change, accepted(change)) == {key_of(NEW)}

@@ -80,6 +80,13 @@ async def test_drift_of_helms_history(history: Any, words: list[str], to_roll_ba
     assert (drift.to_roll_back, drift.to_reinstall) == (((APP, 1),) * to_roll_back, (APP,) * to_reinstall)
 
 
+async def test_accepted_drift_does_not_cover_another_upgrade_by_hand() -> None:
+    sites = [target(FIRST, (by_hand(2), replicas)) for replicas in (3, 4)]
+    for site in sites:
+        site.cluster.lives = target(FIRST).helm.live
+    assert len({(await compare(site)).digest for site in sites}) == 2
+
+
 async def test_a_cluster_that_was_restored_from_a_backup_is_installed_again() -> None:
     promotion = deployed(OLD, 2)
     recorded = [promotion.status.components[0].with_fields(contents=b.digest("contents"))]
@@ -148,9 +155,16 @@ async def test_an_object_that_names_another_helm_release(other: Any, name: str, 
     },
 )
 async def test_a_rollback_that_nobody_recorded(earlier: Any, is_unknown: bool, is_drift: bool) -> None:
-    site = target((earlier, 1), (b.revision(2), 2), (by_hand(3), 1), objects=[])
+    site = target(
+        (earlier, 1),
+        (b.revision(2, promotion_uid="uid-second"), 2),
+        (by_hand(3), 1),
+        (b.revision(helm_release="payments-db"), 1),
+        objects=[],
+    )
     environment = showing(unknown_targets=[{"application": "payments"}] if is_unknown else None)
-    assert bool((await compare(site, environment)).differences) == is_drift
+    drift = await compare(site, environment)
+    assert (bool(drift.differences), drift.to_roll_back) == (is_drift, ((APP, 2),) * is_drift)
 
 
 @pytest.mark.parametrize("error", [RefusedError, ConflictError, GoneError])
@@ -246,6 +260,7 @@ def without_components(**given: Any) -> Any:
             True,
         ),
         "recorded for another namespace": ([PRODUCTION, deployed(namespace="old")], {}, False),
+        "shown by the environment": ([SHOWN, without_components()], {}, True),
         "shown for another namespace": ([showing(row(namespace="old")), without_components()], {}, False),
     },
 )
@@ -263,6 +278,13 @@ def test_a_promotion_into_another_place_says_nothing_about_a_revision() -> None:
 
     assert labels(with_meta(without_components(), namespace="other")) == labels()
     assert [bool(each.promotion_uid) for each in labels()] == [True, False]
+    for elsewhere, is_own in (
+        (without_components(to="uat", name="payments-2.3.1-production"), True),
+        (without_components(), False),
+    ):
+        deps = Installation(PRODUCTION, elsewhere).deps
+        (revision,) = live_objects.without_labels_of_others(deps, b.STACK, "production", "", [b.revision()])
+        assert bool(revision.promotion_uid) == is_own
 
 
 async def test_what_others_have_upgraded_since_a_handover_is_no_longer_lockflights() -> None:

@@ -191,3 +191,14 @@ def test_what_runs_beside_them_is_known_and_a_second_attempt_is_one() -> None:
 def test_a_promotion_whose_release_is_not_in_the_store_yet_waits_too() -> None:
     found: Any = companions_of(Installation(CARDS).store, b.world(changes=(TOGETHER,)))
     assert (len(found.others), found.unknown, found.is_retry) == (1, {}, False)
+
+
+def test_a_hold_on_a_release_that_it_waits_for_wakes_a_promotion() -> None:
+    store = Installation(NEW, CARDS).store
+    with store.tracking_reads(key_of(REMOVAL)):
+        assert companions_of(store, b.world(changes=(TOGETHER,)))
+    assert store.readers(key_of(CARDS), CARDS, with_status(CARDS, digest=None)) == {key_of(REMOVAL)}
+
+
+def test_a_release_whose_first_attempt_has_failed_waits_again() -> None:
+    assert companions(deployed(NEW, name="first", phase=Phase.FAILED, remediation="Uninstall", verified=None))

@@ -89,8 +89,9 @@ def test_a_standard_change_of_the_platform_wins_and_gets_the_uses_of_all_stacks(
 
 
 def test_only_a_change_of_type_standard_with_a_reference_follows_one() -> None:
-    normal = b.change(used_by=[USE], standardChangeRef={"name": "patches"})
-    site = Installation(normal)
+    site = Installation(
+        *(made(used_by=[USE], standardChangeRef={"name": "patches"}) for made in (b.change, b.emergency))
+    )
     assert rule_lookup.uses_of(site.deps, site.put(standard_change())) == ()
     assert rule_lookup.standard_change_of(site.deps, b.change(type="Standard")) is None
 
@@ -100,5 +101,6 @@ def test_the_calendar_of_the_platform_is_found_if_the_stack_has_none() -> None:
     site, effective = Installation(), merge_baseline(environment, None, [environment])
     assert rule_lookup.calendar_of(site.deps, b.STACK, effective) is None
     assert rule_lookup.critical_date_freezes(site.deps, b.STACK, [effective], b.NOW) == ()
-    calendar = site.put(b.calendar(namespace=b.ROOT))
+    calendar = site.put(b.calendar(namespace=b.ROOT, criticalDates=[{"name": "close", "date": "12-01"}]))
+    assert rule_lookup.critical_date_freezes(site.deps, b.STACK, [effective], b.NOW)
     assert rule_lookup.calendar_of(site.deps, b.STACK, effective) == calendar

@@ -1,6 +1,5 @@
 """When a version of a rule comes into force, what its status says, and which train a release gets."""
 
-from dataclasses import replace
 from datetime import timedelta
 from typing import Any
 
@@ -9,7 +8,6 @@ import pytest
 from lockflight.api.common import RoleCount, find
 from lockflight.api.environment import Environment
 from lockflight.api.in_force import as_written
-from lockflight.api.promotion import Phase
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.terms.rights import Question
 from lockflight.ports.errors import ConflictError, UnreachableError
@@ -18,7 +16,6 @@ from lockflight.workflow.gather.snapshot import effective_environment
 from lockflight.workflow.runtime.keys import Key, key_of
 from tests.unit.policy import builders as b
 from tests.unit.workflow.gather.installation import (
-    NEW,
     Installation,
     cases,
     standard_change,
@@ -424,58 +421,31 @@ async def test_a_use_of_a_standard_change_is_recorded_once_and_only_on_what_was_
         await rule_objects.record_use(site.deps, read, b.change(), b.promotion("third"))
 
 
-FRESH = with_meta(NEW, creation_timestamp=b.NOW)
-KNOWN, WAITING = with_status(FRESH, observed_generation=1), [b.promotion()]
+async def test_an_approval_after_the_last_one_that_is_needed_changes_nothing() -> None:
+    site = await in_force()
+    sealed = site.now(OWN).status.in_force
+    site.cluster.requests.clear()
+    assert (await site.judge(OWN)).status.in_force == sealed
+    assert not site.cluster.requests, "sealed approvals need no access review"
 
 
-async def trains(site: Rules, release: Any, promotions: Any = ()) -> Any:
-    environments = {"production": site.effective(), "second": replace(site.effective(), name="second")}
-    return await rule_objects.assign_trains(site.deps, release, promotions, environments)
+async def test_a_first_version_without_approval_says_what_its_own_stack_needs_and_who_does_not_count() -> None:
+    site = Rules(BASELINE, b.environment(governance=governance("security")))
+    waiting = await site.decide(BASELINE, "jo@example")
+    assert ([each.role for each in waiting.status.missing_approvals], len(waiting.status.uncounted_approvals)) == (
+        ["cab"],
+        1,
+    )
 
 
-@cases(
-    "release, promotions, calendar, gets_one",
-    {
-        "a new release": (FRESH, [], {}, True),
-        "one from before the calendar": (KNOWN, [], {}, False),
-        "which is promoted": (KNOWN, WAITING, {}, True),
-        "whose promotion has ended": (KNOWN, [b.promotion(phase=Phase.ABORTED)], {}, False),
-        "which is promoted where there is no calendar": (KNOWN, [b.promotion(to="local")], {}, False),
-        "an adoption": (b.release(adopts="production"), WAITING, {}, False),
-        "a calendar without sprints": (FRESH, [], {"sprint": None}, False),
-        "an invalid calendar": (FRESH, [], {"timeZone": "Mars/Olympus"}, False),
-    },
-)
-async def test_who_gets_a_train(release: Any, promotions: Any, calendar: Any, gets_one: bool) -> None:
-    rows, again = await trains(Rules(b.environment(**CALENDAR), b.calendar(**calendar)), release, promotions)
-    assert len(rows) == gets_one
-    assert again == (rows[0].production_until if gets_one and promotions else None)
+async def test_an_edit_may_name_a_calendar_that_exists() -> None:
+    site = await in_force()
+    await site.decide(b.calendar(namespace=b.ROOT))
+    for rule in (OWN, BASELINE):
+        assert says(await site.decide(site.edit(rule, **CALENDAR))) == ("True", "Approved", 2)
 
 
-@cases(
-    "seconds, promotions, given, moves",
-    {
-        "before its train departs": (-1, WAITING, {}, False),
-        "it departs while a promotion waits": (0, WAITING, {}, True),
-        "nobody waits": (0, [], {}, False),
-        "its place is that of a release which it replaces": (0, WAITING, {"replaces": "payments-2.3.9"}, False),
-    },
-)
-async def test_a_release_moves_to_the_next_train(seconds: int, promotions: Any, given: Any, moves: bool) -> None:
-    site = Rules(b.environment(**CALENDAR), b.calendar())
-    (first,), _ = await trains(site, FRESH)
-    site.clock.move_to(first.production_until + timedelta(seconds=seconds))
-    (row,), _ = await trains(site, with_status(KNOWN, trains=[first.with_fields(**given)]), promotions)
-    assert row.missed == ((first.name,) if moves else ())
-
-
-async def test_only_an_approved_calendar_assigns_trains_and_then_also_to_releases_that_were_new_before() -> None:
-    site = Rules(BASELINE, b.environment(**CALENDAR), b.calendar())
-    assert await trains(site, FRESH) == ((), None)
-    await site.decide(b.calendar(), "jo@example")
-    assert await trains(site, FRESH) == ((), b.NOW + site.deps.options.plan_retry)
-    await site.decide(b.calendar())
-    (first,), _ = await trains(site, KNOWN)
-    site.clock.move_to(first.production_until)
-    assert await trains(site, KNOWN) == ((), None), "its train has left, and nobody asks for it"
-    assert (await trains(site, FRESH))[0]
+async def test_an_environment_of_a_tier_without_governance_adds_nothing_to_a_calendar() -> None:
+    site = Rules(BASELINE, OWN, b.environment("uat", "UAT", governance=governance("security")))
+    assert says(await site.decide(b.calendar())) == APPROVED
+    assert rule_objects.governed_environments(site.deps, b.calendar(namespace=b.ROOT)) == [site.now(OWN)]

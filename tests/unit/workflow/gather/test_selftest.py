@@ -7,7 +7,7 @@ from datetime import timedelta
 from typing import Any
 
 from lockflight.api.common import Tier, condition
-from lockflight.policy.access.selftest import AdmissionStatus
+from lockflight.policy.access.selftest import NO_FILES, AdmissionStatus, StaticPolicies
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.gather import selftest
 from tests.unit.policy import builders as b
@@ -251,3 +251,11 @@ async def test_without_stacks_the_policies_are_compared_every_minute_and_a_new_s
         site.put(PRODUCTION)
         assert (await loop.after(1, 5), site.admission.listed) == ([], 2)
         assert await loop.after(55) == [b.STACK]
+
+
+async def test_policies_from_files_are_compared_every_time() -> None:
+    site = hub()
+    site.admission.objects = []
+    for static, words in ((NO_FILES, "is missing"), (StaticPolicies(b.digest("other")), "from files")):
+        site.admission.static = static
+        assert words in (await selftest.check_promotion(site.deps, b.world(changes=()))).problems[0]

@@ -104,6 +104,11 @@ def for_old(name: str = "old", **given: Any) -> Any:
         "one that a stack has made": (naming("chg-all"), [with_meta(BULK, namespace=b.STACK)], []),
         "one that another stack has made": (naming("chg-all", "other"), [with_meta(BULK, namespace="other")], []),
         "a rollback uses what it reverts": (ROLLBACK, [b.change("a", used_by=DONE), b.change("b")], ["a"]),
+        "also if it was used elsewhere too": (
+            ROLLBACK,
+            [b.change("a", used_by=[*DONE, b.use("v", environment="uat")])],
+            ["a"],
+        ),
         "not one that was used elsewhere": (ROLLBACK, [b.change("a", used_by=[b.use("u", environment="uat")])], []),
         "the last of two deployments": (
             ROLLBACK,
@@ -353,3 +358,11 @@ def test_the_expected_snapshot_has_the_last_answers_and_expects_new_approvers_to
         s = snapshot.expected_snapshot(site.deps, DEPLOY)
         assert s.environment is None
         snapshot.remember_snapshot(site.deps, s)
+
+
+def test_debts_follow_an_application_to_its_new_name() -> None:
+    debt = {"gate": "Soak", "environment": "production", "since": b.NOW, "due_by": b.NOW}
+    change = with_status(b.emergency(release_name="billing-1.0.0"), debts=[debt])
+    renamed = showing(renames=[{"former_name": "billing", "application": "payments", "renamed_at": b.NOW}])
+    store = Installation(change, renamed, release_of("billing")).store
+    assert len(snapshot.changes_with_debts(store, b.STACK, "production", NEW)) == 1

@@ -4,6 +4,7 @@ from dataclasses import replace
 from typing import Any
 
 from lockflight.api.deployer import DeployerType, Tool
+from lockflight.api.promotion import Phase
 from lockflight.policy.access.selftest import AdmissionStatus
 from lockflight.policy.terms.plan import HelmStatus
 from lockflight.policy.tools.objects import Site
@@ -15,7 +16,15 @@ from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import ClusterTest
 from tests.fakes.tool_settings import FakeToolSettings, window
 from tests.unit.policy import builders as b
-from tests.unit.workflow.gather.installation import TARGET, Installation, cases, deployed, failing, target_cluster
+from tests.unit.workflow.gather.installation import (
+    TARGET,
+    Installation,
+    cases,
+    deployed,
+    failing,
+    target_cluster,
+    with_status,
+)
 
 ARGO_CD = {"type": "ArgoCD", "namespace": "argocd", "repository": "oci://registry.example/deployments"}
 CENTRAL = {**ARGO_CD, "runsIn": "tools", "destination": "hub"}
@@ -143,7 +152,8 @@ async def test_a_new_release_names_the_environments_whose_tool_cannot_deploy_it(
     mixed = {"type": "Helm", "clusters": [{"name": "us", **flux}]}
     stack = (
         b.environment(deployer=mixed, target={"clusters": ["eu", "us"]}),
-        b.environment("uat", "UAT", deployer=flux),
+        b.environment("uat", "UAT", deployer=flux, valuesFrom=[{"kind": "Secret", "name": "live"}]),
+        b.environment("test", "Integration", deployer=flux),
         b.environment("retired", "UAT", deployer=flux, retired=True),
         b.environment("helm", "UAT", deployer={"type": "Helm"}),
         b.FIVE[0],
@@ -158,5 +168,16 @@ async def test_a_new_release_names_the_environments_whose_tool_cannot_deploy_it(
     environments = {each.metadata.name: each for each in stack}
     effective = {name: effective_environment(site.deps, each) for name, each in environments.items()}
     found = await tools.find_unsupported(site.deps, site.release(), environments, effective)
-    assert [(each.environments, each.waits) for each in found] == [(("uat", "production"), True)]
+    assert [(each.environments, each.waits) for each in found] == [(("test", "production"), True)]
+    assert not any(kind == "Secret" for _, kind, _, _ in site.cluster.requests), "it has not passed any gate yet"
     assert await tools.find_unsupported(site.deps, b.release("9.0.0"), environments, effective) == ()
+
+
+@cases(
+    "phase, waves, is_judged",
+    {"between clusters": (Phase.WAITING, ["Deployed", "Pending"], True), "deploying": (Phase.DEPLOYING, [], False)},
+)
+async def test_settings_are_judged_before_each_cluster(phase: Phase, waves: list[str], is_judged: bool) -> None:
+    rows = [{"cluster": state.lower(), "state": state, "plan_digest": b.PLAN_DIGEST} for state in waves]
+    s = snapshot(promotion=with_status(b.promotion(phase=phase, started=b.NOW), waves=rows))
+    assert bool(await tool_settings.judge_before_start(with_application().deps, s, PLANNED, fresh=True)) == is_judged
