@@ -486,17 +486,13 @@ def _state(record: AuditRecord, decisions: Sequence[Mapping[str, Any]], needs: M
 
 def _required(record: AuditRecord, records: Iterable[AuditRecord], instant: datetime) -> dict[str, int]:
     """The approvals that rules needed at that time, by role, from the governance of baselines and environments."""
-    latest: dict[str, Mapping[str, Any]] = {}
-    for other in versions_that_took_effect(records, instant):
-        spec = other.spec
-        if spec.subject.kind == "Environment":
-            latest[spec.subject.uid] = spec.facts.get("spec") or {}
+    environments = rules_on((each for each in records if each.spec.subject.kind == "Environment"), instant)
     tier = (record.spec.facts.get("spec") or {}).get("tier")
     needs: dict[str, int] = {}
-    for spec_ in latest.values():
-        if tier is not None and spec_.get("tier") != tier:
+    for spec in (each.spec.facts.get("spec") or {} for each in environments):
+        if tier is not None and spec.get("tier") != tier:
             continue
-        for need in (spec_.get("governance") or {}).get("approvals") or ():
+        for need in (spec.get("governance") or {}).get("approvals") or ():
             role = str(need.get("role"))
             needs[role] = max(needs.get(role, 0), int(need.get("count") or 1))
     return needs

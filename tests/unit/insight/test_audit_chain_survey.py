@@ -216,6 +216,8 @@ UAT = version(1, tier="UAT")
 FREEZE = {"reason": "Year end", "timeZone": "UTC", "start": "2026-12-01T00:00:00", "end": "2026-12-09T00:00:00"}
 LIFTED = {"lift": {"reason": "it is over"}, "override": {"approvals": [{"role": "cab", "count": 2}]}}
 TRAIN = {"train": {"calendar": "trains", "name": "t1"}}
+GOVERNED = {"tier": "UAT", "governance": {"approvals": [{"role": "cab"}]}}
+DELETED_BASELINE = about("baseline", "RulesChanged", "Environment", DELETED_RULE_KEY, spec=GOVERNED)
 IN_FORCE, LACKED = "in force", "not approved: lacked 1 of cab"
 
 
@@ -228,6 +230,7 @@ def freeze(generation: int = 1, **spec: Any) -> Any:
     [
         pytest.param([UAT, decided("ann", "Refused")], IN_FORCE, id="no governance"),
         pytest.param([UAT, baseline(tier="Production")], IN_FORCE, id="that of another tier"),
+        pytest.param([UAT, baseline(), DELETED_BASELINE], IN_FORCE, id="that of a deleted environment"),
         pytest.param([UAT, baseline(None)], LACKED, id="not approved"),
         pytest.param([UAT, baseline(), decided("ann")], IN_FORCE, id="approved"),
         pytest.param([UAT, baseline(2), baseline(1, name="b"), decided("ann")], LACKED, id="the strictest counts"),
