@@ -45,6 +45,7 @@ async def discard_copy(run: Run, obj: Manifest) -> None:
     """Delete the keys that were set aside, because the object stays. Raises PortError."""
     refs = [ref_of(_empty_copy(obj), run.namespace)] if has_keys(obj) else []
     for copy in (await run.deps.target.live(run.namespace, refs, pods=False)).objects.values():
+        await run.fence()
         await run.deps.target.delete_object(run.namespace, copy, orphan=False)
 
 

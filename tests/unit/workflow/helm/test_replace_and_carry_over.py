@@ -253,6 +253,14 @@ async def test_a_former_leader_neither_copies_keys_nor_creates_a_successor():
     assert not bench.changes
 
 
+async def test_a_former_leader_leaves_the_keys_that_the_next_one_may_need():
+    bench = Bench()
+    await carry_over.set_keys_aside(bench.run(), OPEN, FILLED, ())
+    bench.lose_leadership()
+    with pytest.raises(NotLeaderError):
+        await carry_over.discard_copy(bench.run(), OPEN)
+
+
 async def test_only_secrets_and_config_maps_have_copies():
     bench = Bench()
     await carry_over.discard_copy(bench.run(), SERVICE)
