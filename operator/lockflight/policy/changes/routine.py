@@ -80,7 +80,8 @@ def scalings(
 
 def was_drift(scaled: ScaledWorkload, drift: Iterable[DriftStatus]) -> bool:
     """Whether these replicas were drift at the last check. A rule that comes later does not make them routine work."""
-    objects = (obj for row in drift if row.application == scaled.application for obj in row.objects)
+    target = scaled.namespace, scaled.application
+    objects = (obj for row in drift if (row.namespace, row.application) == target for obj in row.objects)
     fields = (field for obj in objects if f"{obj.kind} {obj.name}" == scaled.object for field in obj.fields)
     return any(field.path == "/spec/replicas" for field in fields)
 

@@ -13,7 +13,6 @@ from lockflight.api.common import Manifest, parse_duration
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.environment_rules import DriftRevert, DriftStatus
 from lockflight.api.promotion import Promotion
-from lockflight.policy.changes.unauthorized import is_record_of
 from lockflight.policy.environments.revisions import (
     helm_lock_message,
     newest_revision,
@@ -53,7 +52,7 @@ from lockflight.workflow.helm.pin import Component
 from lockflight.workflow.helm.prepare import reclaim_fields
 from lockflight.workflow.helm.run import apply_options, lock_cleared_message, succeeded
 from lockflight.workflow.helm.start_problems import Awaited, message_with_causes
-from lockflight.workflow.live.unauthorized import stored_record_name
+from lockflight.workflow.live.unauthorized import newest_record
 from lockflight.workflow.plans.rendering import redact
 from lockflight.workflow.plans.writers import ignored_in, writers_in
 from lockflight.workflow.runtime.caches import helm_job
@@ -368,18 +367,6 @@ async def _report_not_reverted(
     )
     put = last_revert.with_fields(message=reason[:1024])
     return await _save(deps, environment, row.with_fields(revert=put))
-
-
-def newest_record(deps: Deps, environment: Environment, application: str) -> ChangeRequest | None:
-    """The latest ChangeRequest that records the target's unauthorized changes, or None."""
-    stack = environment.metadata.namespace
-    number, record = 1, None
-    while True:
-        change = deps.store.get(ChangeRequest, stack, stored_record_name(deps, environment, application, number))
-        if change is None:
-            break
-        number, record = number + 1, change if is_record_of(change, environment, application) else record
-    return record
 
 
 def open_record(deps: Deps, environment: Environment, application: str) -> ChangeRequest | None:

@@ -87,7 +87,7 @@ async def record_findings(
 
 def _is_recorded(deps: Deps, environment: Environment, application: str, findings: Sequence[Finding]) -> bool:
     """Whether the newest record in the store already has all findings."""
-    newest = _newest_record(deps, environment, application)
+    newest = newest_record(deps, environment, application)
     if newest is None:
         return False
     return record_has_findings(newest, findings, deps.clock.now()) or (
@@ -95,7 +95,8 @@ def _is_recorded(deps: Deps, environment: Environment, application: str, finding
     )
 
 
-def _newest_record(deps: Deps, environment: Environment, application: str) -> ChangeRequest | None:
+def newest_record(deps: Deps, environment: Environment, application: str) -> ChangeRequest | None:
+    """The latest ChangeRequest that records the target's unauthorized changes, or None."""
     stack = environment.metadata.namespace
     newest = None
     for number in itertools.count(1):
@@ -247,7 +248,7 @@ async def _record_break_glass(
     applications = sorted(running) or [_application_of(environment, namespace)]
     for index, application in enumerate(applications):
         await record_findings(deps, environment, application, [finding], warn=index == 0)
-    return _newest_record(deps, environment, applications[0])
+    return newest_record(deps, environment, applications[0])
 
 
 def _application_of(environment: Environment, namespace: str) -> str:

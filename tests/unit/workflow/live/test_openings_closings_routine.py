@@ -5,8 +5,10 @@ from dataclasses import replace
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
-from lockflight.api.routine import MAX_WRITES
+from lockflight.api.environment_rules import DriftField, DriftObject, DriftStatus
+from lockflight.api.routine import MAX_WRITES, ScaledWorkload
 from lockflight.policy.changes.openings import write_of
+from lockflight.policy.changes.routine import was_drift
 from lockflight.policy.changes.unauthorized import finding_of
 from lockflight.ports.errors import ConflictError, RefusedError
 from lockflight.workflow.live.closings import reconcile_closings
@@ -279,3 +281,11 @@ async def test_jobs_are_not_looked_at_if(prepare):
     scene = with_held_job()
     prepare(scene)
     assert (await reconcile_held_jobs(scene.deps, API), scene.cluster.patches) == (None, [])
+
+
+@pytest.mark.parametrize(("namespace", "expected"), [("eu/shop", True), ("us/shop", False)])
+def test_replicas_that_were_drift_in_one_cluster_can_be_routine_work_in_another(namespace, expected):
+    scaled = ScaledWorkload(application="api", namespace="eu/shop", object="Deployment web", replicas=5, promoted=2)
+    web = DriftObject(kind="Deployment", name="web", fields=(DriftField(path="/spec/replicas", what="5, was 2"),))
+    drift = DriftStatus.model_construct(application="api", namespace=namespace, objects=(web,))
+    assert was_drift(scaled, [drift]) is expected
