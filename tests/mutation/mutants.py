@@ -35,6 +35,11 @@ class Unit:
         return f"{self.module.__name__}:{self.name}"
 
     @property
+    def topic(self) -> str:
+        """The last part of its module's name, which the names of its tests often have."""
+        return self.module.__name__.rpartition(".")[2]
+
+    @property
     def is_constant(self) -> bool:
         return not isinstance(self.node, Function)
 
@@ -186,6 +191,9 @@ def _always(node: ast.expr, truth: bool) -> ast.expr:
 def _without_the_call(unit: Unit, value: ast.expr) -> Iterator[Mutant]:
     """A call whose result nobody uses is made for its effect: it writes, deletes, or refuses."""
     match value:
+        case ast.Call(func=ast.Attribute(value=ast.Call(func=ast.Name(id="super")))):
+            # Without it, the method would have other free variables, and could not be swapped.
+            return
         case ast.Call(func=function) | ast.Await(value=ast.Call(func=function)):
             # The function is watched, because a call that refuses does not return.
             yield Mutant(unit=unit, original=value, replacement=ast.Constant(None), watched=function)

@@ -69,7 +69,7 @@ def _record(modules: Sequence[Sequence[pytest.Item]], units: Sequence[Unit]) -> 
             start = forks.processor_time()
             if not forks.passes(item):
                 print(f"Left out, because it fails without any mutant: {item.nodeid}", flush=True)
-            elif seen:
+            else:
                 reached = sorted({owners[each[:-1]] for each in seen})
                 facts = {"seconds": forks.processor_time() - start, "seen": " ".join(seen), "units": " ".join(reached)}
                 tests[item.nodeid] = facts
@@ -122,13 +122,13 @@ class Reach:
 
     def tests_of(self, mutant: Mutant) -> list[str]:
         """The tests in which the mutant can make a difference, the likeliest and cheapest first."""
-        unit, topic = mutant.unit, mutant.unit.module.__name__.rpartition(".")[2]
+        unit = mutant.unit
         likely = {mutant.id: 1_000_000, unit.key: 5, unit.module.__name__: 2}
 
         def price(test: str) -> float:
             odds = max((odds for key, odds in likely.items() if test in self._noticed[key]), default=1)
             focus = 1 + 100 * self._focus[unit.key][test] + 30 * self._focus[unit.module.__name__][test]
-            return self.seconds[test] / odds / focus / (5 if topic in test else 1)
+            return self.seconds[test] / odds / focus / (5 if unit.topic in test else 1)
 
         # The cases of one test resemble each other, so each further one is worth less.
         cases: Counter[str] = Counter()
@@ -142,7 +142,9 @@ class Reach:
         unit = mutant.unit
         if unit.is_constant:
             readers = (each.key for each in self._units if unit.name in swapping.names_in(each.node))
-            return self._reaching(*readers, unit.module.__name__)
+            # A table may have no reader among the units.
+            named_after_it = {test for test in self.seconds if unit.topic in test.partition("::")[0]}
+            return self._reaching(*readers, unit.module.__name__) | named_after_it
         return self._seeing(mutant) | self._unrecorded(mutant)
 
     def _seeing(self, mutant: Mutant) -> set[str]:

@@ -55,11 +55,12 @@ def test_decisions_are_mutated_and_messages_are_not(tmp_path, expression, faults
     [
         ("await a.audit.seal(b)", ["without `a.audit.seal`"]),
         ("refuse(b)", ["without `refuse`"]),
+        ("super().__init__(a)", []),
         ("log.info('%s', b + 1)", []),
         ("if a: await b.events.emit(a)", []),
     ],
 )
-def test_a_call_is_left_out_unless_it_only_tells_something(tmp_path, statement, faults):
+def test_a_call_is_left_out_if_it_has_an_effect(tmp_path, statement, faults):
     found = mutants(tmp_path, f"async def acts(a, b):\n  {statement}")
     assert [str(each).removeprefix("door:2: ") for each in found] == faults
 
