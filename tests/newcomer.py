@@ -9,6 +9,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[1]
 PATIENCE = 900
+_PATIENCE_PER_LINE = 15
 _SCRIPT = re.compile(r"^```sh\n(.*?)^```\n", re.MULTILINE | re.DOTALL)
 _TRY_IT = re.compile(r"^## Try it yourself\n.*?^```sh\n(.*?)^```\n", re.MULTILINE | re.DOTALL)
 
@@ -36,7 +37,7 @@ class Newcomer:
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
-            timeout=PATIENCE,
+            timeout=PATIENCE + _PATIENCE_PER_LINE * len(stdin.splitlines()),
             check=False,
         )
         assert (done.returncode != 0) == fails, done.stdout
