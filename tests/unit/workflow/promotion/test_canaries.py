@@ -16,7 +16,7 @@ from lockflight.workflow.helm.run import Failure
 from lockflight.workflow.promotion import canaries
 from lockflight.workflow.promotion.external import Pause
 from tests.canaries import at_step, pod, rollout
-from tests.unit.workflow.promotion.site import HOUR, MINUTE, NOW, ROLLBACK, SECOND, site_with
+from tests.unit.workflow.promotion.site import HOUR, MINUTE, NOW, ROLLBACK, SECOND, analysis, site_with
 from tests.workflow.world import IMAGE
 
 POLL = 3 * SECOND
@@ -231,13 +231,13 @@ async def test_pods_that_may_not_be_read_fail_the_last_check():
     assert "forbidden" in (await canaries.check_images(r.run)).message
 
 
-@pytest.mark.parametrize("external", [False, True])
-async def test_a_foreign_image_after_the_canary_fails_the_verification(external):
+@pytest.mark.parametrize(
+    "check", [{"role": "qa"}, {"analysis": analysis(state="Passed").dump()}], ids=["theirs", "ours"]
+)
+async def test_a_foreign_image_after_the_canary_fails_the_verification(check):
     r = await rollouts(canary(state=State.COMPLETED), web=COMPLETE)
-    if external:
-        await r.site.step()
-        check = {"name": "pen", "state": "Passed", "role": "qa"}
-        await r.site.write_status("Promotion", "new", {"phase": "Verifying", "verification": [check]})
+    passed = [{"name": "check", "state": "Passed", **check}]
+    await r.site.write_status("Promotion", "new", {"phase": "Verifying", "verification": passed})
     r.site.cluster.pods = [pod("new", "evil")]
     await r.site.step()
     assert r.site.has_ended(Phase.ROLLED_BACK, "evil")
