@@ -182,9 +182,8 @@ async def test_sealing_takes_in_scans_and_records_the_reading_of_the_source():
 async def test_a_hold_follows_a_rename_unless_another_service_has_the_old_name(still_runs, is_held):
     former = with_metadata(pinned(application="ledger", **HOLD), name="ledger-2.4.0", uid="former")
     target = running(PRODUCTION, OLD, *[former] * still_runs)
-    deps = holding(
-        with_status(target, renames=(Rename(former_name="ledger", application="payments", renamed_at=ago(9)),))
-    )
+    renames = (Rename(former_name="ledger", application="payments", renamed_at=ago(9)),)
+    deps = holding(*(with_status(each, renames=renames) for each in (target, running(UAT, OLD))))
     await seal_release(deps, former)
     assert ((await reconciled(deps, new()))[0].earlier_hold is not None) == is_held
 

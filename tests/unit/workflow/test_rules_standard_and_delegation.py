@@ -90,6 +90,15 @@ async def test_where_functions_are_separated_who_may_release_does_not_approve_a_
     assert (status.in_force is not None) == counts
 
 
+async def test_an_edit_can_be_approved_after_its_environments_have_stopped_to_accept_the_old_version():
+    deps = holding(ACCEPTS, STRICTER)
+    await reconciled(deps, standard())
+    await approve(deps, standard())
+    put(deps, PRODUCTION)
+    status, _ = await edit(deps, standard(), pattern=standard(environments=["second"]).spec.pattern.dump())
+    assert (said(status), status.approvals_summary) == (("False", reasons.NO_APPROVAL_RULE), "0/2 cab")
+
+
 async def test_a_standard_change_says_nothing_of_an_edit_that_it_does_not_have():
     deps = holding(ACCEPTS)
     await reconciled(deps, standard())

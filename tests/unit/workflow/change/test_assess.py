@@ -6,20 +6,28 @@ import pytest
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePlan, RiskLevel
+from lockflight.api.cluster import Cluster
+from lockflight.api.common import condition
 from lockflight.api.promotion import Phase
 from lockflight.api.removals import RemovalOptions
 from lockflight.policy.environments.waves import common_digest
 from lockflight.policy.terms.plan import HelmStatus, PlanProblem, RemovedHelmRelease, Revision
 from lockflight.ports.errors import UnreachableError
+from lockflight.ports.helm import Rendered
 from lockflight.workflow.change import assess as module
 from lockflight.workflow.change.assess import add_field_changes, assess
-from tests.fakes import FakeArtifactSignatures
+from tests.fakes import FakeArtifactSignatures, FakeHelm
+from tests.fakes.helm import rendering
 from tests.unit.policy.builders import (
+    NOW,
     PLAN_DIGEST,
+    ROOT,
     change,
     component,
     digest,
     environment,
+    meta,
+    passage,
     plan_status,
     planned,
     promotion,
@@ -39,6 +47,7 @@ from tests.unit.workflow.change.objects import (
     in_clusters,
     install,
     pinned,
+    put,
     running,
     stored,
 )
@@ -229,6 +238,19 @@ async def test_earlier_failures_raise_the_risk_unless_they_are_those_of_the_chan
     assert any("failed" in each for each in (await assessed(deps, own=own)).risk.reasons) == counts
 
 
+@pytest.mark.parametrize(("runs", "is_blocked"), [("2.3.1", True), ("2.5.0", False)])
+async def test_a_deployment_is_told_that_the_cluster_cannot_return_to_what_runs(runs, is_blocked):
+    before = pinned(runs, [passage("production")])
+    deps = holding(running(PRODUCTION, before), before, RELEASE)
+    deps.options = replace(deps.options, helm_program=True)
+    widget = {"apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": "old"}}
+    deps.helm = FakeHelm(lambda job: rendering(job) if job.values else Rendered((widget,)))
+    deps.helm.gone.add(("example.com", "Widget"))
+    install(deps, runs)
+    (way,) = (await assessed(deps)).reversals
+    assert ("Widget" in (way.cannot_return or "")) == is_blocked
+
+
 ADOPTED = pinned(adopts="production")
 
 
@@ -336,13 +358,18 @@ async def test_the_approvals_of_a_removal_still_cover_the_clusters_that_it_has_e
         pytest.param("Pending", True, False, id="it still needs the release"),
     ],
 )
-async def test_a_cluster_that_does_not_answer_is_only_left_out_if_it_is_done(state, is_same_plan, is_assessed):
+@pytest.mark.parametrize("is_lost", [True, False])
+async def test_a_cluster_without_a_plan_is_only_left_out_if_it_is_lost_and_done(
+    state, is_same_plan, is_assessed, is_lost
+):
     before = await assessed(holding(REGIONS, RELEASE), REGIONS)
     times = {"started_at": ago(2), "deployed_at": ago(2), "verified_at": ago(2)} if state == "Deployed" else {}
     eu = wave("eu", state, **times).with_fields(plan_digest=before.by_cluster["eu"].plan.digest)
     plan = plan_status(plan=before.plan.digest if is_same_plan else PLAN_DIGEST).with_fields(namespace=US)
     tried = promotion(phase=Phase.FAILED, started=ago(2), release_digest=RELEASE.status.digest)
     deps = holding(REGIONS, RELEASE, with_status(tried, waves=(eu, wave("us")), plan=plan))
+    ready = condition(reasons.READY, not is_lost, "Contacted", "", generation=1, now=NOW)
+    put(deps, with_status(Cluster.model_validate({"metadata": meta("eu", ROOT), "spec": {}}), conditions=(ready,)))
     render = deps.helm.render
 
     async def only_in_us(job):
@@ -353,7 +380,7 @@ async def test_a_cluster_that_does_not_answer_is_only_left_out_if_it_is_done(sta
 
     deps.helm.render = only_in_us
     found = await assessed(deps, REGIONS)
-    if is_assessed:
+    if is_assessed and is_lost:
         assert (found.plan.digest, list(found.by_cluster), found.first) == (before.plan.digest, ["us"], False)
     else:
         assert "eu is down" in found.message

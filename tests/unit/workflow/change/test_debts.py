@@ -174,10 +174,8 @@ async def test_a_promotion_that_was_created_again_under_its_name_settles_nothing
 
 
 URL, HEAD = "https://git.example/bank/payments", "b" * 40
-REVIEWS = with_spec(
-    lenient(),
-    entry=lenient().spec.model_validate({"tier": "UAT", "entry": {"repositories": [URL], "reviews": {}}}).entry,
-)
+ENTRY = {"repositories": [URL], "reviews": {}, "evidence": ["unit-tests"]}
+REVIEWS = with_spec(lenient(), entry=environment(entry=ENTRY).spec.entry)
 FROM_GIT = pinned(source={"repository": URL, "revision": HEAD, "branch": "main", "tag": "v2.4.0"})
 READ = SourceReading(
     repository_id="1",
@@ -204,6 +202,16 @@ async def test_the_reviews_of_an_emergency_are_owed_while_its_commits_may_run(co
     deps, (found,), _, _ = await settled([debt("Evidence", replaced_commits=commits)], subject, *objects)
     assert (found.settled_by is not None) == is_settled, found
     assert len(actions(deps)) == (commits == (HEAD,) and is_settled)
+
+
+@pytest.mark.parametrize(
+    ("commits", "is_replaced", "lapses"), [((HEAD,), True, True), (COMMITS, True, False), ((HEAD,), False, False)]
+)
+async def test_owed_evidence_lapses_with_its_release_once_the_commits_are_reviewed(commits, is_replaced, lapses):
+    subject = with_status(with_spec(FROM_GIT, evidence=()), source=READ)
+    objects = (*replaced(), running(REVIEWS, NEXT)) if is_replaced else (running(REVIEWS, subject), STILL_RUNS[1])
+    deps, (found,), _, _ = await settled([debt("Evidence", replaced_commits=commits)], subject, *objects)
+    assert (bool(found.lapsed), found.settled_by is not None, len(actions(deps))) == (lapses, lapses, lapses)
 
 
 async def test_a_debt_without_commits_does_not_ask_for_reviews_that_were_never_owed():

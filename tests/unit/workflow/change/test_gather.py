@@ -417,4 +417,6 @@ async def test_an_approved_pattern_has_to_cover_every_cluster(risk, is_permitted
     assessed = {"production": in_clusters(assessment(delta=difference), assessment(delta=difference, risk=risk))}
     verdict = await gather._evaluate_standard_change(deps, change(**STANDARD), assessed, effective_of(deps))
     assert verdict.open == is_permitted
+    also_elsewhere = change(**STANDARD, environments=["production", "a-test"])
+    assert not (await gather._evaluate_standard_change(deps, also_elsewhere, assessed, effective_of(deps))).open
     assert await gather._evaluate_standard_change(deps, emergency(), assessed, effective_of(deps)) is None
