@@ -8,8 +8,10 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangePhase
+from lockflight.api.common import Tier
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import BackMerge, BulkChangeUse, EarlierPassage, ReleaseStatus
+from lockflight.api.release_record import PrunedVersion
 from lockflight.api.reviews import SourceReading, SourceRequest
 from lockflight.api.routes import RouteStatus
 from lockflight.api.scans import ScanReport
@@ -17,6 +19,9 @@ from lockflight.api.services import Rename
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.approvals.lasting import digest_subject
 from lockflight.policy.changes.automatic import AutomaticPromotion
+from lockflight.policy.retention.archived import ArchivedObjects, archived_file, pruned_record
+from lockflight.policy.retention.plan import Leaving
+from lockflight.policy.signatures.trust import content_digest
 from lockflight.ports.errors import ConflictError, UnreachableError
 from lockflight.workflow import release as module
 from lockflight.workflow.release import reconcile, seal_release
@@ -35,6 +40,7 @@ from tests.unit.policy.builders import (
     use,
 )
 from tests.unit.policy.tables.cases import ago, with_metadata, with_status
+from tests.unit.workflow.archived_hub import ArchivedHub
 from tests.unit.workflow.change.objects import (
     FOLLOWS,
     HOTFIX,
@@ -203,6 +209,22 @@ async def test_content_whose_record_cannot_be_read_never_becomes_ready():
     status, next_check = await reconciled(deps, new(**FAILED))
     assert (status.digest, said(status), next_check) == (None, ("False", reasons.RECORD_UNREADABLE), None)
     assert len(actions(deps)) == 1
+
+
+async def test_a_pruned_release_that_returns_gets_no_digest_without_its_proofs_from_the_archive():
+    hub = ArchivedHub()
+    objects = ArchivedObjects(release=pinned(passed=[passage("uat")]))
+    version = PrunedVersion(application="payments", version="2.4.0", digest=RELEASE.status.digest, tier=Tier.UAT)
+    await hub.deps.documents.keep_pruned(STACK, "payments-2.4.0", content := archived_file(objects), NOW)
+    leaving = Leaving("payments-2.4.0", objects, version)
+    await hub.trail.seal(STACK, pruned_record(STACK, [leaving.entry(content_digest(content))]))
+    hub.deps.charts.pulls.append(digest("chart"))
+    hub.archive.problem = UnreachableError("no answer")
+    status, next_check = await reconciled(hub.deps, new())
+    assert (status.digest, said(status), next_check) == (None, ("False", reasons.ARCHIVE_FAILING), RETRY)
+    hub.archive.problem = None
+    status, _ = await reconciled(hub.deps, stored(hub.deps, RELEASE))
+    assert (status.digest, [each.name for each in status.earlier_passages]) == (RELEASE.status.digest, ["uat"])
 
 
 # Its status.

@@ -9,11 +9,12 @@ from lockflight.api.promotion import Phase
 from lockflight.api.release import Obstacle
 from lockflight.policy.calendar.boarding import assign_train
 from lockflight.ports.errors import ConflictError, UnreachableError
+from lockflight.ports.helm import Rendered
 from lockflight.workflow import release as module
 from lockflight.workflow.release import draft_changes, set_promotable_condition
 from lockflight.workflow.rules import reconcile_standard_change
 from lockflight.workflow.runtime.keys import key_of
-from tests.fakes import FakeArtifactSignatures
+from tests.fakes import FakeArtifactSignatures, FakeHelm
 from tests.unit.policy.builders import (
     NOW,
     STACK,
@@ -46,7 +47,8 @@ from tests.unit.workflow.change.objects import (
     standard,
     stored,
 )
-from tests.unit.workflow.test_release import AUTOMATIC, RETRY, new
+from tests.unit.workflow.gather.test_tools_and_tool_settings import ARGO_CD
+from tests.unit.workflow.test_release import AUTOMATIC, REGIONS, RETRY, new
 from tests.workflow.test_provenance import entry
 
 STRICT = environment(promotesFrom=[], entry={"branches": ["stable"]})
@@ -181,6 +183,15 @@ async def test_signatures_are_looked_up_early_for_environments_that_the_release_
     assert bool(status.artifacts) == is_looked_up
 
 
+@pytest.mark.parametrize(("deployer", "reason"), [(ARGO_CD, reasons.UNSUPPORTED_BY_TOOL), (None, reasons.NO_OBSTACLES)])
+async def test_a_release_says_early_that_the_tool_of_an_environment_cannot_deploy_it(deployer, reason):
+    deps = holding(environment(promotesFrom=[], deployer=deployer))
+    metadata = {"name": "alarm", "annotations": {"argocd.argoproj.io/hook": "SyncFail"}}
+    deps.helm = FakeHelm(lambda _: Rendered(({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata},)))
+    status = await promotable(deps)
+    assert (said(status, reasons.PROMOTABLE)[1], len(status.obstacles)) == (reason, bool(deployer))
+
+
 async def test_an_outage_is_no_obstacle():
     deps = holding(environment(promotesFrom=[], valuesFrom=[{"kind": "ConfigMap", "name": "values"}]))
     deps.hub.refused["get", "ConfigMap"] = UnreachableError("timeout")
@@ -268,9 +279,16 @@ async def test_a_draft_that_could_not_be_made_is_tried_again(fault, next_check):
     assert deps.events.reasons == [reasons.DRAFT_REFUSED] * (fault == "create")
 
 
+ACCEPTS = with_spec(controlled(draft=True, standard={"catalog": [{"role": "cab"}]}), promotes_from=())
+FITS = {"versionBump": "Minor", "maxRisk": "Medium"}
 SAME_CHART = pinned(
     components=[component(chart=component()["chart"] | {"oci": "oci://registry.example/app", "version": "1.0.0"})]
 )
+
+
+async def approve_pattern(deps, pattern):
+    await reconcile_standard_change(deps, put(deps, pattern))
+    await reconcile_standard_change(deps, put(deps, approve_rule(stored(deps, pattern))))
 
 
 @pytest.mark.parametrize(
@@ -294,18 +312,23 @@ SAME_CHART = pinned(
     ],
 )
 async def test_a_draft_is_a_standard_change_if_an_approved_pattern_covers_it(objects, pattern):
-    accepts = with_spec(controlled(draft=True, standard={"catalog": [{"role": "cab"}]}), promotes_from=())
-    deps = holding(accepts, pinned("2.3.1", [passage("production")]), SAME_CHART, WAITING)
+    deps = holding(ACCEPTS, pinned("2.3.1", [passage("production")]), SAME_CHART, WAITING)
     install(deps)
-    fits = {"versionBump": "Minor", "maxRisk": "Medium"}
-    for each in (
-        standard("c-fits", **fits),
-        standard("a-other", applications=["cards"], **fits),
-        standard("b-fits", **fits),
-    ):
-        await reconcile_standard_change(deps, put(deps, each))
-        await reconcile_standard_change(deps, put(deps, approve_rule(stored(deps, each))))
+    for name, application in (("c-fits", "payments"), ("a-other", "cards"), ("b-fits", "payments")):
+        await approve_pattern(deps, standard(name, applications=[application], **FITS))
     for each in objects:
         put(deps, each)
     draft, _ = await drafted(deps)
     assert (draft.spec.standard_change_ref and draft.spec.standard_change_ref.name) == pattern
+
+
+@pytest.mark.parametrize(
+    ("eu", "us", "kind"), [("2.3.1", "2.3.1", "Standard"), ("2.3.1", "1.0.0", "Normal"), ("1.0.0", "2.3.1", "Normal")]
+)
+async def test_a_draft_is_only_a_standard_change_if_the_pattern_covers_every_cluster(eu, us, kind):
+    target = with_spec(ACCEPTS, target=REGIONS.spec.target)
+    deps = holding(target, *(pinned(each, [passage("production")]) for each in (eu, us)), SAME_CHART, WAITING)
+    install(deps, eu, "eu/payments-production")
+    install(deps, us, "us/payments-production")
+    await approve_pattern(deps, standard(**FITS))
+    assert (await drafted(deps))[0].spec.type == kind

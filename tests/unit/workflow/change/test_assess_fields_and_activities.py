@@ -50,6 +50,7 @@ from tests.unit.workflow.change.objects import (
     running,
 )
 from tests.unit.workflow.change.test_assess import EU, REGIONS, US, assessed, fields_of, plan_in, with_values
+from tests.unit.workflow.test_removals_and_generated import Generating
 
 
 def shown(plan):
@@ -193,6 +194,15 @@ async def test_a_value_that_differs_each_time_is_shown_as_random(is_cached):
     found = await assessed(deps)
     deps.render_cache = deps.render_cache if is_cached else type(deps.render_cache)()
     assert [(each.field, each.random) for each in (await fields_of(deps, found)).changes] == [("data.salt", True)]
+
+
+@pytest.mark.parametrize(("looks_up", "is_kept"), [("db", True), ("", False)])
+async def test_a_generated_password_that_stays_does_not_look_like_one_that_is_replaced(looks_up, is_kept):
+    target = Generating(looks_up)
+    planned = await target.planned()
+    found = assessment(plan=planned.plan, planned=planned, release=target.release(), revisions=tuple(target.revisions))
+    (password,) = (await fields_of(target.deps, found)).changes
+    assert (password.new == "(kept)", bool(password.random)) == (is_kept, not is_kept)
 
 
 async def test_what_a_chart_has_made_of_a_secret_is_masked_in_every_component():

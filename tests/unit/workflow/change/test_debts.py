@@ -6,6 +6,7 @@ from lockflight.api.artifacts import CheckedArtifact
 from lockflight.api.environment_rules import Debt
 from lockflight.api.promotion import Outcome, Phase
 from lockflight.api.reviews import SourceReading
+from lockflight.api.scans import Scan
 from lockflight.policy.approvals.decisions import change_approvals
 from lockflight.ports.errors import ConflictError
 from lockflight.workflow.change.debts import debts_of_rollback, owe_metrics, settle_debts
@@ -244,6 +245,19 @@ async def test_the_signatures_of_what_an_emergency_has_deployed_are_looked_up_un
     ballot = change_approvals(made, (), (), release=RELEASE, plan_digest=None)
     (found, _), _, _ = await settle_debts(deps, made, effective_of(deps), RELEASE, ballot, EVERYBODY)
     assert (found.settled_by is not None) == is_signed
+
+
+@pytest.mark.parametrize(
+    ("owed", "is_scanned", "is_settled"), [((IMAGE,), True, True), ((IMAGE,), False, False), (None, False, True)]
+)
+async def test_the_images_that_an_emergency_has_deployed_without_a_scan_owe_one(owed, is_scanned, is_settled):
+    target = with_spec(lenient(), entry=environment(entry={"scan": {"failOn": "High", "maxAge": "1w"}}).spec.entry)
+    scan = Scan(image=ARTIFACT["digest"], scanner="trivy", scanned_at=NOW, by="scanner")
+    deps = holding(running(target, RELEASE), with_status(RELEASE, scans=(scan,) * is_scanned), STILL_RUNS[1])
+    made = put(deps, with_status(emergency(**USED), debts=(debt("Evidence", images=owed),)))
+    ballot = change_approvals(made, (), (), release=RELEASE, plan_digest=None)
+    (found,), _, _ = await settle_debts(deps, made, effective_of(deps), RELEASE, ballot, EVERYBODY)
+    assert (found.settled_by is not None) == is_settled
 
 
 async def test_an_unauthorized_change_owes_a_review_and_is_not_ratified():

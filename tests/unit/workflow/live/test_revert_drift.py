@@ -10,9 +10,10 @@ from lockflight.api.promotion import Phase
 from lockflight.api.release import Release
 from lockflight.ports.errors import ConflictError, NotLeaderError, UnreachableError
 from lockflight.ports.helm import Rendered
+from lockflight.workflow.gather.gatherer import gather_fresh
 from lockflight.workflow.gather.snapshot import effective_environment
 from lockflight.workflow.live.drift import check_and_revert_drift
-from lockflight.workflow.live.revert_drift import revert_drift
+from lockflight.workflow.live.revert_drift import _reinstall_jobs, revert_drift
 from lockflight.workflow.runtime.keys import key_of
 from tests.fakes.tools import merged
 from tests.unit.operations.train.trains import cases, edited
@@ -278,3 +279,23 @@ async def test_what_was_uninstalled_is_only_installed_again_as_approved(event, p
     assert (phrase in message, "hunter22" in message, world.helm.calls) == (True, False, [("upgrade", APP)] * calls)
     if calls:
         assert world.helm.history(TARGET, APP)[-1].job.keep_definitions
+
+
+@pytest.mark.parametrize("has_secrets", [True, False])
+async def test_a_reinstallation_needs_the_approved_plan_and_is_compared_with_all_that_is_known_of_it(has_secrets):
+    world = Drifted()
+    world.cluster.configs[SECRET] = b"token: hunter22"
+    await world.begin(valuesFrom=[{"kind": "Secret", "name": "keys"}] * has_secrets, **UNINSTALLED)
+    (target,) = world.current.targets
+    read = await gather_fresh(world.deps, world.deps.store.promotion(target.promotion_uid))
+
+    def jobs(*others, planned=read.planned, release=read.snapshot.release):
+        given = replace(read, planned=planned, snapshot=replace(read.snapshot, release=release))
+        return _reinstall_jobs(given, target, [APP, *others])
+
+    assert [each.approved.all_fields for each in jobs()] == [not has_secrets]
+    assert "differs from the approved one" in jobs(planned=None)
+    assert "differs from the approved one" in jobs(planned=replace(read.planned, charts={}))
+    assert "differs from the approved one" in jobs(release=None)
+    assert "adopted release is never applied" in jobs(release=edited(read.snapshot.release, "spec", adopts="uat"))
+    assert "not part of the current plan" in jobs("payments-worker")
