@@ -9,13 +9,16 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.canaries import CanaryState as State
 from lockflight.api.canaries import CanaryStatus
 from lockflight.api.promotion import Phase
+from lockflight.policy.promotion.canaries.flagger import SKIPPED_ANNOTATION
 from lockflight.policy.promotion.canaries.progress import Goal, Patch, Progress
 from lockflight.policy.terms.plan import Ref
-from lockflight.ports.errors import NotLeaderError, RefusedError
+from lockflight.ports.errors import NotLeaderError, RefusedError, UnreachableError
+from lockflight.ports.helm import Rendered
 from lockflight.workflow.helm.run import Failure
 from lockflight.workflow.promotion import canaries
 from lockflight.workflow.promotion.external import Pause
-from tests.canaries import at_step, pod, rollout
+from tests.canaries import at_step, deployment, pod, rollout
+from tests.canaries import canary as flagger_canary
 from tests.unit.workflow.promotion.site import HOUR, MINUTE, NOW, ROLLBACK, SECOND, analysis, site_with
 from tests.workflow.world import IMAGE
 
@@ -350,3 +353,63 @@ async def test_it_is_polled_quickly_for_as_long_as_one_canary_runs():
 )
 def test_an_aborted_canary_has_stopped_but_not_returned(goal, progress, is_settled):
     assert canaries._is_settled(progress, goal, exists=True) is is_settled
+
+
+async def about_to_apply(*objects, is_empty=False):
+    """The site and the run of a promotion whose component api has these objects."""
+    site = await site_with(is_empty=is_empty)
+    site.helm._render = lambda job: Rendered(objects if job.helm_release == "payments-api" else ())
+    site.process = site.start()
+    await site.crash("upgrade payments-api")
+    return site, await site.run()
+
+
+@pytest.mark.parametrize("is_empty", [False, True])
+async def test_canaries_are_written_first_and_without_a_verified_release_also_the_images_that_ran(is_empty):
+    site, run = await about_to_apply({**rollout(), "metadata": {"name": "web"}}, is_empty=is_empty)
+    assert [(each.name, each.state) for each in site.state.canaries] == [("Rollout/web", State.PENDING)]
+    site.cluster.pods = [pod("old", "here")]
+    begun = canary(state=State.RUNNING, images_before=("in-the-cluster-before",))
+    run.status = run.status.with_fields(canaries=(begun,))
+    await canaries.expect(run, run.snapshot, resumed=True)
+    assert run.status.canaries == (begun,)
+    await canaries.expect(run, run.snapshot, resumed=False)
+    images = ("here", "in-the-cluster-before") if is_empty else None
+    assert [(each.state, each.images_before) for each in site.state.canaries] == [(State.PENDING, images)]
+    run.status = run.status.with_fields(canaries=None)
+    site.cluster.refused["get", "Rollout"] = RefusedError("forbidden")
+    await canaries.expect(run, run.snapshot, resumed=True)
+    assert [each.name for each in run.status.canaries] == ["Rollout/web"]
+
+
+async def test_an_analysis_that_an_earlier_promotion_left_skipped_is_switched_on_again():
+    site, run = await about_to_apply(deployment(), flagger_canary())
+    skipped = flagger_canary() | {"metadata": {"name": "web", "annotations": {SKIPPED_ANNOTATION: "false"}}}
+    site.cluster.lives = lambda _: {Ref("flagger.app/v1beta1", "Canary", "web"): skipped}
+    await canaries.expect(run, run.snapshot, resumed=False)
+    assert [patch["spec"] for _, patch in site.cluster.patches] == [{"skipAnalysis": False}]
+
+
+async def test_a_release_without_canaries_lists_none_and_reads_no_pods():
+    r = await rollouts(is_empty=True)
+    r.site.cluster.refused["list", "Pod"] = UnreachableError("down")
+    await canaries.expect(r.run, r.run.snapshot, resumed=False)
+    assert (r.site.state.canaries, await canaries.check_images(r.run)) == (None, None)
+
+
+async def test_a_freeze_that_is_too_near_for_a_whole_deployment_holds_back_no_resume():
+    r = await rollouts(web=PAUSED)
+    r.site.set("old", execution=None)
+    await r.site.freeze_all("Finish", "2026-12-01T10:00:01")
+    verdicts = {each.verdict.reason for each in canaries.evaluate_all((await r.site.run()).snapshot, NOW)}
+    assert (reasons.FREEZE_STARTS_TOO_SOON in verdicts, await canaries._calendar_is_closed(r.run)) == (True, "")
+
+
+async def test_a_canary_is_stopped_without_the_right_to_read_pods():
+    r = await rollouts(web=RUNNING)
+    ((ref, obj),) = r._objects().items()
+    obj["spec"]["strategy"]["canary"]["stableService"] = "stable"
+    r.related = {ref: obj}
+    r.site.cluster.refused["list", "Pod"] = RefusedError("forbidden")
+    await canaries.begin_to_stop(r.run)
+    assert r.patches == [ABORT]

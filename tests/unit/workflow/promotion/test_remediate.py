@@ -7,7 +7,10 @@ from unittest.mock import AsyncMock
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
+from lockflight.api.deployer import tool_in
+from lockflight.api.environment import RemovedTarget
 from lockflight.api.promotion import Phase
+from lockflight.policy.environments.way_back import WayBack
 from lockflight.policy.terms.plan import HelmStatus, Revision
 from lockflight.ports.errors import NotLeaderError, RefusedError
 from lockflight.ports.helm import HelmOutcome, HelmResult, Rendered
@@ -16,7 +19,8 @@ from lockflight.workflow.promotion import remediate as module
 from lockflight.workflow.promotion.remediate import remediate
 from lockflight.workflow.runtime.caches import RevisionCache
 from tests.fakes.helm import rendering
-from tests.unit.workflow.promotion.site import API, HOUR, NEW, OLD, ROLLBACK, TARGET, WEB, site_with, waves
+from tests.unit.workflow.promotion.site import API, HOUR, NEW, NOW, OLD, ROLLBACK, TARGET, WEB, site_with, waves
+from tests.workflow.test_deployers import ARGO_CD
 
 BROKEN, ABORTED = Failure("it broke", summary="It broke"), Failure("aborted", aborted=True)
 MIXED = {"api": "1.1.0", "web": "1.0.0"}
@@ -328,3 +332,78 @@ async def test_objects_are_only_deleted_once_the_earlier_release_is_back(monkeyp
         site.helm.fail(API)
     problems = await module._carry_out(await site.run(), "Rollback", [])
     assert (settle.call_args.kwargs["deletes"], ["forbidden" in each for each in problems]) == (not fails, [not fails])
+
+
+@pytest.mark.parametrize(
+    ("on_failure", "fails", "has_tool", "allowed"),
+    [
+        pytest.param("Hold", False, True, 0, id="a person decides"),
+        pytest.param("Rollback", True, True, 1, id="the rollback has failed, but may still be applied"),
+        pytest.param("Rollback", False, True, None, id="not after a rollback"),
+        pytest.param("Hold", False, False, None, id="not with Helm alone"),
+    ],
+)
+async def test_argo_cd_is_halted_if_the_failed_release_stays(monkeypatch, site, on_failure, fails, has_tool, allowed):
+    run, halted = await site.run(), []
+
+    async def halt(_, component, returns_to):
+        halted.append((component.helm_release, returns_to, component.revisions == await run.history()))
+        return "no longer applies api" if component.helm_release == API else ""
+
+    monkeypatch.setattr(module, "halt_tools", halt)
+    if has_tool:
+        await site.edit("Environment", "integration", deployer=ARGO_CD)
+        tool = tool_in((await site.run()).effective.spec.deployer, "").without_repository
+        run.revisions += (Revision("payments-other", 1, HelmStatus.DEPLOYED, tool=tool),)
+    if fails:
+        site.helm.fail(API)
+    problems = await module._carry_out(run, on_failure, [])
+    assert halted == ([] if allowed is None else [(API, allowed, True), (WEB, allowed, True)])
+    assert problems[fails:] == ["no longer applies api"] * bool(halted)
+    if halted:
+        run.revisions = (Revision(API, 2, HelmStatus.FAILED, tool=tool),)
+        site.lose_lease()
+        with pytest.raises(NotLeaderError):
+            await module._halt_tools(run, on_failure)
+
+
+@pytest.mark.parametrize(
+    ("way", "action", "is_told"),
+    [
+        pytest.param({"irreversible": "payments-1.0.5"}, "Deploy", True, id="another release is irreversible"),
+        pytest.param({"has_gap": True}, "Deploy", True, id="another release was deleted"),
+        pytest.param({"irreversible": "payments-1.1.0"}, "Deploy", False, id="its own is irreversible"),
+        pytest.param({"has_gap": True}, "Rollback", False, id="a rollback has failed"),
+        pytest.param({"has_gap": True}, "", False, id="nothing was changed"),
+    ],
+)
+async def test_people_are_told_if_another_release_closes_the_way_back(monkeypatch, site, way, action, is_told):
+    monkeypatch.setattr(module, "way_back", lambda *_, **__: WayBack({}, **way))
+    run = await site.run()
+    if action:
+        run.promotion = run.promotion.with_fields(spec=site.peer("other", None, {"action": action}).spec)
+    else:
+        run.revisions = ()
+    remediation, failure = await module._decide_and_record(run, BROKEN, is_bound=True)
+    assert (remediation, "no way back" in failure.message) == ("Hold" if action else "None", is_told)
+
+
+@pytest.mark.parametrize(
+    ("planned", "handed_over", "left"),
+    [
+        pytest.param([API, WEB], [], [API, WEB], id="its components"),
+        pytest.param([API], [], [API], id="not a verified one that the release no longer has"),
+        pytest.param([API, WEB], [API, WEB], [API], id="not one that is as it was handed over"),
+    ],
+)
+async def test_what_is_recorded_as_left(site, planned, handed_over, left):
+    run = await site.run()
+    if handed_over:
+        kept = [{"helmRelease": name, "revision": 1} for name in handed_over]
+        removed = {"application": "payments", "namespace": TARGET, "removedAt": NOW, "promotionUID": "u"}
+        environment = run.snapshot.environment
+        status = environment.status.with_fields(removed_targets=(RemovedTarget(**removed, keptRunning=kept),))
+        run.snapshot = replace(run.snapshot, environment=environment.with_fields(status=status))
+    rows = tuple(each for each in run.status.components if each.helm_release in planned)
+    run.status = run.status.with_fields(components=rows)
+    assert [each.helm_release for each in await module._read_what_is_left(run)] == left
