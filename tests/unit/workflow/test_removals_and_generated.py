@@ -160,6 +160,42 @@ async def test_a_generated_password_is_lost_unless_the_chart_finds_one(looks_up:
     assert await target.lost() == lost
 
 
+async def test_each_component_with_a_secret_is_rehearsed_as_its_own_revision_with_the_earlier_apis() -> None:
+    target = Generating("db")
+    spec = {"group": "example.com", "names": {"kind": "Widget"}, "versions": [{"name": "v1", "served": True}]}
+    definition = manifest("CustomResourceDefinition", "widgets.example.com", None, "apiextensions.k8s.io/v1", spec=spec)
+    generate, others = target.chart, {"payments-crds": [definition], "payments-web": [secret("web", user="web")]}
+    target.chart = lambda job: others.get(job.helm_release) or generate(job)
+    where = environment(target={"clusterResources": ["customresourcedefinitions.apiextensions.k8s.io"]})
+    assert await target.lost(release=target.release("crds", "app", "web"), where=where) == {}
+    rehearsed = {(job.helm_release, job.revision, bool(job.apis)) for job in target.jobs if job.installed is not None}
+    assert rehearsed >= {("payments-app", 2, True), ("payments-web", 1, True)}
+
+
+async def test_a_password_is_lost_although_a_later_component_has_a_harmless_secret() -> None:
+    target = Generating()
+    generate = target.chart
+    target.chart = lambda job: generate(job) if job.helm_release == "payments-app" else [secret("web", user="web")]
+    assert await target.lost(release=target.release("app", "web")) == LOST
+
+
+@pytest.mark.parametrize(("refused", "lost"), [("a-vault", {}), ("vault", LOST)])
+async def test_a_namespace_that_may_not_be_read_hides_only_its_own_secrets(refused: str, lost: Object) -> None:
+    target = Generating("of-the-dba")
+    shared = secret("of-the-dba", password="in-use-by-the-database")
+    target.live.append({**shared, "metadata": {"name": "of-the-dba", "namespace": "vault"}})
+    generate, read, missed = target.chart, target.cluster.live, (("a-vault", "other"), ("vault", "of-the-dba"))
+    target.chart = lambda job: replace(generate(job), missed_secrets=missed)
+
+    async def live(namespace: str, refs: Any, *, pods: bool) -> Any:
+        if any(ref.namespace == refused for ref in refs):
+            raise RefusedError("forbidden")
+        return await read(namespace, refs, pods=pods)
+
+    target.cluster.live = live
+    assert await target.lost() == lost
+
+
 async def test_a_chart_that_refuses_the_secret_that_it_has_missed_still_loses_the_password() -> None:
     target = Generating("of-the-dba")
     target.live.append(secret("of-the-dba", password="in-use-by-the-database"))

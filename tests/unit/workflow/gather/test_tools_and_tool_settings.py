@@ -6,6 +6,7 @@ from typing import Any
 from lockflight.api.deployer import DeployerType, Tool
 from lockflight.api.promotion import Phase
 from lockflight.policy.access.selftest import AdmissionStatus
+from lockflight.policy.plans.approved_objects import pack_approval
 from lockflight.policy.terms.plan import HelmStatus
 from lockflight.policy.tools.objects import Site
 from lockflight.ports.errors import RefusedError, UnreachableError
@@ -25,6 +26,7 @@ from tests.unit.workflow.gather.installation import (
     target_cluster,
     with_status,
 )
+from tests.unit.workflow.target import manifest
 
 ARGO_CD = {"type": "ArgoCD", "namespace": "argocd", "repository": "oci://registry.example/deployments"}
 CENTRAL = {**ARGO_CD, "runsIn": "tools", "destination": "hub"}
@@ -181,3 +183,24 @@ async def test_settings_are_judged_before_each_cluster(phase: Phase, waves: list
     rows = [{"cluster": state.lower(), "state": state, "plan_digest": b.PLAN_DIGEST} for state in waves]
     s = snapshot(promotion=with_status(b.promotion(phase=phase, started=b.NOW), waves=rows))
     assert bool(await tool_settings.judge_before_start(with_application().deps, s, PLANNED, fresh=True)) == is_judged
+
+
+@cases(
+    "kind, revisions, is_stopped",
+    {
+        "the installation has it": ("Role", (), True),
+        "only an upgrade has it": ("Service", (), False),
+        "this is an upgrade": ("Service", (b.revision(),), True),
+        "Lockflight applies it itself": ("Secret", (), False),
+    },
+)
+async def test_argo_cd_may_not_exclude_a_kind_that_it_is_to_apply(kind: str, revisions: Any, is_stopped: bool) -> None:
+    install = [manifest("Role", "a"), manifest("Secret", "a", data={"password": "eA=="})]
+    upgrade = [manifest("Service", "a")]
+    site, planned = with_application(), replace(PLANNED, plan=b.planned("app", "db"))
+    planned = replace(planned, approved={"app": pack_approval((install, install), (upgrade, upgrade))})
+    site.deps.tool_settings.config = {"resource.exclusions": f"- kinds: [{kind}]"}
+    judgment: Any = await tool_settings.judge_before_start(
+        site.deps, snapshot(revisions=revisions), planned, fresh=True
+    )
+    assert any(f"leave out every {kind}" in each.message for each in judgment.flaws) == is_stopped
