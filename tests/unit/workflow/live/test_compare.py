@@ -6,9 +6,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from lockflight.ports.errors import UnreachableError
+from lockflight.ports.errors import ConflictError, UnreachableError
 from lockflight.workflow.live.compare import (
+    _write_condition,
     compare_applied,
+    compare_images,
     compare_namespace,
     compare_soon,
     compare_targets,
@@ -49,6 +51,60 @@ async def test_the_comparison_after_an_apply(event, has_applied, phrase):
     vars(run).update(namespace=API, shown=str, applied={"app": [workload()]} if has_applied else {})
     failure = await compare_applied(run)
     assert (phrase in failure.message) if phrase else failure is None
+
+
+@cases(
+    ("metadata", "spec", "count"),
+    {
+        "another image": ({}, EVIL, 1),
+        "another field": ({}, {"template": {"spec": {"hostNetwork": True}}}, 0),
+        "a hook is no workload": ({"annotations": {"helm.sh/hook": "pre-install"}}, EVIL, 0),
+    },
+)
+async def test_the_comparison_of_images(metadata, spec, count):
+    scene, applied = Scene(), workload()
+    applied["metadata"] |= metadata
+    scene.edit(applied, metadata=metadata, spec=spec)
+    assert len(await compare_images(scene.deps, scene.effective, API, [applied, config()])) == count
+
+
+@cases(
+    ("versions", "image", "count"),
+    {
+        "an image that no plan has": (("1.0.0", "1.1.0"), "app:evil", 1),
+        "that of the previous plan": (("1.0.0", "1.1.0"), builders.IMAGE, 0),
+        "what ran before is unknown": (("1.1.0",), "app:evil", 0),
+    },
+)
+async def test_older_pods_of_a_canary_may_only_run_known_images(versions, image, count):
+    scene, labels = Scene(applications=(), **OFF), {"app": "api", "rollouts-pod-template-hash": "old"}
+    rollout = workload(kind="Rollout", selector={"matchLabels": {"app": "api"}}) | {
+        "apiVersion": "argoproj.io/v1alpha1"
+    }
+    for version in versions:
+        scene.deploy(f"api-{version}", rollout, workload(name="other"))
+    for name in ("old-1", "old-2"):
+        spec = {"containers": [{"name": "app", "image": image}]}
+        scene.cluster.pods.append({"kind": "Pod", "metadata": {"name": name, "labels": labels}, "spec": spec})
+    await compare_targets(scene.deps)
+    assert len(scene.deps.drift.differences(scene.environment.target_key("api"))) == count
+
+
+async def test_a_result_is_not_written_over_a_newer_status():
+    scene = Scene(**OFF)
+    scene.cluster.put(scene.environment)
+    with pytest.raises(ConflictError):
+        await _write_condition(scene.deps, scene.environment, ["api differs"], ())
+
+
+async def test_objects_are_compared_again_unless_all_of_them_have_a_version():
+    scene = Scene(applications=(), **OFF)
+    scene.deploy("api-1.0.0", workload(), workload(name="other"))
+    scene.edit(workload(name="other"), metadata={"uid": "a", "resourceVersion": "1"})
+    await compare_targets(scene.deps)
+    swap(scene)
+    await compare_targets(scene.deps)
+    assert scene.findings == {RECORD: ["Deployment app"]}
 
 
 @pytest.mark.parametrize("tier", ["Integration", "UAT", "Production"])

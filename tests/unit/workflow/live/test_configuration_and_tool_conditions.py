@@ -23,6 +23,7 @@ from lockflight.workflow.live.tool_conditions import refresh_tool_conditions
 from lockflight.workflow.runtime.keys import key_of
 from tests.fakes.tools import merged
 from tests.unit.operations.train.trains import cases, edited
+from tests.unit.policy.builders import environment
 from tests.workflow.test_deployers import ARGO_CD, TARGET
 from tests.workflow.test_tool_settings import SettingsWorld
 from tests.workflow.world import INTEGRATION, FakeWorld
@@ -88,6 +89,10 @@ def delete(world, obj):
     world.process.store.remove(key_of(obj))
 
 
+def mark_as_adopted(world):
+    put(world, edited(world.process.store.get(Release, world.stack, "payments-1.0.0"), "spec", adopts="integration"))
+
+
 @cases(
     ("event", "state"),
     {
@@ -98,6 +103,7 @@ def delete(world, obj):
         "somebody has replaced the release": (lambda w: w.helm.upgrade_by_hand(TARGET, APP), "Unknown"),
         "the release was deleted": (lambda w: delete(w, w.process.store.get(Release, w.stack, "payments-1.0.0")), None),
         "the promotion was deleted": (lambda w: delete(w, promotion(w)), "Pending"),
+        "an adopted release takes no values": (mark_as_adopted, None),
     },
 )
 async def test_whether_values_are_pending(event, state):
@@ -105,6 +111,38 @@ async def test_whether_values_are_pending(event, state):
     rotate(world)
     event(world)
     assert await states(world) == [state] * bool(state)
+
+
+@pytest.mark.parametrize("renders", [True, False])
+async def test_an_edited_value_is_pending_with_the_objects_that_it_would_change(renders):
+    world = await running(spec={})
+    world.helm.render_error = None if renders else "bad"
+    put(world, edited(current(world), "spec", values={"replicaCount": 2}))
+    (status,) = await check_configuration(*arguments(world), current(world).targets)
+    assert (status.state, "/replicaCount" in status.message) == ("Pending", True)
+    assert ("Deployment payments-app" in status.message) == renders
+    assert next_configuration_check(*arguments(world)) is None
+
+
+async def test_an_edit_of_the_baseline_is_compared_at_once():
+    world = await running(spec={})
+    deps, target, effective = arguments(world)
+    for generation, values, count in ((1, None, 0), (2, {"replicaCount": 2}, 1)):
+        baseline = edited(environment("baseline", "Integration"), "metadata", generation=generation)
+        merged_rules = replace(effective, baseline=baseline, spec=effective.spec.with_fields(values=values))
+        assert len(await check_configuration(deps, target, merged_rules, target.targets)) == count
+
+
+async def test_after_a_restart_a_comparison_that_status_shows_as_failed_is_repeated():
+    world = await running(spec={})
+    cut_off(world)
+    ask(world)
+    put(
+        world,
+        edited(current(world), configuration=await check_configuration(*arguments(world), current(world).targets)),
+    )
+    world.process.deps.checked.record_configuration(current(world).metadata.uid, None)
+    assert next_configuration_check(*arguments(world)) is not None
 
 
 async def test_secrets_are_read_every_30_seconds_and_helm_only_after_a_change_or_a_failure():
@@ -148,6 +186,18 @@ async def test_values_that_a_rollback_would_bring_back_are_written_once_and_not_
     assert last_returning_values(world.process.deps, written) == written.status.returning_values
     await check_configuration(*arguments(world), ())
     assert last_returning_values(world.process.deps, written) is None
+
+
+async def test_the_values_that_a_rollback_brings_back_are_known_after_their_promotion_was_deleted():
+    world = await running("1.0.0", spec={"values": {"color": "red"}})
+    first = promotion(world)
+    await world.edit("Environment", "integration", values={"color": "blue"})
+    await world.promote(await world.release("1.1.0"), "integration")
+    await world.settle()
+    delete(world, first)
+    put(world, edited(current(world), "spec", timeout="9m"))
+    await states(world)
+    assert [each.pointers for each in last_returning_values(*arguments(world)[:2])] == [("/color",)]
 
 
 async def test_earlier_values_that_could_not_be_read_are_read_again():

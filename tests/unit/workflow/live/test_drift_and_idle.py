@@ -6,7 +6,7 @@ from lockflight.api.environment_rules import DriftState
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.ports.errors import ConflictError, UnreachableError
-from lockflight.workflow.live.compare import compare_targets
+from lockflight.workflow.live.compare import compare_namespace, compare_targets
 from lockflight.workflow.live.drift import check_and_revert_drift, record_differences, unreported_drift, was_compared
 from lockflight.workflow.live.idle import IdleTargets
 from lockflight.workflow.runtime.deps import DriftCheck
@@ -199,6 +199,14 @@ async def test_how_a_finding_ends(finding, ending):
     assert first.object not in [each.object for each in new]
 
 
+async def test_a_record_whose_findings_all_stand_is_not_written():
+    scene = Scene(record({"revision": "since ever"}), **DETECT)
+    scene.cluster.put(scene.change())
+    checked(scene, Drift())
+    await record_differences(scene.deps, scene.environment, "api", [difference()])
+    assert scene.cluster.patches == []
+
+
 async def test_the_end_of_a_finding_is_not_written_over_a_newer_status():
     scene = Scene(record({}), **DETECT)
     checked(scene, Drift())
@@ -286,6 +294,13 @@ async def test_a_target_is_idle_until(event, is_idle):
     event(scene)
     targets = await idle_targets(scene)
     assert (scene.target in targets, len(targets)) == (is_idle, is_idle)
+
+
+async def test_an_idle_target_is_read_after_somebody_had_emergency_access():
+    scene = await at_rest(tier="Integration")
+    scene.cluster.requests.clear()
+    await compare_namespace(scene.deps, scene.cluster.namespaces[API])
+    assert ("get", "Deployment", API, "") in scene.cluster.requests
 
 
 async def test_a_target_without_drift_detection_is_idle_too_and_is_not_read():

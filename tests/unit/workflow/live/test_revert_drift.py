@@ -25,6 +25,7 @@ from .scene import SESSION, config, workload
 
 TARGET, APP = "payments-integration", "payments-app"
 HOOK = config("hook", annotations={"helm.sh/hook": "pre-install"})
+FREEZE = builders.freeze(start="2020-01-01T00:00:00", end=None, environments=None)
 SEED = {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "seed"}, "spec": {"ttlSecondsAfterFinished": 5}}
 
 
@@ -122,6 +123,7 @@ def delete_promotion(world):
         "the last try was a moment ago": (lambda w: tried(w, 1, minutes=0), ""),
         "it was tried three times": (lambda w: tried(w, 3), "reverted 3 times"),
         "the guard is open": (open_guard, "emergency access is open"),
+        "a freeze applies": (lambda w: w.put(FREEZE), "these gates are closed"),
         "its promotion was deleted": (delete_promotion, "was deleted"),
         "an unverified release would return": (leave_unverified, "which was not verified here"),
     },
