@@ -53,36 +53,37 @@ func readLive(info *resource.Info) (*unstructured.Unstructured, error) {
 
 // ClearFailures removes what would make this action fail like the one before.
 func (c *kubeClient) clearFailures() error {
-	return errors.Join(c.stopEarlierHooks(), c.clearFailedRuns())
+	return errors.Join(c.stopEarlierHooks(), c.clearFailedJobs())
 }
 
-// ClearFailedPods deletes the pods among these objects that have failed since they were deployed, as by an eviction.
+// ClearFailedPods deletes the pods among these objects that have failed, be it at their start or by an eviction.
 // Such a pod never starts again, so the action would fail with it.
 func (c *kubeClient) clearFailedPods(objects kube.ResourceList) error {
-	return c.deleteAndWait(objects.Filter(func(info *resource.Info) bool {
+	failed := objects.Filter(func(info *resource.Info) bool {
 		if info.Mapping.GroupVersionKind.GroupKind().String() != "Pod" || !c.awaits(info) {
 			return false
 		}
 		live := c.owned(info)
 		return live != nil && hasFailed(live)
-	}))
+	})
+	return c.unlessOnWayBack(c.deleteAndWait(failed))
 }
 
-// ClearFailedRuns deletes the failed Jobs and pods of failed revisions, so that they run again if the next one has them, too.
-func (c *kubeClient) clearFailedRuns() error {
-	var runs kube.ResourceList
+// ClearFailedJobs deletes the failed Jobs of failed revisions, so that they run again if the next one has them, too.
+func (c *kubeClient) clearFailedJobs() error {
+	var jobs kube.ResourceList
 	for _, failed := range c.history.failedSinceDeployed() {
 		objects, err := c.buildRecorded(failed.Manifest, false)
 		if err != nil {
 			return err
 		}
-		runs = append(runs, objects.Difference(runs).Filter(func(info *resource.Info) bool {
-			if kindOf(info) != "Job" && kindOf(info) != "Pod" {
+		jobs = append(jobs, objects.Difference(jobs).Filter(func(info *resource.Info) bool {
+			if kindOf(info) != "Job" {
 				return false
 			}
 			live := c.owned(info)
 			return live != nil && hasFailed(live)
 		})...)
 	}
-	return c.deleteAndWait(runs)
+	return c.deleteAndWait(jobs)
 }

@@ -58,7 +58,11 @@ func (c *kubeClient) stopEarlierHooks() error {
 		// They were stopped before the first hook of this revision. What has their names now belongs to this one.
 		return nil
 	}
-	err := c.stopHooks(c.history.failedSinceDeployed()...)
+	return c.unlessOnWayBack(c.stopHooks(c.history.failedSinceDeployed()...))
+}
+
+// UnlessOnWayBack drops the error that a pod does not go away if this action is a way back, which must go on.
+func (c *kubeClient) unlessOnWayBack(err error) error {
 	if errors.Is(err, errStillRuns) && !c.goesForward {
 		return nil
 	}
