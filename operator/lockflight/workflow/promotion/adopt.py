@@ -1,7 +1,7 @@
 """Make what already runs the starting point of a target. Nothing is applied, so nothing is ever backed out."""
 
-from contextlib import suppress
 from datetime import datetime
+from typing import Literal
 
 from lockflight.api.common import Manifest
 from lockflight.api.promotion import ComponentStatus, Phase
@@ -28,11 +28,13 @@ async def adopt(run: Run, gathered: Gathered, *, resumed: bool) -> datetime | No
     Raises PortError if the cluster does not answer; it is resumed later then.
     """
     await seal_intent(run, gathered, ())
-    run.revisions = gathered.snapshot.revisions
+    run.revisions, is_history_known = gathered.snapshot.revisions, True
     if run.release is None or run.effective is None:
         # The snapshot has no revisions then, but the record has to say whether an interrupted attempt has added one.
-        with suppress(RefusedError):
+        try:
             run.revisions = await run.history()
+        except RefusedError:
+            is_history_known = False
     failure: Failure | None = Failure("its release, its rules, or its target changed while it was interrupted")
     try:
         if isinstance(run, PlannedRun):
@@ -40,7 +42,7 @@ async def adopt(run: Run, gathered: Gathered, *, resumed: bool) -> datetime | No
     except RefusedError as error:
         failure = Failure(f"the API server refused a request: {error}", summary="A request was refused")
     if failure is not None:
-        await _fail(run, failure)
+        await _fail(run, failure, is_history_known=is_history_known)
         return None
     now = run.deps.clock.now()
     run.status = run.status.with_fields(deployed_at=now)
@@ -115,10 +117,11 @@ async def _add_revision(run: PlannedRun, component: AdoptedComponent, number: in
     await run.deps.tools.begin_revision(run.namespace, revision)
 
 
-async def _fail(run: Run, failure: Failure) -> None:
+async def _fail(run: Run, failure: Failure, *, is_history_known: bool) -> None:
     has_revisions = any(each.revision or _is_recorded(run, each) for each in run.status.components)
+    remediation: Literal["Hold", "None"] = "None" if is_history_known and not has_revisions else "Hold"
     if (execution := run.status.execution) is not None:
-        execution = execution.with_fields(remediation="Hold" if has_revisions else "None", failure=failure.summary)
+        execution = execution.with_fields(remediation=remediation, failure=failure.summary)
         run.status = run.status.with_fields(execution=execution)
     phase = Phase.ABORTED if failure.aborted else Phase.FAILED
     await _end(run, phase, f"it is not adopted, and runs as before: {failure.message}")
