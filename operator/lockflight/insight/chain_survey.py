@@ -11,7 +11,6 @@ from lockflight.policy.record_comparison import (
     ActualState,
     ChainComparison,
     SealedComparison,
-    finding_without,
     helm_actions_after,
     last_comparison,
 )
@@ -124,13 +123,12 @@ class ChainSurvey:
         return self._differences
 
     def add_late(self, record: AuditRecord) -> None:
-        """After ``differences``: take in a record, if it is new. It is verified, and its decision no longer missed."""
+        """After ``differences``: take in a record, if it is new. It is verified, and compared with its object."""
         if self.last is None or record.spec.sequence <= self.last.spec.sequence:
             return
         self.count, self.last = self.count + 1, record
         self._verifier.add(record)
-        settled = finding_without(record.spec)
-        self._differences = self._differences and tuple(each for each in self._differences if each != settled)
+        self._differences = self._differences and self._comparison.with_late(self._differences, record)
 
     def _unreadable(self, problem: str) -> Finding:
         return Finding(Flaw.UNREADABLE, self.first.metadata.name if self.first else "", problem)

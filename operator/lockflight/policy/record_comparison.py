@@ -114,6 +114,10 @@ class _RecordedState:
     kept: frozenset[bytes] = frozenset()
     """Identities of records that are only in the archive, so that their content cannot be compared."""
     begins_in_archive: bool = False
+    unsealed: dict[bytes, AuditEntry] = field(default_factory=dict)
+    """By identity: the entries for which the comparison has found no record."""
+    unstarted: set[str] = field(default_factory=set)
+    """The UIDs of the promotions for whose start it has found none."""
 
     away: dict[_HelmReleaseKey, list[tuple[datetime, datetime | None]]] = field(default_factory=dict)
     """From when each Helm release was handed over, and until when, if Lockflight has deployed it again."""
@@ -185,8 +189,19 @@ class ChainComparison:
             self._recorded.applied.pop(spec.subject.uid, None)
 
     def forget_promotions(self) -> None:
-        """Free the memory after ``findings``. Only ``namespaces_in_use`` can be asked then."""
-        self._recorded = _RecordedState(last=self._recorded.last)
+        """Free the memory after ``findings``. Only ``namespaces_in_use`` and ``with_late`` can be asked then."""
+        old = self._recorded
+        self._recorded = _RecordedState(last=old.last, unsealed=old.unsealed, unstarted=old.unstarted)
+
+    def with_late(self, findings: Sequence[Finding], record: AuditRecord) -> tuple[Finding, ...]:
+        """The ``findings`` after one more record. If it was missed, it is compared with its object now."""
+        spec, settled, differences = record.spec, None, list[Finding]()
+        if spec.action is AuditAction.APPLIED and spec.subject.uid in self._recorded.unstarted:
+            settled = _without(spec.subject, spec.action, "")
+        elif entry := self._recorded.unsealed.get(identity(spec.subject.uid, spec.action, spec.key)):
+            settled = _without(entry.subject, entry.action, entry.key)
+            differences += _differences(entry, record.metadata.name, _lasting_part(spec))
+        return (*(each for each in findings if each != settled), *differences)
 
     def findings(self, observed: ActualState) -> tuple[Finding, ...]:
         """The differences, after the last record was added. Raises ValueError like ``compare``."""
@@ -349,29 +364,35 @@ def _objects(
             continue
         is_deployed = promotion.status.deployed_at is not None and promotion.status.deployed_at >= first_record_at
         if is_deployed and not recorded.has_start(promotion.metadata.uid, (w.cluster for w in promotion.status.waves)):
+            recorded.unstarted.add(promotion.metadata.uid)
             yield _without(audit_subject(promotion), AuditAction.APPLIED, "")
-        yield from _entries(recorded, promotion, promotion_entries(promotion))
+        yield from _entries(recorded, promotion_entries(promotion))
     for change in observed.changes:
         created = change.metadata.creation_timestamp
         if (created is None or created >= first) and (ended_at(change) or first_record_at) >= first_record_at:
-            yield from _entries(recorded, change, change_entries(change))
+            yield from _entries(recorded, change_entries(change))
 
 
-def _entries(recorded: _RecordedState, obj: Promotion | ChangeRequest, due: Iterable[AuditEntry]) -> Iterator[Finding]:
+def _entries(recorded: _RecordedState, due: Iterable[AuditEntry]) -> Iterator[Finding]:
     for entry in due:
         record = recorded.sealed.get(entry.id)
         if record is None and entry.is_among(recorded.kept):
             continue
         if record is None:
+            recorded.unsealed[entry.id] = entry
             yield _without(entry.subject, entry.action, entry.key)
-            continue
-        record_name, (by, groups, facts) = record[0], json.loads(record[1])
-        differing = [*(["by"] if by != entry.by else []), *(["groups"] if tuple(groups) != entry.groups else [])]
-        names = _LASTING.get(entry.action) or sorted((facts.keys() | entry.facts.keys()) - _PLACE - _ATTRIBUTION)
-        differing += [name for name in names if not _is_same(name, facts.get(name), entry.facts.get(name))]
-        if differing:
-            message = f"{obj.kind} {obj.metadata.name} differs from its record in {', '.join(differing)}"
-            yield Finding(Flaw.OBJECT_DIFFERS, record_name, message)
+        else:
+            yield from _differences(entry, *record)
+
+
+def _differences(entry: AuditEntry, record_name: str, lasting_part: str) -> Iterator[Finding]:
+    by, groups, facts = json.loads(lasting_part)
+    differing = [*(["by"] if by != entry.by else []), *(["groups"] if tuple(groups) != entry.groups else [])]
+    names = _LASTING.get(entry.action) or sorted((facts.keys() | entry.facts.keys()) - _PLACE - _ATTRIBUTION)
+    differing += [name for name in names if not _is_same(name, facts.get(name), entry.facts.get(name))]
+    if differing:
+        message = f"{entry.subject.kind} {entry.subject.name} differs from its record in {', '.join(differing)}"
+        yield Finding(Flaw.OBJECT_DIFFERS, record_name, message)
 
 
 def _is_same(name: str, recorded: Any, actual: Any) -> bool:
@@ -380,11 +401,6 @@ def _is_same(name: str, recorded: Any, actual: Any) -> bool:
     # The connector removes an old ticket to make room for a new one.
     is_removed = actual is None
     return is_removed or all(recorded.get(each) == actual.get(each) for each in _LASTING_OF_TICKET)
-
-
-def finding_without(spec: AuditRecordSpec) -> Finding:
-    """What the comparison finds as long as this record is missing."""
-    return _without(spec.subject, spec.action, "" if spec.action is AuditAction.APPLIED else spec.key)
 
 
 def _without(subject: AuditSubject, action: AuditAction, key: str) -> Finding:

@@ -115,22 +115,25 @@ def test_verify_lists_every_problem(api: FakeApi) -> None:
 
 
 @pytest.mark.parametrize(
-    ("recorded_after", "key", "is_edited", "flaws"),
+    ("recorded_after", "key", "role", "is_edited", "flaws"),
     [
-        (1, "approvals/1", False, []),
-        (2, "approvals/1", False, []),
-        (3, "approvals/1", False, ["DecisionWithoutRecord"]),
-        (1, "approvals/2", False, ["DecisionWithoutRecord"]),
-        (1, "approvals/1", True, ["Edited"]),
+        (1, "approvals/1", "cab", False, []),
+        (2, "approvals/1", "cab", False, []),
+        (3, "approvals/1", "cab", False, ["DecisionWithoutRecord"]),
+        (1, "approvals/2", "cab", False, ["DecisionWithoutRecord"]),
+        (1, "approvals/1", "qa", False, ["ObjectDiffers"]),
+        (1, "approvals/1", "cab", True, ["Edited"]),
     ],
 )
 def test_verify_waits_a_moment_for_the_record_of_a_decision(
-    api: FakeApi, recorded_after: int, key: str, flaws: list[str], *, is_edited: bool
+    api: FakeApi, recorded_after: int, key: str, role: str, flaws: list[str], *, is_edited: bool
 ) -> None:
     approvals = api.objects["ChangeRequest", STACK, "chg-1042"]["status"]["approvals"]
     approvals.append({**approvals[0], "by": "bob"})
-    late = manifests((*ENTRIES, entry(AuditAction.APPROVED, "ChangeRequest", "chg-1042", "bob", key)))[-1]
-    late["spec"]["by"] = "eve" if is_edited else "bob"
+    approved = entry(AuditAction.APPROVED, "ChangeRequest", "chg-1042", "bob", key, role=role, planDigest=DIGEST)
+    late = manifests((*ENTRIES, approved))[-1]
+    if is_edited:
+        late["spec"]["at"] = "2026-12-24T00:00:00Z"
 
     def record(sleeps: int) -> None:
         if sleeps == recorded_after:

@@ -90,7 +90,8 @@ def test_a_late_record_settles_only_its_own_decision_and_is_verified() -> None:
     assert len(survey.differences(ActualState(promotions=ended))) == 2
     for record in (first, edited(late), late):
         survey.add_late(record)
-    assert ["2-integration" in each.message for each in survey.differences(ActualState())] == [True]
+    missed = [each for each in survey.differences(ActualState()) if each.flaw.value == "DecisionWithoutRecord"]
+    assert ["2-integration" in each.message for each in missed] == [True]
     assert (survey.count, flaws(survey.flaws())) == (2, ["Edited"])
 
 
