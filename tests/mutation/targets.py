@@ -62,7 +62,7 @@ ONLY_ADVICE = (
 )
 """Modules among these that only explain, warn, or show. They let nothing through, and delete and record nothing."""
 
-ONLY_WORDS = re.compile(r"_?(describe|how_to_|first_few|note_|why_).*|__str__|_?(message|advice|note|summary)")
+ONLY_WORDS = re.compile(r"_?(describe|how_to_|first_few|note_on_).*|__str__|_?(message|advice|note|summary)")
 """The names of functions, variables, and arguments that word a message."""
 
 ONLY_TELLS = re.compile(r"log\.\w+|(.*\.)?(events\.emit|metrics\.(count|gauges?|observe)|app\.note|announce|sleep)")

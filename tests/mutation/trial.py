@@ -31,10 +31,15 @@ class Trials:
         self._is_sound: dict[str, bool] = {}
 
     def run(self, mutant: Mutant) -> Result:
-        """A failure counts only if the same test passes without the mutant."""
+        """A failure counts only if the test, run alone, fails with the mutant again, and passes without it."""
+        unreliable: set[str] = set()
         while True:
-            tests = [test for test in self._reach.tests_of(mutant) if self._is_sound.get(test, True)]
+            sound = (test for test in self._reach.tests_of(mutant) if self._is_sound.get(test, True))
+            tests = [test for test in sound if test not in unreliable]
             failed, tried = self._first_failure(mutant, tests) if tests else (None, 0)
+            if failed and self._first_failure(mutant, [failed])[0] is None:
+                unreliable.add(failed)
+                continue
             if failed and failed not in self._is_sound:
                 self._is_sound[failed] = self._first_failure(None, [failed])[0] is None
             if failed is None or self._is_sound[failed]:
