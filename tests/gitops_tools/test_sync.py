@@ -1,6 +1,7 @@
 """Releases reach production from Git, and no commit blocks later ones."""
 
 import json
+import re
 
 import yaml
 
@@ -20,7 +21,7 @@ def test_each_release_that_replaces_the_previous_one_in_git_reaches_production(d
     stack = delivery.stack
     delivery.reaches_production("1.0.0")
     freeze = "stack/year-end.yaml"
-    always = delivery.page.file(freeze).replace("2026-12-18", "2020-01-01").replace("2027-01-05", "2099-01-01")
+    always = re.sub(r"  recurrence: .*\n", "", delivery.page.file(freeze).replace("2026-12-18", "2020-01-01"))
 
     delivery.release("1.1.0", also={freeze: always})
     assert stack.get("lfrel", delivery.name("1.0.0")), "it runs in production and stays"
