@@ -1,10 +1,12 @@
 """A promotion that makes what already runs the starting point."""
 
+from unittest.mock import AsyncMock
+
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.promotion import Phase
-from lockflight.policy.terms.plan import HelmStatus
+from lockflight.policy.terms.plan import HelmStatus, short_digest
 from lockflight.ports.errors import NotLeaderError, RefusedError
 from lockflight.workflow.gather.gatherer import Gathered
 from lockflight.workflow.promotion import adopt
@@ -122,3 +124,14 @@ async def test_it_is_not_done_before_the_last_cluster(site):
     run.status = run.status.with_fields(waves=waves(eu="Deploying", us="Pending"))
     assert await adopt.adopt(run, Gathered(run.snapshot), resumed=False) is not None
     assert (site.state.phase, site.state.verified_at) == (Phase.WAITING, None)
+
+
+@pytest.mark.parametrize("ignores_fields", [False, True])
+async def test_the_live_objects_are_marked_and_the_revision_names_the_release(monkeypatch, site, ignores_fields):
+    monkeypatch.setattr(adopt, "edit_metadata", edit := AsyncMock())
+    monkeypatch.setattr(adopt, "drift_ignored_fields", lambda _: ("/spec/replicas",) * ignores_fields)
+    run = await site.run()
+    await adopt._record_components(run)
+    marked = [([ref.name for ref in call.args[2]], call.kwargs["whole"]) for call in edit.call_args_list]
+    assert marked == [([API], ignores_fields), ([WEB], ignores_fields)]
+    assert site.helm.history(TARGET, API)[-1].revision.release_digest == short_digest(run.release.status.digest)

@@ -233,3 +233,29 @@ async def test_a_report_does_not_count_before_its_step_was_opened(step):
     step.add("attestations", role="ledger", step="tell", result="Passed")
     run = await step.run()
     assert isinstance(await external.run_step(run, run.planned.plan.steps[1]), external.Pause)
+
+
+async def test_a_report_is_recorded_even_if_it_does_not_count_and_the_description_fills_the_message(step):
+    step.has_just_left("sam")
+    step.add("attestations", role="ledger", step="load", result="Passed")
+    run = await step.run()
+    await external.run_step(run, run.planned.plan.steps[0])
+    assert (len(step.sealed(AuditAction.ATTESTED)), "Load the tariffs" in step.state.waits_for) == (1, True)
+
+
+async def test_a_step_that_is_done_is_written_before_anything_follows(step):
+    step.add("attestations", role="ledger", step="load", result="Passed")
+    run = await step.run()
+    assert await external.run_step(run, run.planned.plan.steps[0]) is None
+    assert steps(step) == (["Done", "Pending"], "False")
+
+
+async def test_a_sign_off_that_the_api_server_does_not_confirm_is_shown_as_uncounted(signed):
+    signed.has_just_left("bea")
+    sign(signed)
+    await signed.step()
+    assert (signed.state.phase, [each.role for each in signed.state.missing_sign_offs]) == (
+        Phase.AWAITING_SIGN_OFF,
+        ["business"],
+    )
+    assert len(signed.state.uncounted_sign_offs) == 1

@@ -180,3 +180,11 @@ async def test_a_rollback_is_not_measured():
     await site.edit("Environment", "integration", **RULES)
     await site.step()
     assert (site.state.phase, site.state.verification) == (Phase.SUCCEEDED, ())
+
+
+async def test_a_check_that_was_skipped_earlier_stays_as_it_is_and_is_not_owed_again(site):
+    await site.under_emergency()
+    skipped = check("Ignored", "earlier")
+    site.set(verification=(check(), skipped), authorization=Authorization(may_skip_metrics=True))
+    await site.step(after=MINUTE)
+    assert (site.state.verification[1], await site.owes_metrics()) == (skipped, False)

@@ -1,6 +1,7 @@
 """The watch period and the soak of a promotion that is verified."""
 
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -419,3 +420,31 @@ async def test_a_soak_is_continued_and_begins_when_the_release_last_returned(soa
     soaking.cluster.put(release)
     await look(soaking, HOUR)
     assert [(each.started_at, each.healthy) for each in soaking.state.soak] == [(NOW + HOUR, 0)]
+
+
+async def test_a_promotion_that_was_undone_when_the_watch_period_began_does_not_interrupt_it(site):
+    site.peer("later", NOW + SECOND, **UNDONE | {"finished_at": NOW + SECOND / 2})
+    await look(site, 3 * MINUTE)
+    assert results(site) == [("Passed", None)]
+
+
+async def test_a_watch_period_goes_on_after_an_undone_promotion_even_without_its_environment(site):
+    site.peer("later", NOW + 70 * SECOND, **UNDONE)
+    await site.delete("Environment", "integration")
+    await look(site, 2 * MINUTE)
+    assert (site.state.watch.state, site.state.watch.until > NOW + 3 * MINUTE) == (State.RUNNING, True)
+
+
+async def test_a_later_promotion_ends_a_soak_although_another_check_began_after_it(soaking):
+    await soaking.delete("Release", "payments-1.1.0")
+    soaking.set(soak=(analysis(), analysis(name="more", started_at=NOW + 5 * MINUTE, next_at=NOW + 6 * MINUTE)))
+    soaking.peer("later", NOW + 70 * SECOND, **UNDONE)
+    await look(soaking, HOUR)
+    assert soaking.state.soak[0].state is State.CANCELED
+
+
+async def test_a_finished_soak_is_neither_read_nor_written_again(soaking):
+    await look(soaking, HOUR)
+    promotion, writes = await soaking.seen(), len(soaking.cluster.writes)
+    soaking.cluster.get = AsyncMock(side_effect=UnreachableError("down"))
+    assert (await monitor.monitor(soaking.deps, promotion), len(soaking.cluster.writes)) == (None, writes)

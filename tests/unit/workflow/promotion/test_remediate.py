@@ -1,6 +1,6 @@
 """Backing out: what is chosen, which components go back, and what is recorded."""
 
-from dataclasses import replace
+from dataclasses import fields, replace
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
@@ -14,7 +14,7 @@ from lockflight.policy.environments.way_back import WayBack
 from lockflight.policy.terms.plan import HelmStatus, Revision
 from lockflight.ports.errors import NotLeaderError, RefusedError
 from lockflight.ports.helm import HelmOutcome, HelmResult, Rendered
-from lockflight.workflow.helm.run import Failure
+from lockflight.workflow.helm.run import Failure, Run
 from lockflight.workflow.promotion import remediate as module
 from lockflight.workflow.promotion.remediate import remediate
 from lockflight.workflow.runtime.caches import RevisionCache
@@ -407,3 +407,78 @@ async def test_what_is_recorded_as_left(site, planned, handed_over, left):
     rows = tuple(each for each in run.status.components if each.helm_release in planned)
     run.status = run.status.with_fields(components=rows)
     assert [each.helm_release for each in await module._read_what_is_left(run)] == left
+
+
+@pytest.mark.parametrize(
+    ("failure", "urgent", "is_bound", "keeps_log", "stops_hooks"),
+    [
+        pytest.param(BROKEN, "", True, True, False, id="it has failed"),
+        pytest.param(ABORTED, "", True, True, True, id="it is aborted"),
+        pytest.param(ABORTED, "back", True, False, False, id="an urgent promotion waits"),
+        pytest.param(ABORTED, "", False, False, False, id="the namespace is another stack's"),
+    ],
+)
+async def test_logs_are_kept_and_hooks_stopped(monkeypatch, site, failure, urgent, is_bound, keeps_log, stops_hooks):
+    monkeypatch.setattr(module, "keep_failure_log", keep := AsyncMock())
+    monkeypatch.setattr(module, "stop_hooks", stop := AsyncMock())
+    run = await site.run()
+    run.running.gives_way_to = urgent
+    site.cluster.put_namespace(TARGET, stack="payments" if is_bound else "shop")
+    await remediate(run, failure)
+    assert (keep.called, stop.called) == (keeps_log, stops_hooks)
+
+
+@pytest.mark.parametrize(
+    ("remediation", "goals"), [("Rollback", ["begin", "RETURN"]), ("Hold", ["STOP"]), ("None", []), ("Uninstall", [])]
+)
+async def test_canaries_return_or_stop_and_only_a_way_back_deletes(monkeypatch, site, remediation, goals):
+    seen = []
+    monkeypatch.setattr(module.canaries, "begin_to_stop", AsyncMock(side_effect=lambda _: seen.append("begin")))
+    monkeypatch.setattr(module.canaries, "settle", AsyncMock(side_effect=lambda _, goal: seen.append(goal.name) or []))
+    monkeypatch.setattr(module, "settle", settle := AsyncMock(return_value=[]))
+    await module._carry_out(await site.run(), remediation, [])
+    assert (seen, settle.call_args.kwargs["deletes"]) == (goals, remediation in ("Rollback", "Uninstall"))
+
+
+@pytest.mark.parametrize("on_failure", ["Rollback", "Hold"])
+async def test_donors_are_listed_for_a_rollback_and_leftovers_for_a_person(monkeypatch, site, on_failure):
+    donor = Revision("payments-gone", 1, HelmStatus.DEPLOYED)
+    monkeypatch.setattr(module, "find_donors", AsyncMock(return_value=[donor]))
+    monkeypatch.setattr(module, "find_leftovers", AsyncMock(return_value=["Service/old"]))
+    await site.edit("Environment", "integration", onFailure=on_failure)
+    await back_out(site)
+    message, holds = site.outcome().message, on_failure == "Hold"
+    assert ("Service/old" in message, "different releases run now" in message) == (holds, holds)
+    assert ("HandedOver" in states(site), site.state.left[0].verified) == (not holds, not holds)
+
+
+async def test_another_promotions_revision_is_not_its_own_despite_the_same_plan_and_number(site):
+    run = await site.run()
+    own = max((each for each in run.revisions if each.helm_release == API), key=lambda each: each.revision)
+    run.revisions = (replace(own, promotion_uid="another"),)
+    assert module._choose_remediation(run, None, run.status.components) == "None"
+
+
+async def test_an_irreversible_release_stays_although_neither_plan_nor_history_says_so():
+    site = await site_with(until=HALF, release={"irreversible": ["api"]})
+    planned = await site.run()
+    run = Run(**{each.name: getattr(planned, each.name) for each in fields(Run)})
+    assert module._choose_remediation(run, None, run.status.components) == "Hold"
+
+
+@pytest.mark.parametrize("is_empty", [False, True])
+async def test_hooks_that_ran_twice_on_the_way_back_are_recorded(monkeypatch, is_empty):
+    site = await site_with(until=HALF, is_empty=is_empty)
+    result = HelmResult(HelmOutcome.SUCCEEDED, repeated_hooks=("Job/undo",))
+    monkeypatch.setattr(module, "uninstall_component" if is_empty else "deploy", AsyncMock(return_value=result))
+    monkeypatch.setattr(module, "reclaim_fields", reclaim := AsyncMock())
+    await back_out(site)
+    assert site.state.components[0].repeated_hooks == ("Job/undo",)
+    assert [call.kwargs["keeps_secrets"] for call in reclaim.call_args_list] == [True] * (not is_empty)
+
+
+async def test_a_first_deployment_that_took_something_over_is_not_uninstalled(monkeypatch):
+    site = await site_with(until=HALF, is_empty=True)
+    monkeypatch.setattr(module, "why_not_uninstall", AsyncMock(return_value="it has taken over Service/api"))
+    await back_out(site)
+    assert (site.has_ended(Phase.FAILED, "taken over"), site.helm.calls) == (True, [])

@@ -1,12 +1,16 @@
 """A promotion that removes an application, or hands it over."""
 
+from unittest.mock import AsyncMock
+
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.promotion import Phase, RemovedStatus
-from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.api.removals import HookObject
+from lockflight.policy.terms.plan import HelmStatus, Ref, Revision
 from lockflight.ports.errors import NotLeaderError, RefusedError
-from lockflight.ports.helm import HelmOutcome
+from lockflight.ports.helm import HelmOutcome, HelmResult
+from lockflight.workflow.helm.remains import Remains
 from lockflight.workflow.promotion import remove
 from tests.fakes.tools import FakeTools
 from tests.unit.workflow.promotion.site import API, HOUR, NOW, OLD, TARGET, WEB, site_with, waves
@@ -200,3 +204,49 @@ async def test_only_the_leader_unpins_what_is_gone(site):
     site.lose_lease()
     with pytest.raises(NotLeaderError):
         await remove._record_gone(run, run.status.components[0], has_namespace=False)
+
+
+HOOKS, DATA = (HookObject(api_version="batch/v1", kind="Job", name="migrate"),), (Ref("v1", "Secret", "keys"),)
+
+
+@pytest.mark.parametrize(("hooks", "staying"), [(HOOKS, DATA), (HOOKS, ()), ((), DATA)])
+async def test_what_helm_leaves_is_written_first_so_that_another_operator_can_finish(monkeypatch, site, hooks, staying):
+    monkeypatch.setattr(remove, "find_remains", AsyncMock(return_value=Remains(hooks, staying)))
+    monkeypatch.setattr(remove, "delete_hooks", delete := AsyncMock(return_value=[]))
+    await site.crash(FIRST)
+    assert [(each.hooks_to_delete, each.revision) for each in site.state.components] == [(None, 0), (hooks or None, 0)]
+    site.helm.mark(TARGET, WEB, HelmStatus.UNINSTALLED)
+    await site.step()
+    assert [call.args[1] for call in delete.call_args_list] == [hooks, hooks]
+    assert ["Secret keys" in each.message for each in site.state.components] == [bool(staying)] * 2
+    assert ("Secret keys" in site.outcome().message, site.outcome().message.endswith(WEB)) == (
+        bool(staying),
+        not staying,
+    )
+
+
+@pytest.mark.parametrize("left", ["everything", "a part", "nothing"])
+async def test_a_failed_removal_pins_again_only_what_is_intact_and_names_what_helm_forgets(monkeypatch, site, left):
+    async def uninstall(*_):
+        if left == "a part":
+            site.helm.mark(TARGET, WEB, HelmStatus.UNINSTALLING)
+        elif left == "nothing":
+            site.helm._kept[TARGET, WEB].clear()
+        return HelmResult(HelmOutcome.FAILED, "no", repeated_hooks=("Job/backup",))
+
+    monkeypatch.setattr(remove, "uninstall_component", uninstall)
+    monkeypatch.setattr(remove, "find_remains", AsyncMock(return_value=Remains(HOOKS)))
+    monkeypatch.setattr(remove, "pin_again", pin := AsyncMock())
+    monkeypatch.setattr(remove, "settle", settle := AsyncMock())
+    await site.step()
+    is_intact = left == "everything"
+    assert (pin.called, [call.kwargs["deletes"] for call in settle.call_args_list]) == (is_intact, [False] * is_intact)
+    assert ("Job migrate" in site.outcome().message) is (left == "nothing")
+    assert site.state.components[1].repeated_hooks == ("Job/backup",)
+
+
+async def test_each_component_that_is_handed_over_is_written_at_once():
+    site = await site_with(until="create AuditRecord", spec=HAND_OVER)
+    run = await site.run()
+    assert await remove._remove_component(run, run.status.components[1], run.status.plan.removes[1]) is None
+    assert (states(site), site.state.components[1].revision) == (["Pending", "KeptRunning"], 0)

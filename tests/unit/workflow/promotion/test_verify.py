@@ -1,12 +1,15 @@
 """Helm tests and Jobs."""
 
 import asyncio
+from unittest.mock import AsyncMock
 
 import pytest
 
+from lockflight.api import reasons
 from lockflight.api.environment import Verification
 from lockflight.api.promotion import Phase, VerificationStatus
 from lockflight.ports.errors import NotLeaderError, RefusedError, UnreachableError
+from lockflight.ports.helm import HelmOutcome, HelmResult
 from lockflight.ports.kubernetes import JobResult
 from lockflight.workflow.helm.run import Failure
 from lockflight.workflow.promotion import verify
@@ -161,3 +164,17 @@ async def test_others_verify_after_the_last_cluster_and_a_rollback_has_only_our_
 )
 def test_the_end_of_a_log_is_kept(log, tail):
     assert verify.log_tail(log) == tail
+
+
+async def test_a_further_attempt_is_written_and_announced_before_it_runs(site):
+    site.helm.fail_test(API)
+    run, seen = await site.run(), []
+    site.before("test", lambda: seen.append([each.attempt for each in site.state.verification]))
+    await verify._run_until_passed(run, verify.own_checks(run)[0])
+    assert (seen, site.events.reasons) == ([[1, 1], [2, 1]], [reasons.VERIFICATION_REPEATED])
+
+
+async def test_a_helm_test_that_ran_twice_is_recorded(site):
+    site.helm.test = AsyncMock(return_value=HelmResult(HelmOutcome.SUCCEEDED, repeated_hooks=("Pod/smoke",)))
+    await verify.verify(await site.run())
+    assert [each.repeated_hooks for each in site.state.components] == [("Pod/smoke",)] * 2
