@@ -8,6 +8,8 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.canaries import CanaryStatus
+from lockflight.api.common import STACK_LABEL
+from lockflight.api.configuration import ReturningValues
 from lockflight.api.promotion import ComponentStatus, Execution, Phase, PromotionStatus, VerificationStatus
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.terms.plan import HelmStatus, Revision
@@ -17,6 +19,7 @@ from lockflight.workflow.gather.gatherer import Gathered
 from lockflight.workflow.promotion import execute
 from lockflight.workflow.promotion.execute import Stage, stage_of
 from lockflight.workflow.promotion.phases import status_with_gates
+from lockflight.workflow.runtime.deps import RunningPromotion
 from tests.unit.workflow.promotion.site import (
     API,
     HOUR,
@@ -310,3 +313,53 @@ async def test_a_rollback_to_an_adopted_release_is_no_adoption():
     assert status_with_gates(run.status, replace(run.snapshot, release=adopted), ()).adoption is None
     await execute._complete(run, run.snapshot, adopted, run.effective)
     assert site.has_ended(Phase.SUCCEEDED, f"was deployed to {TARGET} as it ran")
+
+
+@pytest.mark.parametrize(
+    ("drift", "reclaims"), [(Drift(), False), (Drift(digest="x"), True), (Drift(unfinished=(API,)), True), (None, True)]
+)
+async def test_fields_are_taken_back_from_others_unless_the_target_is_known_to_have_no_drift(
+    monkeypatch, drift, reclaims
+):
+    site, reclaim = await site_with(until=FIRST), AsyncMock()
+    run = await site.run()
+    gathered = Gathered(replace(run.snapshot, drift=drift), run.planned)
+    run = execute._new_run(site.deps, gathered, run.promotion, RunningPromotion())
+    monkeypatch.setattr(execute, "reclaim_fields", reclaim)
+    await execute._apply_component(run, run.planned.plan.components[0], {})
+    assert reclaim.called is reclaims
+
+
+@pytest.mark.parametrize(("stack", "is_bound"), [("payments", True), ("ledger", False), (None, False)])
+async def test_a_namespace_that_is_gone_or_of_another_stack_is_not_bound(stack, is_bound):
+    site = await site_with(until=FIRST)
+    run, namespace = await site.run(), await site.deps.target.namespace(TARGET)
+    site.cluster.namespace = AsyncMock(return_value=stack and replace(namespace, labels={STACK_LABEL: stack}))
+    assert await execute._namespace_is_bound(run) is is_bound
+
+
+async def test_a_rollback_applies_what_runs_again_if_another_component_has_taken_its_objects(monkeypatch):
+    site = await site_with(until=f"rollback {WEB}", spec=ROLLBACK)
+    run = await site.run()
+    monkeypatch.setattr(execute, "has_lost_objects", AsyncMock(return_value=True))
+    assert await execute._needs_repair(run, site.helm.deployed(TARGET, API).revision)
+
+
+async def test_a_rollback_to_a_revision_that_is_gone_applies_the_chart_and_keeps_the_definitions():
+    site = await site_with(until=f"rollback {API}", spec=ROLLBACK)
+    assert await execute._apply_components(await site.run(), {}, resumed=False) is None
+    assert (site.helm.calls, await site.versions()) == ([("upgrade", API), ("upgrade", WEB)], OLD)
+    assert site.helm.deployed(TARGET, API).job.keep_definitions
+
+
+async def test_the_end_of_a_rollback_names_the_earlier_values():
+    site = await site_with(until=f"rollback {WEB}", spec=ROLLBACK)
+    site.set(returning_values=ReturningValues(release="payments-1.0.0", pointers=("/api/color",), count=1))
+    await site.step()
+    assert site.has_ended(Phase.SUCCEEDED, "with its earlier values of /api/color")
+
+
+async def test_the_time_from_the_approval_to_the_deployment_is_measured():
+    site = await site_with(until=HALF, place="production")
+    await site.step()
+    assert site.deps.metrics.of("approval_to_applied_seconds") == [pytest.approx(600, abs=60)]
