@@ -1,15 +1,20 @@
 """The status of a promotion as it enters a phase, and what revokes its permission."""
 
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 
 from lockflight.api import reasons
 from lockflight.api.analysis import AnalysisState, WatchStatus
-from lockflight.api.promotion import Execution, Outcome, Phase, PromotionStatus, VerificationStatus
+from lockflight.api.configuration import ReturningValues
+from lockflight.api.promotion import Execution, Outcome, Phase, PromotionStatus, VerificationStatus, WaitingFor
+from lockflight.policy.environments.outage import CLUSTER_PROBLEMS
+from lockflight.policy.terms.plan import PlanProblem, RemovedHelmRelease
 from lockflight.policy.terms.verdicts import NamedVerdict, Verdict
-from lockflight.ports.errors import ConflictError
+from lockflight.ports.errors import ConflictError, UnreachableError
 from lockflight.ports.operator import Severity
+from lockflight.workflow.gather.gatherer import Gathered
 from lockflight.workflow.promotion import phases
 from lockflight.workflow.promotion.waves import finish_cluster
 from tests.unit.workflow.promotion.site import DIGEST, HOUR, NOW, ROLLBACK, site_with, waves
@@ -64,7 +69,11 @@ def test_the_end_says_what_became_of_each_cluster_and_check(remediation, state):
 
 @pytest.mark.parametrize(
     ("phase", "severity", "true"),
-    [(Phase.SUCCEEDED, Severity.NORMAL, reasons.SUCCEEDED), (Phase.REJECTED, Severity.WARNING, reasons.STALLED)],
+    [
+        (Phase.SUCCEEDED, Severity.NORMAL, reasons.SUCCEEDED),
+        (Phase.REJECTED, Severity.WARNING, reasons.STALLED),
+        (Phase.FAILED, Severity.WARNING, reasons.STALLED),
+    ],
 )
 async def test_an_end_is_recorded_and_overwrites_no_newer_status(phase, severity, true):
     site = await site_with(until=HALF)
@@ -140,3 +149,84 @@ async def test_the_next_cluster_follows_after_the_pause_but_the_watch_begins_now
     assert (site.state.phase, [each.state for each in site.state.waves]) == (Phase.WAITING, ["Deployed", "Pending"])
     assert site.state.waits_for.endswith("follows now") is skips_pause
     assert site.records()
+
+
+@pytest.mark.parametrize("phase", [phase for phase in Phase if phase.final])
+def test_every_end_but_success_is_stalled(phase):
+    ended = phases.finished_status(PromotionStatus(), phase, "Why", "", NOW, generation=1)
+    true = reasons.SUCCEEDED if phase is Phase.SUCCEEDED else reasons.STALLED
+    assert [each.type for each in ended.conditions if each.status == "True"] == [true]
+
+
+def test_a_promotion_that_has_not_ended_is_reconciling():
+    conditions = phases.progress_conditions(PromotionStatus(), None, "Why", "", generation=1, now=NOW)
+    assert [each.type for each in conditions if each.status == "True"] == [reasons.RECONCILING]
+
+
+async def test_only_a_cluster_that_does_not_answer_interrupts_the_check_of_the_permission(monkeypatch):
+    site = await site_with(until=HALF)
+    run = await site.run()
+    problems = (PlanProblem(reason, "so") for reason in (reasons.REGISTRY_REFUSED, *CLUSTER_PROBLEMS))
+    reads = [Gathered(replace(run.snapshot, plan=each)) for each in problems]
+    monkeypatch.setattr(phases.gatherer, "gather_fresh", AsyncMock(side_effect=reads))
+    assert await phases.permission_revoked(site.deps, run.promotion) is None
+    with pytest.raises(UnreachableError):
+        await phases.permission_revoked(site.deps, run.promotion)
+
+
+@pytest.mark.parametrize(
+    ("case", "is_shown"), [("here", True), ("next cluster", True), ("begun", False), ("current values", False)]
+)
+async def test_the_values_that_a_rollback_brings_back_are_noted_before_it_begins(case, is_shown):
+    run = await (await site_with(until="rollback payments-web", spec=ROLLBACK)).run()
+    values = ReturningValues(release="payments-1.0.0", pointers=("/api/color",), count=1)
+    spec = run.promotion.spec.with_fields(current_values=case == "current values")
+    snapshot = replace(run.snapshot, returning_values=values, promotion=run.promotion.with_fields(spec=spec))
+    if case == "next cluster":
+        snapshot = replace(snapshot, returning_values=None, other_clusters=(snapshot,))
+    status = phases.status_with_gates(run.status if case == "begun" else PromotionStatus(), snapshot, ())
+    assert status.returning_values == (values if is_shown else None)
+
+
+async def test_the_deployment_of_a_release_that_adopts_is_an_adoption():
+    run = await (await site_with(until=HALF)).run()
+    adopted = run.release.with_fields(spec=run.release.spec.with_fields(adopts="integration"))
+    assert phases.status_with_gates(run.status, replace(run.snapshot, release=adopted), ()).adoption
+
+
+@pytest.mark.parametrize(
+    ("reason", "named"), [(reasons.APPROVALS_MISSING, True), (reasons.PLAN_CHANGED, True), ("Frozen", False)]
+)
+async def test_a_gate_that_lacks_approvals_names_the_change_and_the_roles(reason, named):
+    run = await (await site_with(until=HALF, place="production")).run()
+    verdict = Verdict(Outcome.WAITING, reason, waiting_for=(WaitingFor(who="cab", what="approve"),))
+    (gate,) = phases.status_with_gates(run.status, run.snapshot, (NamedVerdict("Gate", verdict),)).gates
+    assert (gate.change, gate.roles or None) == (("chg", ("cab",)) if named else (None, None))
+
+
+async def test_the_plan_of_a_removal_says_what_it_removes():
+    run = await (await site_with(until=HALF)).run()
+    facts = {"release": "payments-1.0.0", "version": "1.0.0", "release_digest": "abc", "plan": "def"}
+    removes = (
+        RemovedHelmRelease("payments-api", 3, **facts, is_gone=True),
+        RemovedHelmRelease("payments-web", 2, **dict.fromkeys(facts, "")),
+    )
+    plan = replace(run.planned.plan, components=(), removes=removes)
+    known, unknown = phases.plan_status(plan).removes
+    assert ({name: getattr(known, name) for name in facts}, known.gone) == (facts, True)
+    assert unknown.dump() == {"helmRelease": "payments-web", "revision": 2}
+    components = phases.initial_components(run.snapshot, plan)
+    assert [(each.name, each.previous_revision) for each in components] == [("api", 3), ("web", 2)]
+
+
+@pytest.mark.parametrize(
+    ("given", "previous", "made"),
+    [
+        ({"until": HALF}, 1, 2),
+        ({"until": HALF, "is_empty": True}, 0, 1),
+        ({"until": "rollback payments-web", "spec": ROLLBACK}, 0, 3),
+    ],
+)
+async def test_only_an_upgrade_has_a_revision_to_return_to(given, previous, made):
+    web = (await site_with(**given)).state.components[1]
+    assert (web.previous_revision, web.made) == (previous, (made,))
