@@ -413,3 +413,25 @@ async def test_a_canary_is_stopped_without_the_right_to_read_pods():
     r.site.cluster.refused["list", "Pod"] = RefusedError("forbidden")
     await canaries.begin_to_stop(r.run)
     assert r.patches == [ABORT]
+
+
+@pytest.mark.parametrize("before", [RUNNING, INCONCLUSIVE, {"observedGeneration": "1"}])
+async def test_a_pause_is_announced_whatever_came_before(before):
+    r = await rollouts(web=before)
+    assert (isinstance(await r.follow(), Pause), r.site.events.reasons) == (True, [])
+    r.live["web"] = PAUSED
+    await r.follow(POLL)
+    assert r.site.events.reasons == [reasons.CANARY_PAUSED]
+
+
+async def test_a_skip_that_comes_after_the_end_is_not_recorded_as_carried_out():
+    r = await rollouts(canary(may_skip=True), web=COMPLETE)
+    r.decide(skip=True)
+    assert (await r.follow(), r.run.status.canaries[0].skipped) == (None, None)
+
+
+async def test_the_images_that_ran_before_stay_unknown_if_pods_may_not_be_read():
+    site, run = await about_to_apply({**rollout(), "metadata": {"name": "web"}}, is_empty=True)
+    site.cluster.refused["list", "Pod"] = RefusedError("forbidden")
+    await canaries.expect(run, run.snapshot, resumed=False)
+    assert [each.images_before for each in site.state.canaries] == [None]
