@@ -1,5 +1,6 @@
 """Which digests the images of a release get, and which objects it may take over from another application."""
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -132,6 +133,12 @@ async def test_an_object_of_a_former_component_is_taken_over() -> None:
     assert await let_go(target, owned("payments-former")) == [True]
 
 
+async def test_an_object_of_a_helm_release_that_the_application_still_has_is_its_own() -> None:
+    target = Target()
+    target.stores(SHARED, helm_release="payments-former")
+    assert await let_go(target, owned("payments-former")) == []
+
+
 async def test_an_owner_that_is_being_deployed_may_need_the_object_again() -> None:
     target = Target()
     target.stores(helm_release="ledger-app")
@@ -162,6 +169,8 @@ async def test_a_release_waits_for_objects_that_are_not_let_go_or_cannot_be_read
 
     assert await problem(owned(annotations=KEEP)) is None
     assert "shared (Helm release ledger-app)" in (await problem(owned())).message
+    without_charts = replace(planned, approved={})
+    assert await find_claimed_objects(target.deps, release, "production", without_charts, ()) is None
     target.helm.reach = lambda _: pytest.fail("without a marked object, Helm's storage is not read")
     assert await problem() is None
     target.cluster.problems.append(RefusedError("forbidden"))

@@ -117,6 +117,13 @@ async def test_an_object_that_is_named_after_the_revision_is_not_updated_but_cre
     assert [name for name, _ in await target.changes()] == ["Deployment/s3", "Deployment/app"]
 
 
+async def test_an_object_without_a_number_is_reported_although_the_chart_omits_it_in_place() -> None:
+    target = Upgrade()
+    target.chart = lambda job: [] if job.installed else [deployment(name, selector="b") for name in ("run-1", "app")]
+    target.runs(deployment("run-1"), OLD)
+    assert await target.changes() == REFUSED
+
+
 async def test_what_cannot_be_read_or_tried_is_no_obstacle() -> None:
     target = Upgrade(NEW)
     target.runs(OLD, readable=False)

@@ -146,6 +146,46 @@ async def test_a_permission_to_replace_or_delete_needs_its_own_approval(spec: Ob
     assert (await from_history(target, plain)).plan.digest != (await from_history(target, same_content)).plan.digest
 
 
+async def test_the_data_that_a_verification_job_uses_is_part_of_the_plan() -> None:
+    pod = {"containers": [{"name": "load", "image": IMAGE, "envFrom": [{"secretRef": {"name": "customers"}}]}]}
+    job = {"name": "load", "job": {"timeout": "5m", "template": {"spec": {"template": {"spec": pod}}}}}
+    external = {"name": "pen", "external": {"role": "qa", "timeout": "1h"}}
+    planned = await Target().planned(where=environment(exit={"verification": [external, job]}))
+    assert [use.ref.name for use in planned.plan.data] == ["customers"]
+
+
+async def test_each_component_is_compared_with_its_own_archive() -> None:
+    target = Target()
+    release = target.release("api", "web")
+    api, web = release.status.components
+    problem = await target.plan(with_status(release, components=(api, web.with_fields(archive_digest=digest("x")))))
+    assert (problem.reason, "component web" in problem.message) == ("DigestMismatch", True)
+
+
+@pytest.mark.parametrize("own_only", [True, None])
+async def test_only_the_plan_of_an_old_release_depends_on_other_starting_commits(own_only: bool | None) -> None:
+    target = Target()
+    release = with_status(target.release(), own_starting_commit_only=own_only)
+    commits = [[{"application": "ledger", "commit": letter * 40}] for letter in "ab"]
+    places = [environment(entry={"reviews": {"startingCommits": each}}) for each in commits]
+    digests = {(await target.planned(release, where)).plan.digest for where in places}
+    assert len(digests) == (1 if own_only else 2)
+
+
+@pytest.mark.parametrize(("deployer", "is_hook"), [({"type": "Helm"}, False), ({**FLUX, "type": "ArgoCD"}, True)])
+async def test_a_hook_of_argo_cd_is_planned_as_one_only_for_a_tool(deployer: Object, is_hook: bool) -> None:
+    target = Target(manifest("Job", "migrate", {"argocd.argoproj.io/hook": "PreSync"}, "batch/v1"))
+    (job,) = (await target.planned(where=environment(deployer=deployer))).approved["app"].of(1).planned
+    assert ("helm.sh/hook" in job["metadata"]["annotations"]) is is_hook
+
+
+async def test_the_keys_that_a_chart_generates_are_named_in_its_plan() -> None:
+    target, numbers = Target(), itertools.count()
+    target.chart = lambda _: [manifest("Secret", "db", stringData={"user": "app", "password": f"p{next(numbers):020}"})]
+    (component,) = (await target.planned()).plan.components
+    assert {name: list(keys) for name, keys in dict(component.generated).items()} == {"Secret/db": ["password"]}
+
+
 async def test_the_problems_of_all_components_are_named_at_once() -> None:
     target = Target(manifest("ClusterRole", "all", version="rbac.authorization.k8s.io/v1"))
     problem = await target.plan(target.release("api", "web"))
@@ -337,6 +377,20 @@ async def test_an_approval_from_before_the_upgrade_holds_for_the_same_plan() -> 
 async def test_an_approval_from_before_the_upgrade_covers_nothing_that_it_did_not_show(given: Object) -> None:
     planned, stored = await kept(Target(config()), **given)
     assert planned.plan.digest != stored
+
+
+async def test_an_approval_of_a_removal_from_before_the_upgrade_holds() -> None:
+    target = Target()
+    release = target.release()
+    runs = (target.stores(release_digest=short_digest(release.status.digest)),)
+    planned = planned_removal(target.deps, release, PRODUCTION, effective(), runs)
+    stored = former_digests.removal_digest(
+        planned.plan,
+        target=(STACK, "production", "Production", "payments", NAMESPACE),
+        former_rules=former_digests.rules(rules_of(effective())),
+    )
+    found = await with_kept_digest(target.deps, planned, release, effective(), StoredDigest(stored, is_version_1=True))
+    assert (found.plan.digest, found.plan.digest_version) == (stored, VERSION_1)
 
 
 async def test_an_approval_from_before_the_upgrade_does_not_cover_what_only_an_upgrade_renders() -> None:

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from lockflight.api.deployer import DeployerType, Tool
 from lockflight.api.promotion import Action, ComponentStatus
 from lockflight.api.removals import GeneratedKeys
 from lockflight.policy.plans.generated import _LEFT_BEHIND
@@ -103,6 +104,27 @@ async def test_the_volume_of_a_failed_upgrade_stays_but_not_that_of_a_failed_ins
     target.stores(VOLUME, status=HelmStatus.FAILED)
     target.live = [VOLUME]
     assert await removals(target) == {"PersistentVolumeClaim/data": effect}
+
+
+@pytest.mark.parametrize(("tool", "effect"), [(None, "NotAllowed"), (Tool(DeployerType.FLUX, "flux-system"), "Kept")])
+async def test_only_helm_deletes_a_definition(tool: Tool | None, effect: str) -> None:
+    target = Target()
+    target.live = [manifest("CustomResourceDefinition", "a.example", version="apiextensions.k8s.io/v1")]
+    target.stores(*target.live, tool=tool)
+    assert await removals(target) == {"CustomResourceDefinition/a.example": effect}
+
+
+async def test_a_removal_deletes_the_volumes_of_the_helm_releases_in_its_plan() -> None:
+    target = Target()
+    planned = await target.planned()
+    leaving = target.stores(VOLUME, helm_release="payments-former")
+    target.live = [VOLUME]
+    planned = replace(planned, plan=replace(planned.plan, components=(), removes=(leaving,)))
+    assert list(await removals(target, Action.REMOVE, planned)) == list(LOSES_VOLUME)
+
+
+async def test_only_a_deployment_generates_a_password_again() -> None:
+    assert await removals(Generating(), Action.ROLLBACK) == {}
 
 
 async def test_a_custom_resource_holds_data_once_it_owns_a_volume() -> None:
