@@ -322,6 +322,14 @@ def test_a_removal_leaves_out_clusters_in_which_nothing_runs():
     assert list(combined(gone, assessment()).by_cluster) == ["us"]
 
 
+async def test_a_handover_is_assessed_in_every_cluster():
+    deps = holding(REGIONS, RELEASE)
+    for namespace in (EU, US):
+        install(deps, "2.4.0", namespace)
+    found = await assessed(deps, REGIONS, removes=True, removal=RemovalOptions(keep_running=True))
+    assert [(name, each.plan.hands_over) for name, each in found.by_cluster.items()] == [("eu", True), ("us", True)]
+
+
 def test_the_way_back_is_known_for_each_cluster_that_has_one():
     assert in_clusters(assessment(reversal="one"), assessment(reversal="other")).reversals == ("one", "other")
     assert in_clusters(assessment(), assessment(reversal="other")).reversals == ("other",)

@@ -224,6 +224,14 @@ async def test_a_running_value_is_shown_if_the_plan_has_it_and_not_from_a_secret
     assert (bool(plan.changes), "hunter2" in str(plan.dump())) == (True, is_shown)
 
 
+async def test_what_a_chart_has_made_of_a_secret_is_masked_although_the_plan_has_the_same_secret():
+    deps = holding(environment(promotesFrom=[], valuesFrom=[{"kind": "Secret", "name": "values"}]), OLD, RELEASE)
+    deps.hub.configs["Secret", STACK, "values", "values.yaml"] = b"password: 2retnuh-2retnuh"
+    with_chart(deps, lambda job: [config(text=job.values.get("greeting") or job.values["password"][::-1])])
+    install(deps, password="2retnuh-2retnuh")
+    assert [each.old for each in (await fields_of(deps, await assessed(deps))).changes] == [MASKED]
+
+
 async def test_a_value_for_an_environment_in_a_release_is_no_secret():
     before = pinned("2.3.1", environments={"production": {"values": {"image": "public-image"}}})
     deps = holding(PRODUCTION, before, RELEASE)

@@ -263,7 +263,7 @@ async def test_the_images_that_an_emergency_has_deployed_without_a_scan_owe_one(
 async def test_an_unauthorized_change_owes_a_review_and_is_not_ratified():
     made = emergency(releaseRef=None, incident=None, unauthorized={"application": "payments"})
     _, (found,), ratification, _ = await settled([], made=made)
-    assert (found.gate, ratification) == ("Review", None)
+    assert (found.gate, ratification, "--role cab" in found.how_to_settle) == ("Review", None, True)
     _, (found,), _, _ = await settled([debt("Order")], made=with_status(made, review=()))
     assert found.settled_by is None
     _, (found,), _, _ = await settled([], made=with_status(made, review=(reviewed(),)))

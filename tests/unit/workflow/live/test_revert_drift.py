@@ -209,6 +209,8 @@ async def test_status_says_how_a_correction_has_ended(after_rollback, phrase):
     world = await Drifted().begin()
     world.helm.on_rollback = lambda: after_rollback(world)
     assert phrase in await world.revert()
+    assert world.events.events[-1].severity.value == ("Normal" if phrase == "restored" else "Warning")
+    assert len(world.metrics.of("drift_corrections_total", result="Failed")) == ("could not" in phrase)
 
 
 async def upgraded_by_hand(world):
