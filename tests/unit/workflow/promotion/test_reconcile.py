@@ -1,15 +1,18 @@
 """Starting a promotion, resuming it, and interrupting it."""
 
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 
 from lockflight.api import reasons
 from lockflight.api.analysis import AnalysisState, WatchStatus
 from lockflight.api.auditrecord import AuditAction
+from lockflight.api.authorization import Authorization
 from lockflight.api.promotion import GateStatus, Outcome, Phase
-from lockflight.policy.promotion.decision import Finish
+from lockflight.policy.promotion.decision import Finish, Wait
 from lockflight.policy.terms.plan import PlanProblem
+from lockflight.policy.terms.verdicts import NamedVerdict, Verdict
 from lockflight.ports.errors import ConflictError, GoneError, NotLeaderError, RefusedError, UnreachableError
 from lockflight.workflow.gather.gatherer import gather_fresh
 from lockflight.workflow.promotion import reconcile as module
@@ -343,3 +346,54 @@ async def test_a_promotion_that_waits_takes_the_measurements_of_its_watch_period
     site.set(watch=WatchStatus(state=AnalysisState.RUNNING, until=NOW + HOUR, analyses=checks))
     assert await site.step() == NOW + 5 * SECOND
     assert (site.state.watch.analyses[0].healthy, bool(site.state.gates)) == (1, True)
+
+
+async def test_a_promotion_that_gets_no_slot_says_so():
+    site = await site_with()
+    snapshot = (await gather_fresh(site.deps, await site.seen())).snapshot
+    for _ in range(2):
+        # The second write is outdated, which must not cost the promotion its place in the queue.
+        await module._show_queued(site.deps, snapshot, ())
+    assert (site.state.phase, site.outcome().reason) == (Phase.WAITING, reasons.DEPLOYMENT_QUEUED)
+
+
+async def test_each_new_reason_to_wait_is_one_event_and_the_earliest_reminder_counts(monkeypatch):
+    site = await site_with()
+    monkeypatch.setattr(module, "report_blocked_rollback", AsyncMock(return_value=NOW + SECOND))
+    for reason in ("Frozen", "Frozen", "Held"):
+        snapshot = (await gather_fresh(site.deps, await site.seen())).snapshot
+        decision = Wait(Phase.WAITING, reason, "x" * 600, retry_at=NOW + HOUR)
+        assert await module._keep_waiting(site.deps, snapshot, (), decision) == NOW + SECOND
+    assert (site.events.reasons, len(site.state.waits_for)) == (["Frozen", "Held"], 512)
+
+
+async def test_the_target_is_known_as_far_as_its_objects_are():
+    snapshot = (await (await site_with(until=HALF)).run()).snapshot
+    missing = ({"plan": None}, {"namespace": None}, {"plan": None, "namespace": None, "release": None})
+    assert [module._target(replace(snapshot, **each)) for each in missing] == [(TARGET, "payments")] * 2 + [("", "")]
+
+
+async def write_intent(site, *verdicts, **changed):
+    read = await gather_fresh(site.deps, await site.seen())
+    snapshot = replace(read.snapshot, **changed)
+    await module._write_intent(site.deps, snapshot, read.planned.plan, verdicts, 1, Authorization())
+
+
+async def test_a_start_warns_of_what_the_gates_have_let_pass():
+    site, warnings = await site_with(), ["NotTestedTogether", "RequirementIgnored", "MigrationIgnored"]
+    await write_intent(site, *(NamedVerdict("Gate", Verdict(Outcome.PASSED, each)) for each in ("Passed", *warnings)))
+    assert site.events.reasons == [reasons.DEPLOYING, *warnings]
+
+
+async def test_the_next_cluster_continues_the_execution():
+    site = await site_with(until=HALF)
+    site.clock.advance(HOUR)
+    await write_intent(site)
+    assert site.state.execution.started_at == NOW
+
+
+async def test_a_rollback_to_an_irreversible_release_is_not_irreversible():
+    site = await site_with(spec=ROLLBACK)
+    release = (await (await site_with(until=HALF, release={"irreversible": ["api"]})).run()).release
+    await write_intent(site, release=release)
+    assert site.state.irreversible is None

@@ -1,14 +1,17 @@
 """What a promotion writes to its change: requests to read the ticket, the use, and the debts of an emergency."""
 
 from dataclasses import replace
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from lockflight.api import reasons
-from lockflight.api.changerequest import ChangeType
-from lockflight.api.promotion import Action, Outcome
+from lockflight.api.auditrecord import AuditAction
+from lockflight.api.changerequest import ChangeRequest, ChangeType
+from lockflight.api.promotion import Action, Outcome, Phase
 from lockflight.policy.changes.bulk import part_for_stack
 from lockflight.policy.changes.emergency import RATIFICATION, REVIEW
+from lockflight.policy.promotion.decision import Start
 from lockflight.policy.terms.verdicts import NamedVerdict, SkippedGate, Verdict
 from lockflight.ports.errors import ConflictError
 from lockflight.workflow.gather.gatherer import gather_fresh
@@ -40,7 +43,9 @@ async def read(site, name="new"):
 def as_bulk(site, snapshot):
     """The same change, but for several stacks, as the gatherer presents it."""
     whole = bulk_change(release=snapshot.release.metadata.name)
-    whole = site.cluster.put(whole.with_fields(status=snapshot.change.status))
+    (plan,) = snapshot.change.status.plans
+    plans = [plan.with_fields(environment=f"{stack}/production") for stack in ("payments", "ledger")]
+    whole = site.cluster.put(whole.with_fields(status=snapshot.change.status.with_fields(plans=tuple(plans))))
     return replace(snapshot, bulk_change=whole, changes=(part_for_stack(whole, "payments"),))
 
 
@@ -86,14 +91,15 @@ async def test_when_the_ticket_is_read_again(case, verdicts, asks):
     assert (connector.status["changeSystem"]["readingRequestedAt"] != before) is asks
 
 
-async def test_the_request_overwrites_no_newer_status_and_keeps_the_plans_of_other_stacks():
+async def test_the_request_goes_to_the_whole_bulk_change_and_overwrites_no_newer_status():
     site = await _once(_reading_is_requested)
     site.clock.advance(2 * MINUTE)
     snapshot = (await read(site, "p")).snapshot
     snapshot = as_bulk(site, replace(snapshot, promotion=with_spec(snapshot.promotion, action=Action.ROLLBACK)))
-    part = snapshot.change.with_fields(status=snapshot.change.status.with_fields(plans=()))
-    await module._request_reading(site.deps, replace(snapshot, changes=(part,)), (DUE,))
-    assert site.deps.store.get(type(part), ROOT, "chg-all").status.plans == snapshot.bulk_change.status.plans != ()
+    await module._request_reading(site.deps, snapshot, (DUE,))
+    stored = site.deps.store.get(ChangeRequest, ROOT, "chg-all")
+    assert (stored.spec, stored.status.plans) == (snapshot.bulk_change.spec, snapshot.bulk_change.status.plans)
+    assert stored.status.change_system.reading_requested_at == site.clock.now().replace(microsecond=0)
     site.clock.advance(MINUTE)
     with pytest.raises(ConflictError):
         await module._request_reading(site.deps, snapshot, (DUE,))
@@ -147,9 +153,10 @@ async def test_a_start_counts_as_a_use_of_the_standard_change_unless_it_backs_ou
     ] == uses
 
 
-async def test_a_start_is_recorded_in_the_whole_bulk_change():
+async def test_a_start_is_recorded_in_the_whole_bulk_change(monkeypatch):
     site = await site_with(place="production")
-    gathered = await read(site)
+    gathered, seal = await read(site), AsyncMock()
+    monkeypatch.setattr(module.trail, "seal_change", seal)
     snapshot = as_bulk(site, gathered.snapshot)
     async with module._sole_writer(site.deps, snapshot.promotion, snapshot):
         assert site.deps.change_writers.busy(key_of(snapshot.bulk_change))
@@ -157,6 +164,7 @@ async def test_a_start_is_recorded_in_the_whole_bulk_change():
         assert not site.deps.change_writers.busy(key_of(snapshot.bulk_change))
     (use,) = (await site.cluster.get("ChangeRequest", ROOT, "chg-all")).status.used_by
     assert (use.environment, use.approvals, site.state.change) == ("payments/production", (0,), f"{ROOT}/chg-all")
+    assert seal.call_args.args[1].status.used_by == (use,)
 
 
 async def test_no_approval_is_used_up_where_no_change_is_required():
@@ -168,3 +176,37 @@ async def test_no_approval_is_used_up_where_no_change_is_required():
         assert not site.deps.change_writers.busy(key_of(change))
     await start(site, gathered, snapshot)
     assert not (await site.cluster.get("ChangeRequest", "payments", "chg")).status.used_by
+
+
+@pytest.mark.parametrize(
+    ("phase", "given", "quiet", "alone"),
+    [
+        (Phase.WAITING, {}, True, False),
+        (Phase.ON_HOLD, {}, False, False),
+        (Phase.WAITING, {"effective": None}, False, False),
+        (Phase.WAITING, {"bulk_change": bulk_change()}, True, True),
+        (Phase.WAITING, {"standard_change": standard_change()}, True, True),
+    ],
+)
+async def test_who_queues_without_saying_so_and_who_starts_alone(monkeypatch, phase, given, quiet, alone):
+    site = await site_with(place="production")
+    snapshot, slot = replace((await read(site)).snapshot, **given), Mock(side_effect=Killed)
+    monkeypatch.setattr(module, "expected_snapshot", lambda *_: snapshot)
+    monkeypatch.setattr(module, "evaluate_all", lambda *_: (passed(reasons.FREEZE),))
+    monkeypatch.setattr(module, "decide", lambda *_: Start())
+    monkeypatch.setattr(site.deps.deployment_slots, "slot", slot)
+    with pytest.raises(Killed):
+        await module.reconcile(site.deps, site.set(phase=phase))
+    assert (slot.call_args.kwargs["quiet"], slot.call_args.kwargs["alone"]) == (quiet, alone)
+
+
+@pytest.mark.parametrize(("reason", "overrides"), [("Approved", 1), (reasons.BACK_OUT, 0)])
+async def test_an_overridden_freeze_is_recorded_but_backing_out_overrides_none(monkeypatch, reason, overrides):
+    site = await site_with(place="production")
+    gathered = await read(site)
+    await site.freeze()
+    freeze = await site.cluster.get("FreezeWindow", "payments", "stop")
+    monkeypatch.setattr(module, "overridden_freezes", lambda *_: (freeze,))
+    await start(site, gathered, gathered.snapshot, passed(reasons.CHANGE_CONTROL, reason))
+    (use,) = await site.uses("chg")
+    assert (len(use.get("freezes", ())), len(site.sealed(AuditAction.OVERRIDDEN, "stop"))) == (overrides, overrides)
