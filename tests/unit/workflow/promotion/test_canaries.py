@@ -435,3 +435,10 @@ async def test_the_images_that_ran_before_stay_unknown_if_pods_may_not_be_read()
     site.cluster.refused["list", "Pod"] = RefusedError("forbidden")
     await canaries.expect(run, run.snapshot, resumed=False)
     assert [each.images_before for each in site.state.canaries] == [None]
+
+
+async def test_a_closed_gate_that_is_not_about_the_calendar_does_not_postpone_a_resume():
+    r = await rollouts(web=PAUSED)
+    r.site.peer("other", NOW, phase=Phase.DEPLOYING)
+    assert not all(each.verdict.open for each in canaries.evaluate_all((await r.site.run()).snapshot, NOW))
+    assert await canaries._calendar_is_closed(r.run) == ""

@@ -482,3 +482,12 @@ async def test_a_first_deployment_that_took_something_over_is_not_uninstalled(mo
     monkeypatch.setattr(module, "why_not_uninstall", AsyncMock(return_value="it has taken over Service/api"))
     await back_out(site)
     assert (site.has_ended(Phase.FAILED, "taken over"), site.helm.calls) == (True, [])
+
+
+async def test_an_interrupted_rollback_is_resumed_instead_of_begun_again(monkeypatch, site):
+    monkeypatch.setattr(module, "find_interrupted", AsyncMock(return_value="interrupted"))
+    monkeypatch.setattr(module, "resuming", AsyncMock(side_effect=lambda _, __, back: replace(back, contents="rest")))
+    monkeypatch.setattr(module, "expect_revision", expect := AsyncMock())
+    monkeypatch.setattr(module, "deploy", deploy := AsyncMock(return_value=HelmResult(HelmOutcome.SUCCEEDED)))
+    await back_out(site)
+    assert (expect.call_args.args[3], deploy.call_args.args[3].contents) == ("interrupted", "rest")

@@ -250,3 +250,11 @@ async def test_each_component_that_is_handed_over_is_written_at_once():
     run = await site.run()
     assert await remove._remove_component(run, run.status.components[1], run.status.plan.removes[1]) is None
     assert (states(site), site.state.components[1].revision) == (["Pending", "KeptRunning"], 0)
+
+
+async def test_what_helm_has_forgotten_is_named_but_not_deleted(monkeypatch, site):
+    monkeypatch.setattr(remove, "find_orphans", AsyncMock(return_value=DATA))
+    planned_as_gone(site)
+    site.helm._kept.clear()
+    await site.step()
+    assert (site.has_ended(Phase.SUCCEEDED, "not deleted: Secret keys"), site.cluster.deleted) == (True, [])
