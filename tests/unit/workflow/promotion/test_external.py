@@ -259,3 +259,8 @@ async def test_a_sign_off_that_the_api_server_does_not_confirm_is_shown_as_uncou
         ["business"],
     )
     assert len(signed.state.uncounted_sign_offs) == 1
+
+
+async def test_people_are_told_the_deadline(step, checks):
+    assert "until 2026-12-01 12:00" in step.state.waits_for
+    assert "until 2026-12-01 11:00" in checks.state.waits_for
