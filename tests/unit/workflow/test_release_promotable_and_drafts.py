@@ -9,12 +9,13 @@ from lockflight.api.promotion import Phase
 from lockflight.api.release import Obstacle
 from lockflight.policy.calendar.boarding import assign_train
 from lockflight.ports.errors import ConflictError, UnreachableError
-from lockflight.ports.helm import Rendered
+from lockflight.ports.helm import Rendered, RenderError
 from lockflight.workflow import release as module
 from lockflight.workflow.release import draft_changes, set_promotable_condition
 from lockflight.workflow.rules import reconcile_standard_change
 from lockflight.workflow.runtime.keys import key_of
 from tests.fakes import FakeArtifactSignatures, FakeHelm
+from tests.fakes.helm import rendering
 from tests.unit.policy.builders import (
     NOW,
     STACK,
@@ -89,6 +90,13 @@ async def promotable(deps, subject=YOUNG, promotions=()):
             [],
             ("False", reasons.OBSTACLES_FOUND),
             id="obstacles come first",
+        ),
+        pytest.param(
+            YOUNG,
+            [AUTOMATIC, promotion("payments-2.4.0-integration", to="integration", phase=Phase.FAILED)],
+            [],
+            ("True", reasons.NO_OBSTACLES),
+            id="a failed promotion speaks for itself",
         ),
     ],
 )
@@ -190,6 +198,19 @@ async def test_a_release_says_early_that_the_tool_of_an_environment_cannot_deplo
     deps.helm = FakeHelm(lambda _: Rendered(({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata},)))
     status = await promotable(deps)
     assert (said(status, reasons.PROMOTABLE)[1], len(status.obstacles)) == (reason, bool(deployer))
+
+
+@pytest.mark.parametrize("cluster", ["eu", "us"])
+async def test_a_chart_that_fails_in_one_cluster_is_an_obstacle(cluster):
+    def render(job):
+        if job.namespace.startswith(cluster):
+            msg = "no such kind"
+            raise RenderError(msg)
+        return rendering(job)
+
+    deps = holding(REGIONS)
+    deps.helm = FakeHelm(render)
+    assert said(await promotable(deps), reasons.PROMOTABLE) == ("False", reasons.CHART_UNUSABLE)
 
 
 async def test_an_outage_is_no_obstacle():

@@ -187,6 +187,13 @@ async def test_a_freeze_is_lifted_as_soon_as_its_approver_has_the_role(end):
     assert (status.phase, status.lifted_at, next_check) == ("Lifted", NOW, None)
 
 
+async def test_a_freeze_whose_lifting_waits_still_ends_on_time():
+    deps, obj = holding(PRODUCTION, now=day(5) - timedelta(seconds=1)), utc(1, 5, **LIFT, **OVERRIDE)
+    deps.hub.leavers.add("alice@example")
+    await reconciled(deps, obj)
+    assert (await approve(deps, obj))[1] == day(5)
+
+
 ABORTS = {"onRunning": "Abort"}
 
 

@@ -8,6 +8,7 @@ from lockflight.workflow.change import gather
 from tests.unit.policy.builders import (
     FIVE,
     NOW,
+    calendar,
     change,
     emergency,
     environment,
@@ -19,6 +20,7 @@ from tests.unit.policy.builders import (
 )
 from tests.unit.policy.tables.cases import with_spec, with_status
 from tests.unit.workflow.change.objects import (
+    FOLLOWS,
     NEXT,
     OLD,
     PRODUCTION,
@@ -47,7 +49,7 @@ BEHIND = (CLOSED_UAT, environment(promotesFrom=["uat"]))
         pytest.param(emergency(environments=["typo"]), RELEASE, True, id="no such environment"),
         pytest.param(change(**USED), RELEASE, False, id="used"),
         pytest.param(change(action="Remove"), RELEASE, False, id="removal"),
-        pytest.param(change(**UNAUTHORIZED), RELEASE, False, id="unauthorized"),
+        pytest.param(change(**UNAUTHORIZED, environments=["typo"]), RELEASE, False, id="unauthorized"),
         pytest.param(change(), None, False, id="no release"),
     ],
 )
@@ -123,6 +125,7 @@ def train(start, end):
 
 
 OF_CARDS = freeze(applications=["cards"])
+CLOSING = calendar(criticalDates=[{"name": "close", "date": "2026-12-03", "freeze": {"before": "1d"}}])
 CARDS = with_spec(OLD, application="cards")
 
 
@@ -136,6 +139,7 @@ CARDS = with_spec(OLD, application="cards")
         pytest.param(change(), [freeze(start="2026-12-03T00:00:00")], train(1, 200), True, id="later in that time"),
         pytest.param(change(), [freeze()], train(1, 1), False, id="the trains have no time in common"),
         pytest.param(change(), [freeze()], None, False, id="no time"),
+        pytest.param(change(schedule=during(1, 200)), [FOLLOWS, CLOSING], None, True, id="a critical date in it"),
         pytest.param(change(**SCHEDULED), [OF_CARDS, CARDS], None, False, id="another application"),
         pytest.param(activity(applications=["cards"]), [OF_CARDS], None, True, id="an activity for that one"),
         pytest.param(activity(applications=["payments"]), [OF_CARDS, CARDS], None, False, id="for another one"),
