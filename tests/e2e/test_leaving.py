@@ -122,5 +122,7 @@ def test_no_automatic_promotion_takes_it_back(stack: Stack) -> None:
     stack.wait_for_phase(f"{first}-integration-remove", "Succeeded")
 
     second = stack.release("1.1.0")
-    stack.wait_for_gate(f"{second}-integration", "Binding", "NoLongerManaged")
+    eventually(lambda: stack.condition("lfrel", second, "Promotable"), "the release to be assessed")
     stack.wait_for_phase(stack.promote(second, "integration", name="back"), "Succeeded")
+    promotions = stack.objects("lfpromo")
+    assert [each["metadata"]["name"] for each in promotions if each["spec"]["releaseRef"]["name"] == second] == ["back"]

@@ -7,6 +7,7 @@ import json
 import os
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from urllib.parse import urlencode
 
 import pytest
 
@@ -198,8 +199,9 @@ def review(company: Company) -> None:
 
 
 def exceptions(company: Company) -> list[str]:
-    """The kinds that the auditor finds."""
-    look_at(company, "audra", f"audit?from={datetime.now(UTC).date()}&to={company.clock.now().date()}", "audit")
+    """The kinds that the auditor finds in these teams. Other modules have used the cluster before."""
+    scope = {"from": datetime.now(UTC).date(), "to": company.clock.now().date(), "stack": list(TEAMS)}
+    look_at(company, "audra", f"audit?{urlencode(scope, doseq=True)}", "audit")
     return [" ".join(each.split()) for each in company.pages.page.locator("#exceptions header").all_inner_texts()]
 
 
