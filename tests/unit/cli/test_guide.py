@@ -35,7 +35,7 @@ def test_the_reference_has_the_groups_of_the_help() -> None:
 
 @pytest.mark.parametrize(
     ("typed", "same"),
-    [("help", "--help"), ("help freeze now --reason", "freeze now --help"), ("freeze help", "freeze -h")],
+    [("help", "--help"), ("help freeze now --reason", "freeze now --help"), ("freeze help", "freeze --help")],
 )
 def test_help_is_also_a_word(typed: str, same: str) -> None:
     result = run(FakeApi(), *typed.split())
