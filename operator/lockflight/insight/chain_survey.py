@@ -123,12 +123,15 @@ class ChainSurvey:
         return self._differences
 
     def add_late(self, record: AuditRecord) -> None:
-        """After ``differences``: take in a record, if it is new. It is verified, and compared with its object."""
+        """After ``differences``: take in a record, if it is new. It is verified, and may settle a difference."""
         if self.last is None or record.spec.sequence <= self.last.spec.sequence:
             return
         self.count, self.last = self.count + 1, record
         self._verifier.add(record)
-        self._differences = self._differences and self._comparison.with_late(self._differences, record)
+        try:
+            self._differences = self._differences and self._comparison.with_late(self._differences, record)
+        except ValueError as error:
+            self._differences = (*(self._differences or ()), self._unreadable(str(error)))
 
     def _unreadable(self, problem: str) -> Finding:
         return Finding(Flaw.UNREADABLE, self.first.metadata.name if self.first else "", problem)

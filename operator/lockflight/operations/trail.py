@@ -37,7 +37,7 @@ from lockflight.operations.shelf import Shelf, whole
 from lockflight.policy.audit.archive import read_record, stack_folder
 from lockflight.policy.audit.chain import Finding, Flaw, Head
 from lockflight.policy.audit.deliveries import DeliveryRecords
-from lockflight.policy.record_comparison import ALL, ActualState, Deployed
+from lockflight.policy.record_comparison import ALL, HELM_FLAWS, ActualState, Deployed
 from lockflight.ports.audit import Archive, read_files, stacks_in_archive
 from lockflight.ports.errors import PortError
 
@@ -51,8 +51,8 @@ _LABEL_VALUE = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 _FILES_AT_ONCE: Final = 128
 _MAX_SUBJECTS: Final = 100
 """More would make the address of a request too long."""
-_PAUSES_FOR_RECORDS: Final = (2, 8)
-"""Seconds before each further look for the records of decisions."""
+_LOOKS_FOR_RECORDS: Final = ((2, {Flaw.DECISION_WITHOUT_RECORD, *HELM_FLAWS}), (8, {Flaw.DECISION_WITHOUT_RECORD}))
+"""Seconds before each further look, and the flaws that call for it. A deployment is recorded before Helm starts."""
 
 
 def archived(archive: Archive, stack: str) -> tuple[list[AuditRecord], list[Finding]]:
@@ -302,16 +302,17 @@ def check(  # noqa: PLR0913
 
 
 def wait_for_records(app: Session, root: str, compared: Sequence[tuple[ChainSurvey, Observed]]) -> None:
-    """Look again for the records of decisions that have none: the operator writes them a moment later.
+    """Look again for the records of what has none.
 
+    The operator records a decision a moment later, and a deployment can have begun since the records were read.
     Like the operator's own comparison, this believes a difference that it sees twice. No time in an object excuses
     one, because people can influence those. Raises CliError.
     """
-    for seconds in _PAUSES_FOR_RECORDS:
+    for seconds, awaited in _LOOKS_FOR_RECORDS:
         incomplete = {
             survey.stack: survey
             for survey, observed in compared
-            if any(each.flaw is Flaw.DECISION_WITHOUT_RECORD for each in survey.differences(observed.state))
+            if any(each.flaw in awaited for each in survey.differences(observed.state))
         }
         if not incomplete:
             return

@@ -4,7 +4,7 @@ import json
 import sys
 from collections import Counter
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Any, Final, NamedTuple
 
@@ -66,6 +66,8 @@ class Deployed:
         return self.namespace, self.revision.helm_release
 
 
+HELM_FLAWS: Final = frozenset({Flaw.DEPLOYMENT_WITHOUT_RECORD, Flaw.RECORD_WITHOUT_DEPLOYMENT})
+"""The differences between the records and Helm's storage."""
 ALL: Final = ""
 """In place of a namespace, if not even the list of the stack's namespaces could be read."""
 
@@ -163,6 +165,7 @@ class ChainComparison:
         self._first_sequence = 0
         self._first_record_at: datetime | None = None
         self._link: AuditRecordSpec | None = None
+        self._helm = ActualState()
 
     @property
     def has_records(self) -> bool:
@@ -190,22 +193,37 @@ class ChainComparison:
 
     def forget_promotions(self) -> None:
         """Free the memory after ``findings``. Only ``namespaces_in_use`` and ``with_late`` can be asked then."""
-        old = self._recorded
-        self._recorded = _RecordedState(last=old.last, unsealed=old.unsealed, unstarted=old.unstarted)
+        old, in_helm = self._recorded, {each.revision.promotion_uid for each in self._helm.deployed}
+        applied = {uid: start for uid, start in old.applied.items() if uid in in_helm}
+        started_at = {uid: at for uid, at in old.started_at.items() if uid in old.under_way}
+        self._recorded = replace(old, applied=applied, started_at=started_at, sealed={})
 
     def with_late(self, findings: Sequence[Finding], record: AuditRecord) -> tuple[Finding, ...]:
-        """The ``findings`` after one more record. If it was missed, it is compared with its object now."""
+        """The ``findings`` after one more record, which may explain what an object or Helm's storage showed.
+
+        Raises ValueError if its facts are absurd.
+        """
         spec, settled, differences = record.spec, None, list[Finding]()
         if spec.action is AuditAction.APPLIED and spec.subject.uid in self._recorded.unstarted:
             settled = _without(spec.subject, spec.action, "")
         elif entry := self._recorded.unsealed.get(identity(spec.subject.uid, spec.action, spec.key)):
             settled = _without(entry.subject, entry.action, entry.key)
             differences += _differences(entry, record.metadata.name, _lasting_part(spec))
-        return (*(each for each in findings if each != settled), *differences)
+        _note_record(self._recorded, record)
+        remaining = [*(each for each in findings if each != settled), *differences]
+        if not any(each.flaw in HELM_FLAWS for each in remaining):
+            return tuple(remaining)
+        # Helm's storage was read before this record, so what only this record names cannot be missed there.
+        return (
+            *_unrecorded(self._recorded, self._helm, self._first_record_at),
+            *(each for each in _missing(self._recorded, self._helm) if each in remaining),
+            *(each for each in remaining if each.flaw not in HELM_FLAWS),
+        )
 
     def findings(self, observed: ActualState) -> tuple[Finding, ...]:
         """The differences, after the last record was added. Raises ValueError like ``compare``."""
         recorded, first_record_at = self._recorded, self._first_record_at
+        self._helm = ActualState(observed.deployed, observed.namespaces)
         if first_record_at is None:
             return tuple(_unrecorded(recorded, observed, None))
         first, link = first_record_at, link_of(self._link) if self._link and self._first_sequence > 1 else None

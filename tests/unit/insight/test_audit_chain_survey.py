@@ -9,8 +9,9 @@ from lockflight.insight import audit
 from lockflight.insight.chain_survey import ChainSurvey
 from lockflight.policy.audit.archive import archived_entry, imported_entry
 from lockflight.policy.audit.chain import DELETED_RULE_KEY, genesis, head_of
-from lockflight.policy.record_comparison import ActualState
+from lockflight.policy.record_comparison import ActualState, Deployed
 from lockflight.policy.records import promotion_entries
+from lockflight.policy.terms.plan import HelmStatus, Revision
 from tests.unit.insight.chains import about, at, chain, edited, flaws, numbers
 from tests.unit.policy.builders import NOW, ROOT, STACK, digest
 from tests.unit.policy.retained import refused
@@ -93,6 +94,43 @@ def test_a_late_record_settles_only_its_own_decision_and_is_verified() -> None:
     missed = [each for each in survey.differences(ActualState()) if each.flaw.value == "DecisionWithoutRecord"]
     assert ["2-integration" in each.message for each in missed] == [True]
     assert (survey.count, flaws(survey.flaws())) == (2, ["Edited"])
+
+
+def applied(name: str, **facts: Any) -> Any:
+    return about(name, "Applied", namespace="uat", components=[{"helmRelease": "app"}], **facts)
+
+
+def finished(name: str, revision: Any) -> Any:
+    components = [{"helmRelease": "app", "revision": revision}]
+    return about(name, "Finished", namespace="uat", phase="Succeeded", components=components)
+
+
+@pytest.mark.parametrize(
+    ("in_helm", "late", "expected"),
+    [
+        pytest.param("ab", [applied("b")], [], id="it runs"),
+        pytest.param("ab", [applied("b"), finished("b", 2)], [], id="it has ended"),
+        pytest.param("ab", [applied("b"), finished("b", 2), applied("c"), finished("c", 3)], [], id="so has the next"),
+        pytest.param("", [applied("b", removes=["app"])], [], id="it removes the Helm release"),
+        pytest.param("", [applied("b")], ["RecordWithoutDeployment"], id="it does not explain the loss"),
+        pytest.param("ab", [applied("c")], ["DeploymentWithoutRecord"], id="it is another one"),
+        pytest.param("ab", [applied("b", planDigest=digest("x"))], ["DeploymentWithoutRecord"], id="of another plan"),
+        pytest.param("ab", [finished("b", "two")], ["DeploymentWithoutRecord", "Unreadable"], id="absurd facts"),
+    ],
+)
+def test_a_deployment_that_begins_while_a_chain_is_verified_is_no_finding(
+    in_helm: str, late: Any, expected: list[str]
+) -> None:
+    records = chain(applied("a"), finished("a", 1), *late)
+    deployed = [
+        Deployed("uat", Revision("app", number, HelmStatus.DEPLOYED, promotion_uid=f"uid-{name}"), at(9))
+        for number, name in enumerate(in_helm, 1)
+    ]
+    survey, state = ChainSurvey.of(STACK, records[:2]), ActualState(deployed, frozenset({"uat"}))
+    assert len(survey.differences(state)) == 1
+    for record in records:
+        survey.add_late(record)
+    assert flaws(survey.differences(state)) == expected
 
 
 @pytest.mark.parametrize(

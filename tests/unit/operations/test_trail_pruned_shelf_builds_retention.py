@@ -258,6 +258,13 @@ def test_the_operator_gets_a_moment_to_record_a_decision(is_late: bool, left: li
     assert app.now() - start == timedelta(seconds=seconds)
 
 
+def test_the_records_are_read_once_more_for_a_deployment_that_has_none() -> None:
+    app, survey = with_helm(*OWN, *OPERATOR), ChainSurvey.of(STACK, OWN[:1])
+    observed, start = trail.observe(app, STACK), app.now()
+    trail.wait_for_records(app, ROOT, [(survey, observed)])
+    assert (survey.count, app.now() - start) == (len(OWN), timedelta(seconds=2))
+
+
 def test_records_beyond_the_first_megabyte_are_read_from_a_file(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(shelf, "_PARSED_BYTES", 1000)
     put = shelf.Shelf().put
