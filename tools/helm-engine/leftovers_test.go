@@ -1,7 +1,9 @@
 package main
 
 import (
+	"slices"
 	"testing"
+	"time"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
@@ -68,6 +70,35 @@ func TestAPodThatHasFailedSinceItWasDeployedStopsNoUpgrade(t *testing.T) {
 		must(w.upgrade(objects{object(name)}, each.flags...))
 
 		w.equal("deleted", w.sent("DELETE"), onlyIf(each.isDeleted, name))
+	})
+}
+
+func TestAFailedPodThatDoesNotGoAwayHoldsUpOnlyAnUpgrade(t *testing.T) {
+	type example struct {
+		// Earlier is what the first revision has besides the Service.
+		earlier     objects
+		goesForward bool
+		took        time.Duration
+		failure     string
+	}
+	service, pod := object("Service/web"), object("Pod/worker")
+	inWorlds(t, map[string]example{
+		"an upgrade applies nothing":          {goesForward: true, took: 2 * time.Minute, failure: "its pods have not stopped"},
+		"a rollback without it succeeds":      {},
+		"a rollback with it applies the rest": {earlier: objects{pod}, took: 45 * time.Second, failure: "Pod Failed"},
+	}, func(w *world, each example) {
+		w.deployed(append(each.earlier, service)...)
+		w.record(common.StatusFailed, service, pod)
+		w.add(merged(pod, ours, podFailed, neverGoes))
+		var err error
+		if each.goesForward {
+			_, err = w.upgrade(objects{service, pod})
+		} else {
+			_, err = w.rollback(1)
+		}
+		w.equal("applied", slices.Contains(w.sent("APPLY"), "Service/web"), !each.goesForward)
+		w.took(each.took)
+		w.failsWith(err, each.failure)
 	})
 }
 

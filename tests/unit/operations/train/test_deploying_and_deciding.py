@@ -6,6 +6,7 @@ from lockflight.api.changerequest import ChangePhase
 from lockflight.api.promotion import Phase, SignOff
 from lockflight.insight.views.train import Standing
 from lockflight.operations.errors import NotFoundError, UnreachableError
+from lockflight.operations.train.listing import Listing, Outcome, carry_out
 from tests.unit.policy.builders import NOW, PLAN_DIGEST, approval, digest, environment, hours, passage, reviewed, use
 
 from .trains import API, LEDGER, WEB, Scene, aboard, build, cases, changed, edited, fate, promoted, raising
@@ -240,10 +241,30 @@ def test_an_item_links_to_its_change_or_else_to_its_pipeline():
     assert Scene(changed()).item("raise").page == ("changes", "payments", f"chg-{API}")
 
 
+def returning(pointer=None):
+    """A rollback would bring back the earlier value there."""
+    values = [{"release": OLD, "pointers": [pointer], "count": 1, "fromSecrets": 1}] if pointer else []
+    return live(edited(environment(), returning_values=values))
+
+
 def test_a_rollback_warns_of_values_that_return():
-    returning = [{"release": OLD, "pointers": ["/password"], "count": 1, "fromSecrets": 1}]
-    item = live(edited(environment(), returning_values=returning)).item("rollback")
+    item = returning("/password").item("rollback")
     assert (item.topics, "/password" in item.warnings[0]) == ((), True)
+
+
+@cases(
+    ("shown", "outcome"),
+    {
+        "the same warning": ("/password", Outcome.DONE),
+        "a warning of other values": ("/token", Outcome.REFUSED),
+        "no warning": (None, Outcome.REFUSED),
+    },
+)
+def test_a_rollback_has_to_be_confirmed_again_unless_its_warning_was_shown(shown, outcome):
+    confirmed, scene = returning(shown).item("rollback"), returning("/password")
+    current = Listing(views=(), items=scene.items("rollback"))
+    (result,) = carry_out(current, {confirmed.key: confirmed.fingerprint}, {"reason": "Broken"})
+    assert (result.outcome, bool(scene.written)) == (outcome, outcome is Outcome.DONE)
 
 
 NEWER = (ran("api-3.0.0", 0), deployed("api-3.0.0", 0))
