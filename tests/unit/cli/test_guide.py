@@ -7,7 +7,7 @@ import pytest
 
 from lockflight.cli.evidence import parse_evidence
 from lockflight.cli.guide import AUDIENCES, LISTS, MEANT_COMMANDS
-from lockflight.cli.main import ENTRIES
+from lockflight.cli.main import ENTRIES, cli
 from tests.documents import ROOT
 from tests.printed import problem_of
 from tests.unit.cli.fakes import FakeApi, change, data, run
@@ -40,6 +40,13 @@ def test_the_reference_has_the_groups_of_the_help() -> None:
 def test_help_is_also_a_word(typed: str, same: str) -> None:
     result = run(FakeApi(), *typed.split())
     assert (result.exit_code, result.output) == (0, run(FakeApi(), *same.split()).output)
+
+
+def test_the_help_has_a_short_option(monkeypatch: pytest.MonkeyPatch) -> None:
+    # Click keeps the help option of a command's first context, and other tests make contexts without its settings.
+    monkeypatch.setattr(cli, "_help_option", None)
+    result = run(FakeApi(), "-h")
+    assert (result.exit_code, result.output) == (0, run(FakeApi(), "--help").output)
 
 
 @pytest.mark.parametrize(
