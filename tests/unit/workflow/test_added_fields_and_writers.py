@@ -15,6 +15,7 @@ from tests.unit.workflow.target import NAMESPACE, PRODUCTION, Object, Target, de
 
 ADDED = {"Deployment/app": "/spec/template/spec/containers/0/args"}
 CHECKED = environment(drift={"mode": "Detect"})
+CORRECTED = environment(drift={"mode": "Correct"})
 
 
 def edited(manager: str | None = "kubectl-edit", **container: Any) -> Object:
@@ -46,7 +47,8 @@ def drifted(state: str | None) -> Any:
 
 
 @pytest.mark.parametrize(
-    ("where", "expected"), [(PRODUCTION, ADDED), (CHECKED, {}), (drifted(None), {}), (drifted("a"), ADDED)]
+    ("where", "expected"),
+    [(PRODUCTION, ADDED), (CHECKED, {}), (CORRECTED, {}), (drifted(None), {}), (drifted("a"), ADDED)],
 )
 async def test_added_fields_are_looked_for_unless_the_drift_check_has_found_none(where: Any, expected: Object) -> None:
     assert await removed(debugged(), where) == expected

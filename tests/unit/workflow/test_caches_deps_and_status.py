@@ -58,12 +58,13 @@ async def test_a_revision_is_read_once_unless_it_could_not_be_read() -> None:
     assert sorted(name for _, name, _ in target.helm.looked_up) == ["payments-app", "payments-odd", "payments-odd"]
 
 
+@pytest.mark.parametrize("labels", [{}, {"promotion_uid": "", "plan": ""}], ids=["of a promotion", "without labels"])
 @pytest.mark.parametrize(("kept", "listed", "chart"), [("a", "a", "kept"), ("a", "b", "app"), ("", "", "app")])
 async def test_a_revision_that_was_just_written_is_used_while_it_is_unchanged(
-    kept: str, listed: str, chart: str
+    kept: str, listed: str, chart: str, labels: dict[str, str]
 ) -> None:
     target = Target()
-    made, cache = target.stores(stored=listed, promotion_uid="", plan=""), target.deps.revision_cache
+    made, cache = target.stores(stored=listed, **labels), target.deps.revision_cache
     cache.keep(NAMESPACE, made.helm_release, made.revision, Recorded("kept", "1.0.0", {}, (), stored=kept))
     assert (await cache.recorded(target.helm, NAMESPACE, made)).chart == chart
 

@@ -205,6 +205,7 @@ IN_A_CIRCLE = b.environment("integration", "Integration", promotesFrom=["uat"])
         "an ordinary release": ([b.change()], ["uat"]),
         "an emergency": ([b.change(), b.emergency()], ALL),
         "a hotfix": ([HOTFIX], ALL),
+        "a Config release": ([b.release(type="Config", basedOn={"name": OLD.metadata.name})], ["uat"]),
         "an environment with routes": ([routed()], ALL),
         "a withdrawn sign-off": ([b.release(passed=[b.passage("system-test", withdrawn="by tess")])], ALL),
         "a circle": ([HOTFIX, IN_A_CIRCLE], ALL),

@@ -216,6 +216,14 @@ async def test_a_rollback_gets_back_what_was_taken_from_the_running_revision(is_
     assert (await pruning.plan_transfer(bench.run(), APP, action, (first,))).transfer.taken == expected
 
 
+async def test_a_rollback_of_the_only_component_does_not_look_for_other_owners_of_what_runs():
+    bench = Bench()
+    first, run = bench.ran(APP, WEB), bench.run()
+    run.status = run.status.with_fields(components=(bench.rows[APP],))
+    await pruning.plan_transfer(run, APP, Rollback(first, TIMEOUT), (first,))
+    assert bench.cluster.requests == []
+
+
 @pytest.mark.parametrize(("still_has", "expected"), [((), {ref(CLAIM): "books-app"}), ((CLAIM,), {})])
 @pytest.mark.parametrize("environment", [None, BY_ARGO], ids=["Helm", "Argo CD"])
 async def test_a_takeover_gets_only_what_another_application_has_let_go(environment, still_has, expected):

@@ -151,6 +151,17 @@ async def test_a_target_that_cannot_be_compared_gets_no_finding_loses_none_and_h
     assert scene.environment.status.health[-1].application == "web"
 
 
+async def test_what_was_read_during_own_work_is_no_finding_although_that_work_has_ended_since():
+    scene = Scene(applications=("api", "web"), **OFF)
+    swap(scene)
+    swap(scene, WEB)
+    # The work begins while api is read, and ends while web is read.
+    steps = [scene.start_deploying, lambda: scene.reservation.__exit__(None, None, None)]
+    scene.before(scene.cluster, "live", lambda: steps.pop(0)(), times=2)
+    await compare_targets(scene.deps)
+    assert (steps, list(scene.findings)) == ([], ["unauthorized-production-web"])
+
+
 async def test_a_finding_stays_open_while_only_the_drift_check_succeeds():
     scene = Scene(record({"object": "Pods of Deployment app"}), **DETECT)
     scene.cluster.refused["list", "Pod"] = UnreachableError("timeout")

@@ -84,6 +84,21 @@ async def test_a_deployment_records_each_revision_and_when_it_was_verified():
     assert len(site.sealed(AuditAction.APPLIED)) == 1
 
 
+@pytest.mark.parametrize(("rules", "is_verified"), [(TESTED, True), ({}, False)])
+async def test_only_a_promotion_with_verifications_enters_phase_verifying(rules, is_verified):
+    site = await site_with(rules, HALF)
+    await site.step()
+    assert site.has_ended(Phase.SUCCEEDED)
+    assert (Phase.VERIFYING in [each.phase for each in site.state.history]) is is_verified
+
+
+async def test_a_promotion_that_has_lost_its_plan_applies_nothing_more():
+    site = await site_with(until=HALF)
+    site.set(plan=None)
+    await site.step()
+    assert (site.has_ended(Phase.FAILED), site.helm.calls) == (True, [])
+
+
 async def test_a_resumed_verification_keeps_the_time_of_the_deployment():
     site = await site_with(TESTED, "test")
     await site.step(after=HOUR)

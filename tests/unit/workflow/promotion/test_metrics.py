@@ -76,6 +76,12 @@ async def test_healthy_measurements_verify_the_release(site):
     assert site.has_ended(Phase.SUCCEEDED)
 
 
+async def test_measuring_goes_on_if_the_status_has_lost_its_conditions(site):
+    site.set(conditions=())
+    assert await site.step(after=90 * SECOND) == NOW + 2 * MINUTE
+    assert site.outcome().reason == reasons.MEASURING
+
+
 async def test_it_shows_the_latest_end_and_looks_again_each_minute(site):
     site.set(
         verification=(check(next_at=NOW + HOUR), *(check(name=c * 200, next_at=NOW + 5 * MINUTE) for c in "abcde"))
