@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from lockflight.assets import asset
-from lockflight.devcluster.deployers import DeployerTool
+from lockflight.devcluster.deployers import ArgoCD, DeployerTool
 from tests.e2e.stack import EVIDENCE, IMAGE, Stack, eventually
 from tests.gitops_tools.adoption import approve_change, run_command, steps_in
 from tests.gitops_tools.repository import GitServer, Repository
@@ -45,6 +45,8 @@ class Legacy:
     stack: Stack
     tool: DeployerTool
     repository: Repository
+    is_generated: bool = False
+    """Whether an ApplicationSet delivers the Application, instead of a parent."""
 
     @property
     def target(self) -> str:
@@ -84,7 +86,16 @@ class Legacy:
         parent = f"{self.kind}/{self.stack.name}-parent"
         if self.tool.name == "argocd":
             self.kubectl("annotate", parent, "argocd.argoproj.io/refresh=normal")
-        eventually(lambda: revision in self.kubectl("get", parent, "-o", "jsonpath={.status}"), "Git to be read")
+        field = "operationState" if self.tool.name == "argocd" else "lastAppliedRevision"
+
+        def is_applied() -> bool:
+            status = self.kubectl("get", parent, "-o", f"jsonpath={{.status.{field}}}")
+            return revision in status and '"phase":"Running"' not in status
+
+        eventually(is_applied, "the commit to be applied")
+        if self.tool.name == "argocd":
+            # In deletion, it would lose its workloads to any work that Argo CD had queued before the pause.
+            assert not self.kubectl("get", self.kind, self.stack.name, "-o", "jsonpath={.metadata.deletionTimestamp}")
 
     def is_still_there(self) -> bool:
         return bool(self.kubectl("get", self.kind, self.stack.name, "--ignore-not-found"))
@@ -149,10 +160,12 @@ class Legacy:
         account = f"--serviceaccount=argocd:{name}"
         self.kubectl("create", "clusterrolebinding", name, "--clusterrole=cluster-admin", account)
         parent = {"source": {**git, "path": "apps"}, "destination": {**server, "namespace": "argocd"}}
-        return child, [
-            self._object(kind[0], "AppProject", name, **project),
-            self._object(*kind, f"{name}-parent", **parent, **common),
-        ]
+        owner = self._object(*kind, f"{name}-parent", **parent, **common)
+        if self.is_generated:
+            template = {"metadata": {"name": name}, "spec": child["spec"]}
+            generators = [{"list": {"elements": [{"team": "shop"}]}}]
+            owner = self._object(kind[0], "ApplicationSet", name, generators=generators, template=template)
+        return child, [self._object(kind[0], "AppProject", name, **project), owner]
 
 
 @pytest.mark.parametrize("leaves_the_tool", [False, True], ids=["stays", "leaves"])
@@ -209,6 +222,40 @@ def test_the_old_deployer_is_resumed_as_printed(stack: Stack, tool: DeployerTool
 
     stack.kubectl("delete", "deployment", "web", namespace=legacy.target)
     eventually(lambda: "Deployment web" in legacy.objects(), "the tool to deploy again")
+
+
+@pytest.mark.parametrize("site", ["argocd"], indirect=True)
+def test_a_set_deletes_its_paused_application_without_the_workloads(stack: Stack, tool: ArgoCD, git: GitServer) -> None:
+    tool.start_application_sets()
+    legacy = Legacy(stack, tool, git.repository(stack.name, stack.folder / "work"), is_generated=True)
+    legacy.deploy()
+    pods = legacy.pods()
+
+    def metadata() -> dict[str, Any]:
+        return stack.get(legacy.kind, stack.name, tool.namespace)["metadata"]
+
+    def change_set(**spec: Any) -> None:
+        legacy.kubectl("patch", "applicationset", stack.name, "--type=merge", "-p", json.dumps({"spec": spec}))
+
+    assert metadata()["finalizers"]
+    printed = stack.lockflight(
+        *("adopt", tool.namespace, f"--from=application/{stack.name}", "--env=production", "--tier=Production"),
+        *(f"--push=oci://{stack.cluster.registry}/{stack.name}", "--plain-http", "--deployer=helm"),
+        f"--output-dir={stack.folder / 'adopted'}",
+        person="admin",
+    ).stdout
+    for command in next(commands for text, commands in steps_in(printed) if "Pause " in text):
+        run_command(stack, *command)
+    change_set(template={"metadata": {"labels": {"team": "shop"}}})
+    eventually(lambda: "team" in metadata().get("labels", {}), "the set to write its Application")
+    assert ("finalizers" in metadata(), "argocd.argoproj.io/skip-reconcile" in metadata()["annotations"]) == (
+        False,
+        True,
+    )
+
+    change_set(generators=[{"list": {"elements": []}}])
+    eventually(lambda: not legacy.is_still_there(), "the set to delete its Application")
+    assert legacy.pods() == pods
 
 
 MIGRATION = f"""

@@ -51,6 +51,9 @@ spec:
 status:
   history: [{status: failed, chartVersion: 2.0.0}, {status: deployed, name: old, chartVersion: 1.4.2+0123456789ab}]
 """
+SYNC_OPTIONS = "argocd.argoproj.io/sync-options"
+FINALIZERS = {"name": "shop", "jsonPointers": ["/metadata/finalizers"]}
+POLICY = {"jsonPointers": ["/spec/syncPolicy"]}
 OTHERS = {
     "ApplicationSet": {"spec": {"preservedFields": {"annotations": ["own"]}}},
     "OCIRepository": {"spec": {"url": "oci://registry.example/shop", "ref": {"tag": "2.0.0"}}},
@@ -83,6 +86,37 @@ def test_an_application_is_read_as_it_was_synced_and_its_set_keeps_the_pause() -
     assert (opened.endswith("guard=Audit"), closed.endswith("guard-")) == (True, True)
     assert '"annotations":["own","argocd.argoproj.io/skip-reconcile"]' in keep
     assert ("skip-reconcile" in pause, "generators" in generators, " delete " in delete) == (True, True, True)
+
+
+@pytest.mark.parametrize(
+    ("annotations", "in_pause", "by_hand"),
+    [
+        ({"argocd.argoproj.io/tracking-id": "apps:x"}, ["Prune=false"], False),
+        ({"argocd.argoproj.io/tracking-id": "apps:x", SYNC_OPTIONS: "Prune=false"}, ["Prune=false"], False),
+        ({"argocd.argoproj.io/tracking-id": "apps:x", SYNC_OPTIONS: "Validate=false"}, [], True),
+        ({"meta.helm.sh/release-name": "apps"}, ["Prune=false", "keep"], False),
+    ],
+)
+def test_the_owner_of_a_paused_application_does_not_delete_it(annotations, in_pause, by_hand) -> None:
+    metadata = {"name": "shop", "namespace": "argocd", "annotations": annotations}
+    steps = _steps(read_application({**yaml.safe_load(APPLICATION), "metadata": metadata}, _lookup))
+
+    pause = json.loads(next(step for step in steps if "skip-reconcile" in step).partition(" -p ")[2])
+    assert list(pause["metadata"]["annotations"].values()) == [*in_pause, "true"]
+    assert (steps[-5].startswith("Add Prune=false"), steps[-4].startswith("Remove ")) == (by_hand, True)
+
+
+@pytest.mark.parametrize(
+    ("ignored", "kept", "by_hand"), [([], [], False), ([FINALIZERS], [], False), ([POLICY], [POLICY], True)]
+)
+def test_a_set_does_not_put_the_finalizer_back(ignored, kept, by_hand) -> None:
+    origin = read_application(yaml.safe_load(APPLICATION), _lookup)
+    application_set = {**origin.application_set, "spec": {"ignoreApplicationDifferences": ignored}}
+    steps = _steps(replace(origin, application_set=application_set))
+
+    pause = json.loads(next(step for step in steps if "preservedFields" in step).partition(" -p ")[2])
+    assert pause["spec"]["ignoreApplicationDifferences"] == [*kept, FINALIZERS]
+    assert steps[-5].startswith(f"Add {json.dumps(FINALIZERS)} to ") == by_hand
 
 
 def test_a_helm_release_keeps_its_name_and_version_and_no_secret_is_read() -> None:

@@ -2,6 +2,9 @@
 
 The old object is paused after the approval and deleted last, and new objects with other names follow it. Changed in
 place, it would prune whatever the release lacks, such as the Namespace, and Git would write its source back.
+
+Argo CD still does the work that it had queued for a paused Application, which can take minutes. So the pause also has
+to keep its owner from deleting it while it has a finalizer: that work would then delete the workloads.
 """
 
 import json
@@ -28,6 +31,8 @@ SECRET_VALUES: Final = "secret-values.yaml"  # noqa: S105
 HELM_RECORDS: Final = "helm-records.yaml"
 
 _SKIP_RECONCILE: Final = "argocd.argoproj.io/skip-reconcile"
+_SYNC_OPTIONS: Final = "argocd.argoproj.io/sync-options"
+_NO_PRUNE: Final = "Prune=false"
 _APPLY: Final = ("--server-side", "--force-conflicts")
 
 
@@ -62,7 +67,7 @@ def steps_of(
     syncs = any(origin.deployer is DeployerType.ARGO_CD for origin in draft.origins)
     yield Step(
         f"Pause {_titles(draft.origins)}{', once no sync is running' if syncs else ''}. From here on, Git deploys "
-        "nothing, and deleting it deletes no workload.",
+        "nothing.",
         [command for origin in draft.origins for command in _pause(origin)],
     )
     yield Step(
@@ -71,7 +76,9 @@ def steps_of(
         [_patch(origin.obj, _undone(origin.obj, _paused(origin))) for origin in draft.origins],
     )
     yield from _before_the_next_release(draft, there)
-    yield from (Step(removal) for origin in draft.origins if (removal := _removal_from_owner(origin)))
+    for origin in draft.origins:
+        if removal := _removal_from_owner(origin):
+            yield from (Step(text) for text in (_protection_in_git(origin), removal) if text)
     yield Step(
         f"Delete {_titles(draft.origins)}, if it is still there, and leave the workloads.",
         [command for origin in draft.origins for command in _delete(origin.obj)],
@@ -151,8 +158,24 @@ def _pause(origin: Origin) -> Iterator[tuple[str, ...]]:
     if origin.application_set is not None:
         preserved = at(origin.application_set, "spec", "preservedFields", "annotations") or ()
         fields = {"annotations": list(dict.fromkeys([*preserved, _SKIP_RECONCILE]))}
-        yield _patch(origin.application_set, {"spec": {"preservedFields": fields}})
+        ignored = [*_other_ignored_differences(origin), _ignored_finalizers(origin)]
+        spec = {"preservedFields": fields, "ignoreApplicationDifferences": ignored}
+        yield _patch(origin.application_set, {"spec": spec})
     yield _patch(origin.obj, _paused(origin))
+
+
+def _ignored_finalizers(origin: Origin) -> dict[str, Any]:
+    """Keeps an ApplicationSet from putting them back."""
+    return {"name": origin.obj["metadata"]["name"], "jsonPointers": ["/metadata/finalizers"]}
+
+
+def _other_ignored_differences(origin: Origin) -> list[Any]:
+    ignored = at(origin.application_set or {}, "spec", "ignoreApplicationDifferences") or ()
+    return [each for each in ignored if each != _ignored_finalizers(origin)]
+
+
+def _has_other_sync_options(origin: Origin) -> bool:
+    return annotation(origin.obj, _SYNC_OPTIONS) not in ("", _NO_PRUNE)
 
 
 def _paused(origin: Origin) -> dict[str, Any]:
@@ -163,6 +186,10 @@ def _paused(origin: Origin) -> dict[str, Any]:
     if at(origin.obj, "metadata", "labels", "resourceset.fluxcd.controlplane.io/name"):
         annotations["fluxcd.controlplane.io/reconcile"] = "disabled"
     if origin.deployer is DeployerType.ARGO_CD:
+        if not _has_other_sync_options(origin):
+            annotations[_SYNC_OPTIONS] = _NO_PRUNE
+        if annotation(origin.obj, "meta.helm.sh/release-name"):
+            annotations["helm.sh/resource-policy"] = "keep"
         return {"metadata": {"annotations": {**annotations, _SKIP_RECONCILE: "true"}, "finalizers": None}}
     return {**({"metadata": {"annotations": annotations}} if annotations else {}), "spec": {"suspend": True}}
 
@@ -174,13 +201,25 @@ def _undone(before: Any, patch: Any) -> Any:
     return before if patch is None else None
 
 
+def _protection_in_git(origin: Origin) -> str:
+    """Empty unless Git has a field that the pause needs, and so would write it back."""
+    if origin.application_set is not None and _other_ignored_differences(origin):
+        entry, files = json.dumps(_ignored_finalizers(origin)), title(origin.application_set)
+        change = f"{entry} to ignoreApplicationDifferences in the files of {files}, and repeat the pause"
+    elif origin.deployer is DeployerType.ARGO_CD and origin.application_set is None and _has_other_sync_options(origin):
+        change = f"{_NO_PRUNE} to the annotation {_SYNC_OPTIONS} in the files of {title(origin.obj)}"
+    else:
+        return ""
+    return f"Add {change}. Go on once that is applied: otherwise the next step can delete the workloads."
+
+
 def _removal_from_owner(origin: Origin) -> str:
     """Empty if nothing would create the object again."""
     obj, labels = origin.obj, origin.obj["metadata"].get("labels") or {}
     if origin.application_set is not None:
         return (
             f"Change the generators of {title(origin.application_set)} so that they no longer produce "
-            f"{obj['metadata']['name']}. The Application may then stay in deletion until the last step."
+            f"{obj['metadata']['name']}."
         )
     if parent := labels.get("kustomize.toolkit.fluxcd.io/name"):
         owner = f"Kustomization {labels.get('kustomize.toolkit.fluxcd.io/namespace')}/{parent}"
@@ -196,7 +235,7 @@ def _removal_from_owner(origin: Origin) -> str:
         return ""
     return (
         f"Remove {title(obj)}, and nothing else, from the files of {owner} and wait until that is applied. "
-        "Otherwise it comes back without the pause."
+        "Otherwise it comes back without the pause. It may stay in the cluster until you delete it."
     )
 
 
