@@ -38,6 +38,7 @@ func (s *session) parse(flags *pflag.FlagSet, args []string, count int, configur
 	mayDelete := flags.StringArray("may-delete", nil, "")
 	gone := flags.StringArray("leave-out", nil, "")
 	apis := flags.String("apis", "", "")
+	limits := repairFlags(flags)
 	if err := parse(flags, args, count); err != nil {
 		return nil, err
 	}
@@ -58,7 +59,7 @@ func (s *session) parse(flags *pflag.FlagSet, args []string, count int, configur
 	client := &kubeClient{
 		Client: kube.New(s), clients: clients, session: s, history: revisions,
 		unawaited: *unawaited, ignoreUnknownFields: *ignoreUnknownFields, data: protection{mayDelete: *mayDelete},
-		generated: map[string]kube.ResourceList{},
+		generated: map[string]kube.ResourceList{}, repair: *limits,
 	}
 	client.Namespace = s.namespace
 	revisions.gone = *gone
@@ -200,13 +201,12 @@ func rollback(s *session, args []string) (string, error) {
 	flags.StringVar((*string)(&client.WaitStrategy), "wait", string(kube.HookOnlyStrategy), "")
 	flags.BoolVar(&client.WaitForJobs, "wait-for-jobs", false, "")
 	flags.DurationVar(&client.Timeout, "timeout", 5*time.Minute, "")
-	kept, limits := keepFlag(flags), repairFlags(flags)
+	kept := keepFlag(flags)
 	revisions, err := s.parse(flags, args, 2, configuration)
 	if err != nil {
 		return "", err
 	}
 	revisions.approve = kept.inRevision
-	configuration.KubeClient.(*kubeClient).repair = *limits
 	client.WaitOptions = s.waitOptions()
 	version, err := strconv.Atoi(flags.Arg(1))
 	if err != nil {

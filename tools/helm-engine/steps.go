@@ -144,6 +144,10 @@ func applySome(s *session, args []string) (string, error) {
 			return "", err
 		}
 	}
+	target = client.touched(target)
+	if err := client.spareFields(target); err != nil {
+		return "", err
+	}
 	for _, info := range target {
 		client.markAsOwn(info)
 	}
