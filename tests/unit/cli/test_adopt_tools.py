@@ -52,7 +52,7 @@ status:
   history: [{status: failed, chartVersion: 2.0.0}, {status: deployed, name: old, chartVersion: 1.4.2+0123456789ab}]
 """
 SYNC_OPTIONS = "argocd.argoproj.io/sync-options"
-FINALIZERS = {"name": "shop", "jsonPointers": ["/metadata/finalizers"]}
+FINALIZERS = {"jsonPointers": ["/metadata/finalizers"]}
 POLICY = {"jsonPointers": ["/spec/syncPolicy"]}
 OTHERS = {
     "ApplicationSet": {"spec": {"preservedFields": {"annotations": ["own"]}}},
@@ -92,7 +92,7 @@ def test_an_application_is_read_as_it_was_synced_and_its_set_keeps_the_pause() -
     ("annotations", "in_pause", "by_hand"),
     [
         ({"argocd.argoproj.io/tracking-id": "apps:x"}, ["Prune=false"], False),
-        ({"argocd.argoproj.io/tracking-id": "apps:x", SYNC_OPTIONS: "Prune=false"}, ["Prune=false"], False),
+        ({"argocd.argoproj.io/tracking-id": "apps:x", SYNC_OPTIONS: "Validate=false,Prune=false"}, [], False),
         ({"argocd.argoproj.io/tracking-id": "apps:x", SYNC_OPTIONS: "Validate=false"}, [], True),
         ({"meta.helm.sh/release-name": "apps"}, ["Prune=false", "keep"], False),
     ],
@@ -114,8 +114,9 @@ def test_a_set_does_not_put_the_finalizer_back(ignored, kept, by_hand) -> None:
     application_set = {**origin.application_set, "spec": {"ignoreApplicationDifferences": ignored}}
     steps = _steps(replace(origin, application_set=application_set))
 
-    pause = json.loads(next(step for step in steps if "preservedFields" in step).partition(" -p ")[2])
-    assert pause["spec"]["ignoreApplicationDifferences"] == [*kept, FINALIZERS]
+    command, _, patch = next(step for step in steps if "preservedFields" in step).partition(" -p ")
+    assert "--field-manager=lockflight-adopt" in command
+    assert json.loads(patch)["spec"]["ignoreApplicationDifferences"] == [*kept, FINALIZERS]
     assert steps[-5].startswith(f"Add {json.dumps(FINALIZERS)} to ") == by_hand
 
 

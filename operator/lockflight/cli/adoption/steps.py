@@ -33,6 +33,8 @@ HELM_RECORDS: Final = "helm-records.yaml"
 _SKIP_RECONCILE: Final = "argocd.argoproj.io/skip-reconcile"
 _SYNC_OPTIONS: Final = "argocd.argoproj.io/sync-options"
 _NO_PRUNE: Final = "Prune=false"
+_IGNORE_FINALIZERS: Final = {"jsonPointers": ["/metadata/finalizers"]}
+"""Keeps an ApplicationSet from putting them back. It names no Application, so that no other pause replaces it."""
 _APPLY: Final = ("--server-side", "--force-conflicts")
 
 
@@ -150,32 +152,28 @@ def _kubectl(verb: str, obj: Manifest, *arguments: str) -> tuple[str, ...]:
     return ("kubectl", "-n", metadata["namespace"], verb, RESOURCES[obj["kind"]], metadata["name"], *arguments)
 
 
-def _patch(obj: Manifest, changes: Manifest) -> tuple[str, ...]:
-    return _kubectl("patch", obj, "--type=merge", "-p", json.dumps(changes, separators=(",", ":")))
+def _patch(obj: Manifest, changes: Manifest, *options: str) -> tuple[str, ...]:
+    return _kubectl("patch", obj, *options, "--type=merge", "-p", json.dumps(changes, separators=(",", ":")))
 
 
 def _pause(origin: Origin) -> Iterator[tuple[str, ...]]:
     if origin.application_set is not None:
         preserved = at(origin.application_set, "spec", "preservedFields", "annotations") or ()
         fields = {"annotations": list(dict.fromkeys([*preserved, _SKIP_RECONCILE]))}
-        ignored = [*_other_ignored_differences(origin), _ignored_finalizers(origin)]
+        ignored = [*_other_ignored_differences(origin), _IGNORE_FINALIZERS]
         spec = {"preservedFields": fields, "ignoreApplicationDifferences": ignored}
-        yield _patch(origin.application_set, {"spec": spec})
+        yield _patch(origin.application_set, {"spec": spec}, OWN_MANAGER)
     yield _patch(origin.obj, _paused(origin))
-
-
-def _ignored_finalizers(origin: Origin) -> dict[str, Any]:
-    """Keeps an ApplicationSet from putting them back."""
-    return {"name": origin.obj["metadata"]["name"], "jsonPointers": ["/metadata/finalizers"]}
 
 
 def _other_ignored_differences(origin: Origin) -> list[Any]:
     ignored = at(origin.application_set or {}, "spec", "ignoreApplicationDifferences") or ()
-    return [each for each in ignored if each != _ignored_finalizers(origin)]
+    return [each for each in ignored if each != _IGNORE_FINALIZERS]
 
 
-def _has_other_sync_options(origin: Origin) -> bool:
-    return annotation(origin.obj, _SYNC_OPTIONS) not in ("", _NO_PRUNE)
+def _has_options_that_prune(origin: Origin) -> bool:
+    options = annotation(origin.obj, _SYNC_OPTIONS)
+    return bool(options) and _NO_PRUNE not in options
 
 
 def _paused(origin: Origin) -> dict[str, Any]:
@@ -186,10 +184,11 @@ def _paused(origin: Origin) -> dict[str, Any]:
     if at(origin.obj, "metadata", "labels", "resourceset.fluxcd.controlplane.io/name"):
         annotations["fluxcd.controlplane.io/reconcile"] = "disabled"
     if origin.deployer is DeployerType.ARGO_CD:
-        if not _has_other_sync_options(origin):
-            annotations[_SYNC_OPTIONS] = _NO_PRUNE
+        protection = {_SYNC_OPTIONS: _NO_PRUNE}
         if annotation(origin.obj, "meta.helm.sh/release-name"):
-            annotations["helm.sh/resource-policy"] = "keep"
+            protection["helm.sh/resource-policy"] = "keep"
+        # Resuming removes what the pause sets, so it sets none that is there.
+        annotations |= {key: value for key, value in protection.items() if not annotation(origin.obj, key)}
         return {"metadata": {"annotations": {**annotations, _SKIP_RECONCILE: "true"}, "finalizers": None}}
     return {**({"metadata": {"annotations": annotations}} if annotations else {}), "spec": {"suspend": True}}
 
@@ -204,9 +203,9 @@ def _undone(before: Any, patch: Any) -> Any:
 def _protection_in_git(origin: Origin) -> str:
     """Empty unless Git has a field that the pause needs, and so would write it back."""
     if origin.application_set is not None and _other_ignored_differences(origin):
-        entry, files = json.dumps(_ignored_finalizers(origin)), title(origin.application_set)
+        entry, files = json.dumps(_IGNORE_FINALIZERS), title(origin.application_set)
         change = f"{entry} to ignoreApplicationDifferences in the files of {files}, and repeat the pause"
-    elif origin.deployer is DeployerType.ARGO_CD and origin.application_set is None and _has_other_sync_options(origin):
+    elif origin.deployer is DeployerType.ARGO_CD and origin.application_set is None and _has_options_that_prune(origin):
         change = f"{_NO_PRUNE} to the annotation {_SYNC_OPTIONS} in the files of {title(origin.obj)}"
     else:
         return ""
