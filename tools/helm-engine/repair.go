@@ -2,6 +2,7 @@ package main
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/spf13/pflag"
 	"k8s.io/cli-runtime/pkg/resource"
@@ -32,7 +33,15 @@ func (c *kubeClient) touched(objects kube.ResourceList) kube.ResourceList {
 	if !c.repair.isLimited {
 		return objects
 	}
-	return objects.Filter(func(info *resource.Info) bool { return slices.Contains(c.repair.objects, c.nameOf(info)) })
+	return objects.Filter(func(info *resource.Info) bool {
+		return slices.ContainsFunc(c.repair.objects, func(name string) bool {
+			if info.Namespaced() {
+				return name == c.nameOf(info)
+			}
+			// The operator names the namespace of the manifest, even if the kind has none.
+			return strings.HasPrefix(name, kindOf(info)+"/") && strings.HasSuffix(name, "/"+info.Name)
+		})
+	})
 }
 
 // SpareFields puts the spared values into objects that are about to be applied.

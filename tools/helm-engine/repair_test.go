@@ -44,3 +44,14 @@ func TestTheStepsAroundAPinRepairOnlyWhatHasDrifted(t *testing.T) {
 		w.equal("data", w.field("ConfigMap/web", "data"), fieldMap{"drifted": "chart", "permitted": "person"})
 	})
 }
+
+func TestARepairFindsAClusterObjectWhoseManifestNamesANamespace(t *testing.T) {
+	inWorld(t, func(w *world) {
+		must(w.upgrade(objects{object("PersistentVolume/bank/web"), object("PersistentVolume/bank/other-web")}))
+		w.requests = nil
+
+		must(w.rollback(1, "--repair", "--only=PersistentVolume/bank/web"))
+
+		w.equal("applied", w.sent("APPLY"), names{"PersistentVolume/web"})
+	})
+}
