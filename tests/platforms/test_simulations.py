@@ -68,6 +68,7 @@ def test_a_release_reaches_production(simulation, simulated, tmp_path):
     assert set(values["guard"]["platforms"]) == {*simulation.profiles, "KWOK"}
     assert doctor(simulated, "--values", str(advice)).returncode == 0
 
+    values["people"] = {"incidentManagers": [{"kind": "Group", "name": "incident"}]}
     install(simulated, values, sets=[f"guard.platforms={{{','.join(values['guard']['platforms'])}}}"])
     Operator(simulated, tmp_path / "operator").start().wait_ready(leading=True)
     # Its pod is only simulated, but has to pass the platform's admission.
