@@ -303,7 +303,7 @@ class ToolDeployer:
         await steps.transfer_objects(self._tool.type)
         await self._create_for_dry_run(steps, prepared.objects)
         live = [*await outside.take_over(), *await steps.take_fields(refs, self._tool.type)]
-        await self._clear_failed_jobs(steps, live)
+        await self._clear_failures(steps, live, action.options.no_wait_for)
         await outside.apply_before_pin()
         request = request_for(self._deps, status.repository, status.artifact)
         await steps.deliver(self._tool, status.name, request, Delivery(refs, prepared.artifact.stamp))
@@ -320,17 +320,23 @@ class ToolDeployer:
             steps.check_canceled()
             await self._deps.tools.apply_definitions(namespace, needed, only_missing=True)
 
-    async def _clear_failed_jobs(self, steps: Action, live: Sequence[Manifest]) -> None:
-        """Delete the Jobs at which an earlier attempt failed, so that they run again."""
-        if not self._component.has_unfinished_revision:
+    async def _clear_failures(self, steps: Action, live: Sequence[Manifest], no_wait_for: Sequence[str]) -> None:
+        """Delete failed pods, and the Jobs at which an earlier attempt failed, so that they run again."""
+
+        def runs_again(obj: Manifest) -> bool:
+            if obj.get("kind") == "Pod":
+                return is_awaited(ref_of(obj, self._component.namespace), no_wait_for)
+            return obj.get("kind") == "Job" and self._component.has_unfinished_revision
+
+        failed = [obj for obj in live if runs_again(obj) and self._owns(obj) and (n := not_ready(obj)) and n.final]
+        if not failed:
             return
-        failed = [o for o in live if o.get("kind") == "Job" and self._owns(o) and (n := not_ready(o)) and n.final]
 
         async def delete() -> Pending | None:
-            gone = [await self._delete(job) for job in failed]
+            gone = [await self._delete(obj) for obj in failed]
             return None if all(gone) else Pending("it is still being deleted")
 
-        await steps.until("a Job that failed before", delete)
+        await steps.until(f"a {failed[0]['kind']} that failed before", delete)
 
     async def _delete_leftovers(self, before: _Records, objects: Sequence[Manifest]) -> None:
         namespace = self._component.namespace

@@ -378,7 +378,7 @@ JOBS = {
         True,
         False,
     ),
-    "no other kind": (obj("Pod", "seed", status={"phase": "Failed"}), APP, True, False),
+    "no pod that is not waited for": (obj("Pod", "seed", status={"phase": "Failed"}), APP, True, False),
 }
 
 
@@ -390,6 +390,16 @@ async def test_what_is_deleted_so_that_it_runs_again(live, owner, has_failed, is
     bench.put(live, owner)
     await apply(bench, edited(live, status=None), options=ApplyOptions(no_wait_for=("*",)))
     assert bench.changes[2:] == [*["delete seed"] * is_deleted, PIN, "end"]
+
+
+@pytest.mark.parametrize(
+    ("phase", "owner", "is_deleted"), [("Failed", APP, True), ("Failed", DB, False), ("Pending", APP, False)]
+)
+async def test_an_evicted_pod_is_deleted_even_after_a_successful_revision(phase, owner, is_deleted):
+    bench = running()
+    bench.put(obj("Pod", "seed", status={"phase": phase}), owner)
+    await apply(bench, obj("Pod", "seed"))
+    assert bench.changes[2:-1] == [*["delete seed"] * is_deleted, PIN]
 
 
 async def test_nothing_is_pinned_until_all_failed_jobs_are_gone():
