@@ -3,6 +3,7 @@
 import shutil
 from datetime import datetime, timedelta
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -17,13 +18,18 @@ SOAK = timedelta(minutes=2)
 @pytest.fixture(scope="module", autouse=True)
 def environments(ledger: Ledger) -> None:
     downstream = {"promotesFrom": ["integration"], "soak": f"{SOAK.seconds}s", "autoPromote": False, "exit": SMOKE}
-    untested = {"autoPromote": False, "exit": {"verification": []}}
+
+    def shared(name: str, **spec: Any) -> dict[str, Any]:
+        """An environment without tests, and with one namespace for all applications."""
+        untested = {"autoPromote": False, "exit": {"verification": []}, "target": {"namespace": ledger.target(name)}}
+        return {"name": name, "tier": "Integration", "spec": untested | spec}
+
     ledger.install(
         [
             {"name": "integration", "tier": "Integration", "spec": {"autoPromote": False, "exit": SMOKE}},
             {"name": "staging", "tier": "Integration", "spec": downstream},
-            {"name": "first", "tier": "Integration", "spec": untested | {"promotesFrom": []}},
-            {"name": "second", "tier": "Integration", "spec": untested | {"promotesFrom": ["first"], "soak": "6m"}},
+            shared("first", promotesFrom=[]),
+            shared("second", promotesFrom=["first"], soak="6m"),
         ]
     )
 
