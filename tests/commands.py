@@ -22,5 +22,5 @@ def run_lockflight(
     """
     app = App(now=now) if now is not None else None
     result = CliRunner().invoke(cli, arguments, obj=app, env=cluster.env_for(person), prog_name="lockflight")
-    crash = "" if result.exc_info is None or isinstance(result.exception, SystemExit) else repr(result.exception)
+    crash = "" if result.exception is None or isinstance(result.exception, SystemExit) else repr(result.exception)
     return subprocess.CompletedProcess(arguments, result.exit_code, result.stdout, result.stderr + crash)

@@ -112,8 +112,8 @@ class Ledger(Stack):
         """Stop all pods of this stack."""
         self.kubectl("delete", "pod", self.name, "--ignore-not-found", "--wait=false", namespace="default")
         self.remove()
-        targets = [self.target(each["name"]) for each in self.values.get("environments", ())]
-        self.kubectl("delete", "namespace", *targets, "--ignore-not-found", "--wait=false")
+        if targets := [self.target(each["name"]) for each in self.values.get("environments", ())]:
+            self.kubectl("delete", "namespace", *targets, "--ignore-not-found", "--wait=false")
 
     def _url(self, environment: str) -> str:
         return f"http://api.{self.target(environment)}/"

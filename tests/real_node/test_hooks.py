@@ -91,7 +91,7 @@ def test_the_log_of_a_crash_is_masked_and_only_for_those_who_may_read_logs(runni
 def test_a_migration_that_hangs_keeps_its_own_log_and_not_that_of_its_sidecar(running: Ledger) -> None:
     running.deploy(running.version("1.5.0", migration="waits", proxy=True), PRODUCTION, "RolledBack")
     log = kept_log(running, "admin")
-    assert ("waiting for a lock" in log, "ready for connections" in log) == (True, False)
+    assert ("waiting for a lock" in log, "ready for connections" in log) == (True, False), log
 
 
 def test_no_request_has_failed(running: Ledger) -> None:

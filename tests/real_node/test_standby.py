@@ -18,7 +18,12 @@ SYSTEM = "lockflight-system"
 @pytest.fixture
 def with_standby(user: ReadmeUser, ledger: Ledger):
     install(user.attach(), sets=["replicas=2"], keep_values=True)
-    ledger.kubectl("rollout", "status", "deployment/lockflight", "--timeout=5m", namespace=SYSTEM)
+
+    def is_rolled_out() -> bool:
+        status = ledger.get("deployment", "lockflight", SYSTEM)["status"]
+        return {status.get(field) for field in ("replicas", "updatedReplicas", "readyReplicas")} == {2}
+
+    eventually(is_rolled_out, "two operators to be ready", PATIENCE)
     yield
     ledger.kubectl("uncordon", *(node["metadata"]["name"] for node in _nodes(ledger)))
     install(user.attach(), sets=["replicas=1"], keep_values=True)
