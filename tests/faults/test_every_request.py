@@ -15,12 +15,15 @@ from tests.faults.conftest import Table
 from tests.faults.operator import CALM, Operator, Strike
 from tests.faults.proxy import Change, Fate, Weather
 from tests.faults.world import ClusterWorld
+from tests.waiting import MAX_WAIT
 from tests.workflow.scenarios import SCENARIOS, Scenario, repeated_revisions
 
 TOGETHER = 16
 """The largest number of stacks in which a scenario runs at the same time, each with the fault at another request."""
 SPACING = 5
 """Where the operator survives a fault, the same stack has the next one so many requests later."""
+CATCHING_UP = 3 * MAX_WAIT
+"""The longest wait for the final state, in seconds. All stacks finish their deployments at the same time."""
 LONG_LEASE = "120"
 """Seconds. The proxy shares its interpreter with the checks of all those stacks, which can hold up the renewals."""
 
@@ -141,7 +144,7 @@ async def _until_struck(scenario: Scenario, world: ClusterWorld, strike: Strike)
 async def _problems(scenario: Scenario, world: ClusterWorld, strike: Strike) -> list[str]:
     """What is different from the scenario without faults."""
     wanted = _known[scenario].end
-    found = await asyncio.to_thread(problems_of, world, await world.ends(wanted), wanted)
+    found = await asyncio.to_thread(problems_of, world, await world.ends(wanted, CATCHING_UP), wanted)
     await asyncio.to_thread(world.remove)
     faults = ", ".join(f"{number} ({change})" for number, change in strike.struck.items())
     return [f"{world.stack}, with faults at requests {faults}: {each}" for each in found]
