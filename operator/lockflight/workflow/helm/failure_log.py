@@ -31,7 +31,12 @@ class ContainerLog:
 
 
 async def read_failure_log(
-    deps: Deps, awaited: Awaited, problems: Sequence[PodProblem], *, only_failed_jobs: bool = False
+    deps: Deps,
+    awaited: Awaited,
+    problems: Sequence[PodProblem],
+    *,
+    only_failed_jobs: bool = False,
+    only_jobs: bool = False,
 ) -> ContainerLog | None:
     """None if no container explains the problems, or if its log cannot be read or masked."""
     target, namespace = deps.target, awaited.namespace
@@ -41,6 +46,9 @@ async def read_failure_log(
         pods = (await target.live(namespace, (), pods=True)).pods
         failing = first_failing_container(problems, pods, awaited.refs or ())
         if failing is None or (only_failed_jobs and not (failing.has_failed and failing.belongs_to_job)):
+            return None
+        # In a pod that is being deleted, only the sidecars may still run.
+        if only_jobs and (not failing.belongs_to_job or failing.pod["metadata"].get("deletionTimestamp")):
             return None
         text = await target.container_log(namespace, failing.pod_name, failing.name, previous=failing.has_restarted)
         secrets = [{"values": values_of(each)} for each in await _secrets(deps, awaited, failing.pod)]

@@ -80,7 +80,7 @@ class Run:
     snapshot: Snapshot | None = None
     """What was read when this process began or resumed the execution."""
     log_of_job: ContainerLog | None = None
-    """Of a Job or a hook that failed during the last action. Its pods may be gone when the action ends."""
+    """Of a Job or a hook that failed or hung during the last action. Its pods may be gone when the action ends."""
 
     @property
     def target_history(self) -> TargetHistory:
@@ -419,6 +419,7 @@ async def _watching(run: Run, watch: _PodWatch) -> AsyncIterator[None]:
 async def _watch_pods(run: Run, watch: _PodWatch, ended: asyncio.Event) -> None:
     reported = frozenset[tuple[str, str]]() if run.status.waits_for == run.deployer else None
     checks, has_warned = 0, False
+    nearly_over_at = run.deps.clock.now() + run.timeout - 2 * SLOW_CHECK_INTERVAL
     while not await run.deps.sleep_unless(
         ended,
         FIRST_CHECK_AFTER if not checks else CHECK_INTERVAL if checks < _FREQUENT_CHECKS else SLOW_CHECK_INTERVAL,
@@ -434,14 +435,17 @@ async def _watch_pods(run: Run, watch: _PodWatch, ended: asyncio.Event) -> None:
             if ended.is_set():
                 break
             watch.last_seen = problems
+            if run.deps.clock.now() >= nearly_over_at:
+                await _remember_log_of_job(run, watch.awaited, problems, may_hang=True)
             # What a healthy pod passes through changes its text, but not its kind.
             states = ((each.pod, each.text[:40] if each.kind == STARTING else each.kind) for each in problems)
             now = frozenset(states) or frozenset({("", tool)} if tool else ())
             if now == reported:
                 continue
             text = tool or run.deployer
+            if any(each.kind != STARTING for each in problems):
+                await _remember_log_of_job(run, watch.awaited, problems, may_hang=False)
             if problems:
-                await _remember_log_of_job(run, watch.awaited, problems)
                 subject = watch.subject or tool.partition(": ")[0] or run.deployer
                 text = f"{subject}: {_causes(run, problems)}"
             text = truncate(text, 512)
@@ -457,10 +461,12 @@ async def _watch_pods(run: Run, watch: _PodWatch, ended: asyncio.Event) -> None:
         run.status = run.status.with_fields(waits_for=run.deployer)
 
 
-async def _remember_log_of_job(run: Run, awaited: Awaited, problems: Sequence[PodProblem]) -> None:
-    """A verification keeps its own log."""
-    if run.log_of_job is None and awaited.action != "test" and any(each.kind != STARTING for each in problems):
-        run.log_of_job = await read_failure_log(run.deps, awaited, problems, only_failed_jobs=True)
+async def _remember_log_of_job(run: Run, awaited: Awaited, problems: Sequence[PodProblem], *, may_hang: bool) -> None:
+    """Helm may delete a Job that has failed, or whose time is up. A verification keeps its own log."""
+    has_failure = run.log_of_job is not None and run.log_of_job.container.has_failed
+    if not has_failure and awaited.action != "test":
+        found = await read_failure_log(run.deps, awaited, problems, only_failed_jobs=not may_hang, only_jobs=may_hang)
+        run.log_of_job = found or run.log_of_job
 
 
 def _tool_progress(run: Run) -> str:

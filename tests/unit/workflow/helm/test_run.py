@@ -388,3 +388,21 @@ async def test_the_log_of_the_first_failed_job_is_kept_before_its_pod_goes(actio
     assert (waiting.run.log_of_job and waiting.run.log_of_job.text) == expected
     await waiting.end()
     assert waiting.run.log_of_job is None
+
+
+async def test_the_log_of_a_job_that_hangs_is_read_shortly_before_helm_deletes_it():
+    waiting, logs = Waiting(), iter(["earlier", "last", "of the sidecar"])
+    hanging = of_job(pod(STARTS, "seed-x7k2p"))
+    leaving = {**hanging, "metadata": {**hanging["metadata"], "deletionTimestamp": NOW.isoformat()}}
+
+    async def container_log(*_, previous):
+        return next(logs)
+
+    waiting.bench.cluster.container_log = container_log
+    await waiting.after(CHECK, hanging)
+    assert waiting.run.log_of_job is None
+    await waiting.after(waiting.run.timeout - 4 * CHECK, hanging)
+    for pods in ([hanging], [leaving], []):
+        await waiting.after(CHECK, *pods)
+    await waiting.end(HelmResult(HelmOutcome.FAILED, "timed out"))
+    assert waiting.run.log_of_job.text == "last"
