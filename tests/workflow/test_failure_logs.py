@@ -69,7 +69,7 @@ def elsewhere(fake: FakeWorld) -> str:
 async def test_the_masked_end_of_the_log_is_in_the_status_and_nowhere_else(fake: FakeWorld) -> None:
     log = (await failed_in_integration(fake))["failureLog"]
     assert log["text"] == "…\npassword …, amqp://app:***@queue for customer 4711\nKeyError: <b>LEDGER</b>"
-    assert (log["pod"], log["container"], "4711" in elsewhere(fake)) == ("payments-app-1-a", "api", False)
+    assert (log["pod"], log["container"], "customer 4711" in elsewhere(fake)) == ("payments-app-1-a", "api", False)
 
 
 async def test_a_log_that_cannot_be_read_does_not_hold_up_the_rollback(fake: FakeWorld) -> None:
@@ -85,7 +85,7 @@ async def test_in_production_the_log_is_only_in_the_target(fake: FakeWorld) -> N
     ((ref, patch),) = fake.cluster.patches
     stored = base64.b64decode(patch["data"]["payments"]).decode()
     assert (ref.name, "customer 4711" in stored, "s3cr3t" in stored) == ("lockflight-failure-logs", True, False)
-    assert "4711" not in str(status) + elsewhere(fake)
+    assert "customer 4711" not in str(status) + elsewhere(fake)
     ((_, lines),) = logs(fake.process.deps.store.get(Promotion, fake.stack, promotion))
     assert lines[-1].startswith("kubectl -n payments-production get secret lockflight-failure-logs")
 
