@@ -13,7 +13,13 @@ metadata:
     lockflight.dev/kwok-fail: "true"
     {{- end }}
 spec:
+  {{- if .Values.test.fail }}
   restartPolicy: Never
+  {{- else }}
+  # A new Service refuses connections until its route has reached the node, so the request is repeated.
+  restartPolicy: OnFailure
+  activeDeadlineSeconds: 120
+  {{- end }}
   {{- include "app.pod" . | nindent 2 }}
   containers:
   - name: page
