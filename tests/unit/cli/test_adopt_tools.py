@@ -18,6 +18,7 @@ from lockflight.cli.adoption.draft import Draft, Goal, draft_components, images_
 from lockflight.cli.adoption.flux import read_helm_release, read_kustomization
 from lockflight.cli.adoption.origin import GitPath, Parameter, ValuesFile
 from lockflight.cli.adoption.projects import OldProject
+from lockflight.cli.adoption.reader import Reader
 from lockflight.cli.adoption.steps import steps_of
 from lockflight.cli.adoption.texts import substitute, with_parameter
 from lockflight.cli.commands import CliError
@@ -51,6 +52,7 @@ spec:
 status:
   history: [{status: failed, chartVersion: 2.0.0}, {status: deployed, name: old, chartVersion: 1.4.2+0123456789ab}]
 """
+TRACKING = "argocd.argoproj.io/tracking-id"
 SYNC_OPTIONS = "argocd.argoproj.io/sync-options"
 FINALIZERS = {"jsonPointers": ["/metadata/finalizers"]}
 POLICY = {"jsonPointers": ["/spec/syncPolicy"]}
@@ -118,6 +120,33 @@ def test_a_set_does_not_put_the_finalizer_back(ignored, kept, by_hand) -> None:
     assert "--field-manager=lockflight-adopt" in command
     assert json.loads(patch)["spec"]["ignoreApplicationDifferences"] == [*kept, FINALIZERS]
     assert steps[-5].startswith(f"Add {json.dumps(FINALIZERS)} to ") == by_hand
+
+
+@pytest.mark.parametrize(
+    ("annotations", "of_parent", "holder"),
+    [
+        ({TRACKING: "apps:x"}, ["Replace=true"], "Application argocd/apps"),
+        ({TRACKING: "apps:x", SYNC_OPTIONS: "Validate=false, Replace=true"}, [], "Application argocd/shop"),
+        ({TRACKING: "apps:x"}, ["Replace=false"], None),
+        ({TRACKING: "team_apps:x"}, ["Replace=true"], None),
+        ({SYNC_OPTIONS: "Replace=true"}, ["Replace=true"], None),
+    ],
+)
+def test_an_application_whose_parent_would_replace_the_pause_is_refused(annotations, of_parent, holder) -> None:
+    metadata = {"name": "shop", "namespace": "argocd", "annotations": annotations}
+    application = {**yaml.safe_load(APPLICATION), "metadata": metadata}
+    parent = {"metadata": {"name": "apps", "namespace": "argocd"}, "spec": {"syncPolicy": {"syncOptions": of_parent}}}
+    answers = {
+        "/apis": {"groups": [{"name": "argoproj.io", "versions": [{"groupVersion": "argoproj.io/v1alpha1"}]}]},
+        "/apis/argoproj.io/v1alpha1/namespaces/argocd/applications/shop": application,
+    }
+    reader = Reader(SimpleNamespace(read=answers.get, items=lambda _: [parent]))
+
+    if holder:
+        with pytest.raises(CliError, match=f"remove the sync option Replace=true from the files of {holder},"):
+            reader.origin("argocd", "application/shop")
+    else:
+        assert reader.origin("argocd", "application/shop").parts
 
 
 def test_a_helm_release_keeps_its_name_and_version_and_no_secret_is_read() -> None:

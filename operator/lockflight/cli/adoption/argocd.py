@@ -22,8 +22,11 @@ from lockflight.cli.adoption.origin import (
 from lockflight.cli.releasespec import values_from
 from lockflight.insight.deployers.objects import IN_CLUSTER
 from lockflight.policy.tools.application_sets import generating_set
-from lockflight.policy.tools.objects import at
+from lockflight.policy.tools.objects import annotation, at, text_at
 
+SYNC_OPTIONS: Final = "argocd.argoproj.io/sync-options"
+
+_REPLACE: Final = "Replace=true"
 _LOSSES: Final = {
     "spec.ignoreDifferences": "add it to the new Application, and list the fields in drift.ignore of the Environment",
     "spec.syncPolicy.managedNamespaceMetadata": "the namespace keeps what it has, and nothing maintains that any more",
@@ -59,6 +62,35 @@ def read_application(obj: Manifest, lookup: Lookup) -> Origin:
         application_set=lookup("ApplicationSet", obj["metadata"]["namespace"], owner) if owner else None,
         destination="" if cluster in (IN_CLUSTER, f"{IN_CLUSTER}:443", "in-cluster") else cluster,
     )
+
+
+def tracking_application(obj: Manifest, applications: Sequence[Manifest]) -> tuple[str, str, str] | None:
+    """Kind, namespace, and name of the Application that has applied ``obj``, which may be in another cluster."""
+    tracked = annotation(obj, "argocd.argoproj.io/tracking-id").partition(":")[0]
+    tracked = tracked or text_at(obj, "metadata", "labels", "argocd.argoproj.io/instance")
+    home, _, name = (tracked or text_at(obj, "metadata", "labels", "app.kubernetes.io/instance")).rpartition("_")
+    for each in applications:
+        deploys_here = tracked or at(each, "spec", "destination", "namespace") == obj["metadata"]["namespace"]
+        if deploys_here and each["metadata"]["name"] == name and home in ("", each["metadata"]["namespace"]):
+            return "application", each["metadata"]["namespace"], name
+    return ("application", home or "argocd", name) if tracked else None
+
+
+def check_pause_lasts(obj: Manifest, applications: Sequence[Manifest]) -> None:
+    """Raise CliError if Argo CD delivers ``obj`` by replacing it, which removes what the pause has set."""
+    parent = tracking_application(obj, applications)
+    if parent is None:
+        return
+    options = {title(obj): [option.strip() for option in annotation(obj, SYNC_OPTIONS).split(",")]}
+    for each in applications:
+        if parent[1:] == (each["metadata"]["namespace"], each["metadata"]["name"]):
+            options[title({**each, "kind": "Application"})] = at(each, "spec", "syncPolicy", "syncOptions") or []
+    if holder := next((holder for holder, own in options.items() if _REPLACE in own), None):
+        cause = (
+            "is replaced by each sync of Argo CD, which would undo its pause and can delete the workloads: "
+            f"remove the sync option {_REPLACE} from the files of {holder}, and wait until that is applied"
+        )
+        raise refusal(obj, cause)
 
 
 def _synced_sources(obj: Manifest) -> Sequence[Manifest]:

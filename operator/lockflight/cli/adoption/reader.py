@@ -11,7 +11,7 @@ import click
 from lockflight.api.common import Manifest
 from lockflight.api.deployer import DeployerType
 from lockflight.cli import output
-from lockflight.cli.adoption.argocd import read_application
+from lockflight.cli.adoption.argocd import check_pause_lasts, read_application
 from lockflight.cli.adoption.flux import read_helm_release, read_kustomization
 from lockflight.cli.adoption.origin import ADOPTABLE, RESOURCES, Origin, title
 from lockflight.cli.adoption.projects import OldProject
@@ -39,7 +39,9 @@ class Reader:
         if kind is None or not name:
             msg = f"--from {text!r}: write application/NAME, kustomization/NAME, or helmrelease/NAME"
             raise click.UsageError(msg)
-        return _READERS[kind](self._lookup(kind, namespace, name), self._lookup)
+        origin = _READERS[kind](self._lookup(kind, namespace, name), self._lookup)
+        check_pause_lasts(origin.application_set or origin.obj, self.applications)
+        return origin
 
     @cached_property
     def namespaces(self) -> Mapping[str, Manifest]:

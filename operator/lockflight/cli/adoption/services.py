@@ -12,6 +12,7 @@ from urllib.parse import quote
 import click
 
 from lockflight.api.common import Manifest
+from lockflight.cli.adoption.argocd import tracking_application
 from lockflight.cli.adoption.helm_record import HelmRecord, read_record
 from lockflight.cli.adoption.reader import Reader
 from lockflight.cli.adoption.stack import APPLICATION
@@ -134,7 +135,7 @@ def services_in(
         service.refusals += [record] if isinstance(record, str) else []
     for resource, obj in _workloads(reader, place.namespace):
         name, owner = obj["metadata"]["name"], owner_of(obj, place.namespace)
-        tool = _flux_object(obj) or _application(obj, reader.applications)
+        tool = _flux_object(obj) or tracking_application(obj, reader.applications)
         own = next((each for each in services.values() if owner in each.helm_releases), None)
         if own is None and tool is None:
             refusal = f"no Helm release here has {resource}/{name}: see docs/manifests.md#objects-that-already-run"
@@ -177,18 +178,6 @@ def _flux_object(obj: Manifest) -> tuple[str, str, str] | None:
         if name := labels.get(f"{group}/name"):
             return kind, labels.get(f"{group}/namespace", ""), name
     return None
-
-
-def _application(obj: Manifest, applications: Sequence[Manifest]) -> tuple[str, str, str] | None:
-    """The same for Argo CD, which tracks by an annotation or a label, and may run in another cluster."""
-    tracked = annotation(obj, "argocd.argoproj.io/tracking-id").partition(":")[0]
-    tracked = tracked or text_at(obj, "metadata", "labels", "argocd.argoproj.io/instance")
-    home, _, name = (tracked or text_at(obj, "metadata", "labels", "app.kubernetes.io/instance")).rpartition("_")
-    for each in applications:
-        deploys_here = tracked or at(each, "spec", "destination", "namespace") == obj["metadata"]["namespace"]
-        if deploys_here and each["metadata"]["name"] == name and home in ("", each["metadata"]["namespace"]):
-            return "application", each["metadata"]["namespace"], name
-    return ("application", home or "argocd", name) if tracked else None
 
 
 def _of_tool(place: Place, reader: Reader, kind: str, home: str, name: str) -> Service:

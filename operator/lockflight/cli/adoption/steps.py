@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from lockflight.api.common import Manifest
 from lockflight.api.deployer import MANAGED_BY_LABEL, DeployerType
+from lockflight.cli.adoption.argocd import SYNC_OPTIONS
 from lockflight.cli.adoption.draft import Draft, Goal
 from lockflight.cli.adoption.helm_record import HelmRecord
 from lockflight.cli.adoption.origin import RESOURCES, Origin, title
@@ -31,7 +32,6 @@ SECRET_VALUES: Final = "secret-values.yaml"  # noqa: S105
 HELM_RECORDS: Final = "helm-records.yaml"
 
 _SKIP_RECONCILE: Final = "argocd.argoproj.io/skip-reconcile"
-_SYNC_OPTIONS: Final = "argocd.argoproj.io/sync-options"
 _NO_PRUNE: Final = "Prune=false"
 _IGNORE_FINALIZERS: Final = {"jsonPointers": ["/metadata/finalizers"]}
 """Keeps an ApplicationSet from putting them back. It names no Application, so that no other pause replaces it."""
@@ -172,7 +172,7 @@ def _other_ignored_differences(origin: Origin) -> list[Any]:
 
 
 def _has_options_that_prune(origin: Origin) -> bool:
-    options = annotation(origin.obj, _SYNC_OPTIONS)
+    options = annotation(origin.obj, SYNC_OPTIONS)
     return bool(options) and _NO_PRUNE not in options
 
 
@@ -184,7 +184,7 @@ def _paused(origin: Origin) -> dict[str, Any]:
     if at(origin.obj, "metadata", "labels", "resourceset.fluxcd.controlplane.io/name"):
         annotations["fluxcd.controlplane.io/reconcile"] = "disabled"
     if origin.deployer is DeployerType.ARGO_CD:
-        protection = {_SYNC_OPTIONS: _NO_PRUNE}
+        protection = {SYNC_OPTIONS: _NO_PRUNE}
         if annotation(origin.obj, "meta.helm.sh/release-name"):
             protection["helm.sh/resource-policy"] = "keep"
         # Resuming removes what the pause sets, so it sets none that is there.
@@ -206,7 +206,7 @@ def _protection_in_git(origin: Origin) -> str:
         entry, files = json.dumps(_IGNORE_FINALIZERS), title(origin.application_set)
         change = f"{entry} to ignoreApplicationDifferences in the files of {files}, and repeat the pause"
     elif origin.deployer is DeployerType.ARGO_CD and origin.application_set is None and _has_options_that_prune(origin):
-        change = f"{_NO_PRUNE} to the annotation {_SYNC_OPTIONS} in the files of {title(origin.obj)}"
+        change = f"{_NO_PRUNE} to the annotation {SYNC_OPTIONS} in the files of {title(origin.obj)}"
     else:
         return ""
     return f"Add {change}. Go on once that is applied: otherwise the next step can delete the workloads."
