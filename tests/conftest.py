@@ -82,7 +82,7 @@ def _import_share(config: pytest.Config) -> None:
 
 
 _OWN_CLUSTERS = 2
-"""How many workers start a cluster for the modules marked with ``own_cluster``. Each one costs processor time."""
+"""How many modules marked with ``own_cluster`` run at the same time."""
 
 
 @pytest.hookimpl(tryfirst=True)

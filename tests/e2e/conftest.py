@@ -2,16 +2,16 @@
 
 import itertools
 import os
-from collections.abc import Callable, Generator, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
 from lockflight.devcluster.external import ClusterLike
 from tests.e2e.clocked import MovableClock
-from tests.e2e.operators import CurrentOperator, Operator
+from tests.e2e.operators import Operator, join_shared_operator, start_cluster
 from tests.e2e.stack import Stack
 
 WORKER = os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw")
@@ -31,22 +31,29 @@ def in_background() -> Iterator[Callable[[Callable[[], None]], None]]:
 
 
 @pytest.fixture(scope="package")
-def current_operator(
+def shared_operator(
     tmp_path_factory: pytest.TempPathFactory, in_background: Callable[[Callable[[], None]], None]
-) -> Iterator[CurrentOperator]:
-    """Provides the operator for the modules of this package."""
+) -> Iterator[Operator]:
+    """The operator that all workers use."""
     base = tmp_path_factory.getbasetemp()
     whole_run = base.parent if "PYTEST_XDIST_WORKER" in os.environ else base
-    current = CurrentOperator(tmp_path_factory.mktemp("own"), whole_run / "shared")
-    yield current
+    opened = ExitStack()
+    yield opened.enter_context(join_shared_operator(whole_run / "shared"))
     # Other workers may use it for minutes.
-    in_background(current.close)
+    in_background(opened.close)
 
 
 @pytest.fixture(scope="module")
-def operator(request: pytest.FixtureRequest, current_operator: CurrentOperator) -> Operator:
-    """A running operator: shared with other workers, unless the module is marked with ``own_cluster``."""
-    return current_operator.get(own=request.node.get_closest_marker("own_cluster") is not None)
+def operator(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Operator]:
+    """A running operator: shared with other workers, unless the module is marked with ``own_cluster``.
+
+    Such a cluster is not used again, because rules for all stacks and records from the future would stay in it.
+    """
+    if request.node.get_closest_marker("own_cluster") is None:
+        yield request.getfixturevalue("shared_operator")
+    else:
+        with start_cluster(tmp_path_factory.mktemp("own"), clocked=True) as own:
+            yield own
 
 
 @pytest.fixture(scope="module")
@@ -55,26 +62,11 @@ def cluster(operator: Operator) -> ClusterLike:
     return operator.cluster
 
 
-@contextmanager
-def movable_clock(operator: Operator, *, namespaces_to_delete: Sequence[str] = ()) -> Iterator[MovableClock]:
-    """The operator's clock, to be put forward. Afterwards it is reset, and the namespaces ``namespaces_to_delete``
-    are removed.
-    """
-    assert operator.clock is not None, "give the module `pytestmark = pytest.mark.own_cluster`"
-    yield operator.clock
-    process, code = operator.process, operator.stop()
-    for name in namespaces_to_delete:
-        operator.cluster.kubectl("delete", "namespace", name, "--ignore-not-found", "--wait=false")
-    operator.clock.reset()
-    operator.start()
-    assert code == 0, process and process.tail()
-
-
 @pytest.fixture(scope="module")
-def clock(operator: Operator) -> Iterator[MovableClock]:
-    """The operator's clock, for modules that are marked with ``own_cluster``."""
-    with movable_clock(operator) as clock:
-        yield clock
+def clock(operator: Operator) -> MovableClock:
+    """The operator's clock, to be put forward."""
+    assert operator.clock is not None, "give the module `pytestmark = pytest.mark.own_cluster`"
+    return operator.clock
 
 
 @pytest.fixture

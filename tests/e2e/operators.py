@@ -6,7 +6,7 @@ import fcntl
 import json
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from tempfile import mkdtemp
 from typing import Any, cast
@@ -95,39 +95,6 @@ class Operator:
             raise AssertionError(msg)
 
 
-class CurrentOperator:
-    """The operator that this worker uses: one at a time, because every cluster costs processor time."""
-
-    def __init__(self, folder: Path, shared_folder: Path) -> None:
-        """Starts nothing yet. ``shared_folder`` is the same for all workers of a test run."""
-        self._folder = folder
-        self._shared_folder = shared_folder
-        self._own: bool | None = None
-        self._operator: Operator | None = None
-        self._opened = ExitStack()
-        self._problems: dict[bool, BaseException] = {}
-
-    def get(self, *, own: bool) -> Operator:
-        """The worker's own operator or the shared one. If one could not start, it is not tried again."""
-        if own in self._problems:
-            raise self._problems[own]
-        if self._operator is None or own is not self._own:
-            self.close()
-            opened: AbstractContextManager[Operator]
-            opened = start_cluster(self._folder, clocked=True) if own else _join_shared_operator(self._shared_folder)
-            try:
-                self._operator, self._own = self._opened.enter_context(opened), own
-            except Exception as problem:
-                self._problems[own] = problem
-                raise
-        return self._operator
-
-    def close(self) -> None:
-        """Stop the operator, unless other workers use it."""
-        self._operator = None
-        self._opened.close()
-
-
 @contextmanager
 def start_cluster(
     folder: Path,
@@ -154,7 +121,7 @@ def start_cluster(
 
 
 @contextmanager
-def _join_shared_operator(folder: Path) -> Iterator[Operator]:
+def join_shared_operator(folder: Path) -> Iterator[Operator]:
     """The operator that the workers share. The first worker starts it, and stops it after all others have ended.
 
     Each worker that uses it holds a shared lock, which the kernel releases when the worker dies.

@@ -17,7 +17,7 @@ from lockflight.devcluster.access import Person
 from tests.commands import run_lockflight
 from tests.documents import ROOT as REPOSITORY
 from tests.e2e.clocked import MovableClock
-from tests.e2e.operators import CurrentOperator, Operator, start_cluster
+from tests.e2e.operators import Operator, start_cluster
 from tests.e2e.stack import EVIDENCE, Stack
 from tests.waiting import eventually
 
@@ -148,9 +148,8 @@ class Bank:
 
 
 @pytest.fixture(scope="module")
-def bank(current_operator: CurrentOperator, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Bank]:
+def bank(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Bank]:
     """The example, installed with the commands of its README."""
-    current_operator.close()
     folder = tmp_path_factory.mktemp("bank")
     values = yaml.safe_load((EXAMPLE / "operator-values.yaml").read_text())
     with start_cluster(folder, clocked=True, people=PEOPLE, values=values) as operator:

@@ -4,7 +4,7 @@ They follow one another on one clock, which is never put back: each story counts
 """
 
 import subprocess
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from threading import Timer
@@ -17,7 +17,6 @@ import pytest
 from lockflight.api import reasons
 from lockflight.devcluster.external import ClusterLike
 from tests.e2e.clocked import MovableClock
-from tests.e2e.conftest import Operator, movable_clock
 from tests.e2e.slow import NEVER, helm_state, slow
 from tests.e2e.stack import MAX_WAIT, Stack, eventually
 
@@ -52,13 +51,6 @@ def wall(when: datetime, zone: str = "UTC") -> str:
 
 def schedule(start: datetime, end: datetime) -> dict[str, str]:
     return {"start": z(start), "end": z(end)}
-
-
-@pytest.fixture(scope="module")
-def clock(operator: Operator) -> Iterator[MovableClock]:
-    """The operator's clock. The stacks of these tests are deleted when it is reset."""
-    with movable_clock(operator, namespaces_to_delete=("rhythm", "daily", "board", "line", "moves")) as clock:
-        yield clock
 
 
 def _whole(clock: MovableClock) -> datetime:

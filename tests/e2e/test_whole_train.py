@@ -199,7 +199,7 @@ def review(company: Company) -> None:
 
 
 def exceptions(company: Company) -> list[str]:
-    """The kinds that the auditor finds in these teams. Other modules have used the cluster before."""
+    """The kinds that the auditor finds in these teams."""
     scope = {"from": datetime.now(UTC).date(), "to": company.clock.now().date(), "stack": list(TEAMS)}
     look_at(company, "audra", f"audit?{urlencode(scope, doseq=True)}", "audit")
     return [" ".join(each.split()) for each in company.pages.page.locator("#exceptions header").all_inner_texts()]
