@@ -16,7 +16,7 @@ async def test_the_ticket_of_a_plan_that_comes_back_has_its_rejection(rig):
     assert rig.people.comments(second) == []
 
 
-async def test_what_happens_later_is_one_comment_and_the_approval_still_counts(rig):
+async def test_each_later_event_is_one_comment_and_the_approval_still_counts(rig):
     number = await rig.submitted(promote=False)
     description = rig.people.description(number)
     rig.people.approve(number, "alice")
@@ -27,8 +27,9 @@ async def test_what_happens_later_is_one_comment_and_the_approval_still_counts(r
     await rig.restart()
     await rig.run(10)
 
-    (comment,) = rig.people.comments(number)
-    assert "Put on hold: CVE-1" in comment
+    held, resumed = rig.people.comments(number)
+    assert "\nPut on hold: CVE-1" in held
+    assert "\nNo longer on hold. Put on hold: CVE-1" in resumed
     assert (rig.people.numbers(), rig.people.description(number)) == ([number], description)
     await rig.promote()
     await rig.deployed()
