@@ -130,8 +130,8 @@ def steer(services, folder: Path) -> None:
         office.take("jo", page, "Promote", count)
         office.step("bea", "sign-off", "Sign off", count)
         statements = {"What could go wrong": "Little: it has passed UAT.", "Impact on security": "none"}
+        # From here on, each release follows its route, so nobody promotes it.
         office.step("jo", "raise", "Raise changes", count, statements)
-        office.step("jo", "promote?env=production", "Promote", count)
 
         # The board rejects one service.
         office.approve_together("carl", count - 1, without="cards-web-1.0.0-production")
@@ -151,7 +151,6 @@ def steer(services, folder: Path) -> None:
             page = office.open(who, "/changes/shop/shop-api-1.0.1-production")
             office.confirm(who, page.get_by_role("button", name="Approve", exact=True))
         office.step("quinn", "sign-off", "Sign off", 1, also=["shop-api-1.0.1-system-test"])
-        office.step("jo", "promote?env=uat", "Promote", 1)
         office.step("bea", "sign-off", "Sign off", 1, also=["shop-api-1.0.1-uat"])
 
         work(fleet.until("2027-01-26"))
