@@ -10,6 +10,7 @@ from tests.pasts.people import WAYS
 
 @pytest.mark.parametrize("way", WAYS)
 @pytest.mark.parametrize("action", ACTIONS)
-@pytest.mark.parametrize("past", PASTS)
+# A group for each past lets all workers share the table.
+@pytest.mark.parametrize("past", [pytest.param(past, marks=pytest.mark.xdist_group(past)) for past in PASTS])
 async def test_cell(past, action, way, tmp_path):
     await check_cell(past, action, way, tmp_path)
