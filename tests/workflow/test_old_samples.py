@@ -12,7 +12,7 @@ from lockflight.policy.analysis.servers import DEFAULT_DELAY, MetricsServer
 from lockflight.policy.environments.queue import expected_duration
 from lockflight.ports.metrics_servers import NotedValues
 from lockflight.workflow.gather.snapshot import build_snapshot, cached_objects
-from tests.waiting import until
+from tests.waiting import MAX_WAIT, until
 from tests.workflow.test_metrics import EMERGENCIES, ERRORS, MeasuredWorld, soaking, verified
 from tests.workflow.test_verifying import JOB
 from tests.workflow.test_waves import regions, versions
@@ -138,13 +138,19 @@ async def test_a_job_waits_until_a_range_can_begin(world):
     world.prometheus.report(0.2)
     promotion = await world.promote(await world.release("1.0.0"), "integration")
     settling = asyncio.ensure_future(world.settle())
-    await until(lambda: world.clock.sleepers or settling.done())
+
+    def waits_for_the_range():
+        # The deployment sleeps, too.
+        status = world.cluster.raw("Promotion", world.stack, promotion).get("status", {})
+        return status.get("phase") == "Verifying" and world.clock.sleepers
+
+    await until(lambda: waits_for_the_range() or settling.done())
     world.clock.advance(timedelta(seconds=20))
     # The last of the old pods has ended.
     world.prometheus.report(0)
     jobs_before = len(world.cluster.jobs)
     world.clock.advance(timedelta(seconds=40))
-    await settling
+    await asyncio.wait_for(settling, MAX_WAIT)
     assert (jobs_before, len(world.cluster.jobs)) == (0, 1)
     await world.minutes(6)
     assert await world.phase(promotion) == "Succeeded"
