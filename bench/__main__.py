@@ -7,11 +7,11 @@ import argparse
 import os
 import statistics
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from bench import admission, age, analyses, commands, commits, deployers, fleet, gates, large, pages, writes
+from bench import admission, analyses, commands, commits, deployers, fleet, gates, large, pages, writes
 from bench.processes import MemoryMeter
 from bench.promotions import Measured, at_once, one_by_one, promote
 from bench.startup import OBJECTS, start_with_many
@@ -71,8 +71,17 @@ def _measure(chosen: argparse.Namespace) -> Table:
     if "deployers" in chosen.only and chosen.rounds:
         table.add(deployers.measure(chosen.rounds))
     if "age" in chosen.only:
-        table.add(age.measure(chosen.builds, chosen.retained_builds, chosen.state, pods=chosen.pods))
+        table.add(_age(chosen))
     return table
+
+
+def _age(chosen: argparse.Namespace) -> Iterable[Row]:
+    # Imported here, because it needs code that the commits for --against may lack.
+    from bench import age
+
+    kept = age.KEPT if chosen.builds is None else chosen.builds
+    retained = age.RETAINED if chosen.retained_builds is None else chosen.retained_builds
+    return age.measure(kept, retained, chosen.state, pods=chosen.pods)
 
 
 def _arguments() -> argparse.Namespace:
@@ -88,8 +97,8 @@ def _arguments() -> argparse.Namespace:
     parser.add_argument("--stacks", type=int, nargs="+", default=fleet.SIZES, help="sizes of the growing fleet")
     parser.add_argument("--idle-seconds", type=int, default=fleet.IDLE_SECONDS, help="how long the fleet is idle")
     parser.add_argument("--no-freeze", action="store_true", help="leave the fleet idle without freezing it first")
-    parser.add_argument("--builds", type=int, nargs="*", default=age.KEPT, help="ages without retention")
-    parser.add_argument("--retained-builds", type=int, nargs="*", default=age.RETAINED, help="ages with retention")
+    parser.add_argument("--builds", type=int, nargs="*", help="ages without retention")
+    parser.add_argument("--retained-builds", type=int, nargs="*", help="ages with retention")
     parser.add_argument("--pods", action="store_true", help="for age: run real pods, after make real-node, as root")
     parser.add_argument("--state", type=Path, metavar="FOLDER", help="for age: keep the clusters for later runs")
     parser.add_argument("--against", nargs="+", default=(), metavar="COMMIT", help="take turns with these commits")
