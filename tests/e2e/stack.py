@@ -240,6 +240,19 @@ class Stack:
         for person in people:
             self.append(person, "lfchg", change, "approvals", {"role": "cab", "decision": decision})
 
+    def approve_plan(self, change: str) -> None:
+        """Approve as alice with the digest of the plan, as a high risk demands. An edit needs a new plan."""
+
+        def current_digest() -> str | None:
+            found = self.get("lfchg", change)
+            status = found.get("status", {})
+            is_current = status.get("observedGeneration") == found.get("metadata", {}).get("generation")
+            return status.get("planDigest") if is_current else None
+
+        digest = eventually(current_digest, f"the current plan of change {change}")
+        approval = {"role": "cab", "decision": "Approved", "planDigest": digest}
+        self.append("alice", "lfchg", change, "approvals", approval)
+
     def sign_off(self, person: str, promotion: str, role: str, decision: str = "Approved") -> None:
         """Append a sign-off as ``person``."""
         self.append(person, "lfpromo", promotion, "signOffs", {"role": role, "decision": decision})

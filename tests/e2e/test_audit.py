@@ -67,8 +67,7 @@ def test_the_trail_of_a_release_is_complete_and_forgery_is_detected(stack: Stack
     release = stack.release("1.0.0")
     promotion = stack.promote(release, "production")
     change = stack.change("chg-1", release)
-    seen = stack.status("lfchg", change)["planDigest"]
-    stack.append("alice", "lfchg", change, "approvals", {"role": "cab", "decision": "Approved", "planDigest": seen})
+    stack.approve_plan(change)
     stack.wait_for_phase(promotion, "Succeeded")
     eventually(lambda: actions(stack)[-1:] == ["Finished"], "the end to be sealed")
     assert [a for a in actions(stack) if a != "RulesChanged"] == ["Approved", "Applied", "Finished"]

@@ -25,8 +25,7 @@ def _in_production(stack: Stack) -> str:
     release = stack.release("1.0.0")
     promotion = stack.promote(release, "production")
     change = stack.change("chg-1", release)
-    seen = stack.status("lfchg", change)["planDigest"]
-    stack.append("alice", "lfchg", change, "approvals", {"role": "cab", "decision": "Approved", "planDigest": seen})
+    stack.approve_plan(change)
     stack.wait_for_phase(promotion, "Succeeded")
     return f"{stack.name}-production"
 

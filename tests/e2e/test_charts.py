@@ -55,10 +55,7 @@ class Charts(Stack):
             self.wait_for_phase(f"{name}-{version}-integration", "Succeeded", 240)
             back = {"strategy": "Uninstall" if version == "1.0.0" else "HelmRollback"}
             change = self.change(f"chg-{name}-{version}", f"{name}-{version}", rollbackPlan=back)
-            seen = self.status("lfchg", change)["planDigest"]
-            self.append(
-                "alice", "lfchg", change, "approvals", {"role": "cab", "decision": "Approved", "planDigest": seen}
-            )
+            self.approve_plan(change)
             self.promote(f"{name}-{version}", "production")
         for name in NAMES:
             self.wait_for_phase(f"{name}-{version}-production", "Succeeded", 240)

@@ -51,8 +51,7 @@ def _approved(stack: Stack, *environments: str, version: str = "1.0.0") -> str:
     release = stack.release(version)
     stack.wait_for_phase(f"{release}-integration", "Succeeded")
     change = stack.change(f"chg-{version}", release, *environments)
-    plan = stack.status("lfchg", change)["planDigest"]
-    stack.append("alice", "lfchg", change, "approvals", {"role": "cab", "decision": "Approved", "planDigest": plan})
+    stack.approve_plan(change)
     stack.promote(release, environments[0])
     return release
 

@@ -24,8 +24,7 @@ def _promote(stack: Stack, version: str, *objects: dict[str, Any], strategy: str
     stack.chart(version, edit=edit)
     release = stack.release(version, **spec)
     change = stack.change(f"chg-{version}", release, rollbackPlan={"strategy": strategy})
-    seen = stack.status("lfchg", change)["planDigest"]
-    stack.append("alice", "lfchg", change, "approvals", {"role": "cab", "decision": "Approved", "planDigest": seen})
+    stack.approve_plan(change)
     return stack.promote(release, "production")
 
 

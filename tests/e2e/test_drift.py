@@ -28,14 +28,9 @@ def _promoted(stack: Stack, version: str) -> str:
     """Create a release with an approved change for production. Returns the change."""
     release = stack.release(version)
     change = stack.change(f"chg-{version}", release)
-    _approved(stack, change)
+    stack.approve_plan(change)
     stack.wait_for_phase(stack.promote(release, "production"), "Succeeded")
     return change
-
-
-def _approved(stack: Stack, change: str) -> None:
-    seen = stack.status("lfchg", change)["planDigest"]
-    stack.append("alice", "lfchg", change, "approvals", {"role": "cab", "decision": "Approved", "planDigest": seen})
 
 
 def _change_by_hand(stack: Stack, target: str, replicas: int) -> None:
@@ -133,7 +128,7 @@ def test_drift_is_shown_by_field_and_can_be_reverted_or_accepted(
     taken = stack.lockflight("drift", "accept", "--env", "production", "--change", change, "-y", person="jo")
     assert taken.returncode == 0, taken.stderr
     stack.wait_for_gate(promotion, "Drift", "DriftAccepted")
-    _approved(stack, change)
+    stack.approve_plan(change)
     stack.wait_for_phase(promotion, "Succeeded")
     assert (_replicas(stack, target), _variables(stack, target)) == (before, variables)
     advance_until(clock, lambda: _state(stack) != "Drifted", "the drift to be gone")

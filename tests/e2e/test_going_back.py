@@ -46,8 +46,7 @@ def _release(stack: Stack, version: str, *objects: Object, **spec: Any) -> str:
 def _deploy(stack: Stack, release: str, phase: str = "Succeeded") -> Object:
     if release.endswith("-1.0.0"):
         change = stack.change("chg-first", release)
-        seen = stack.status("lfchg", change)["planDigest"]
-        stack.append("alice", "lfchg", change, "approvals", {"role": "cab", "decision": "Approved", "planDigest": seen})
+        stack.approve_plan(change)
     else:
         _approve(stack, release)
     return stack.wait_for_phase(stack.promote(release, "production"), phase)
@@ -109,8 +108,7 @@ def test_the_keys_of_an_application_stay_and_those_of_a_person_are_drift(stack: 
     release = _release(stack, "1.2.0", secret, state, _job())
     change = stack.change("chg-1.2.0", release)
     promotion = stack.promote(release, "production")
-    seen = stack.status("lfchg", change)["planDigest"]
-    stack.append("alice", "lfchg", change, "approvals", {"role": "cab", "decision": "Approved", "planDigest": seen})
+    stack.approve_plan(change)
     drift = stack.wait_for_gate(promotion, "Drift", reasons.DRIFT_DETECTED)
     assert ("/data/hand" in drift, "/data/key" in drift, "/data/token" in drift) == (True, False, False)
 
@@ -122,8 +120,7 @@ def test_the_keys_of_an_application_stay_and_those_of_a_person_are_drift(stack: 
     accepted = stack.lockflight("drift", "accept", "--env", "production", "--change", change, "-y", person="jo")
     assert accepted.returncode == 0, accepted.stderr
     stack.wait_for_gate(promotion, "Drift", reasons.DRIFT_ACCEPTED)
-    seen = stack.status("lfchg", change)["planDigest"]
-    stack.append("alice", "lfchg", change, "approvals", {"role": "cab", "decision": "Approved", "planDigest": seen})
+    stack.approve_plan(change)
     stack.wait_for_phase(promotion, "Succeeded")
     assert (_keys(stack), _live(stack, "configmap", "state")["data"]) == (filled, {"a": "b", "leader": "one"})
     assert not [name for name in _live(stack, "secret", "session")["metadata"]["annotations"] if "glass" in name]

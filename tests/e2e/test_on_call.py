@@ -56,13 +56,8 @@ def _only_workloads(chart):
 def _ship(stack, version):
     stack.chart(version, edit=_only_workloads)
     release = stack.release(version)
-    _approve(stack, stack.change(f"chg-{version}", release))
+    stack.approve_plan(stack.change(f"chg-{version}", release))
     stack.wait_for_phase(stack.promote(release, "production"), "Succeeded")
-
-
-def _approve(stack, change):
-    seen = eventually(lambda: stack.status("lfchg", change).get("planDigest"), "a plan")
-    stack.append("alice", "lfchg", change, "approvals", {"role": "cab", "decision": "Approved", "planDigest": seen})
 
 
 def _refusal(stack, target, person, *command, stdin=None):
@@ -174,7 +169,7 @@ def _an_activity_opens_the_guard(stack, target):
     stack.create("ChangeRequest", "repair", spec)
     stack.wait_for_condition("lfchg", "repair", "Authorized", "NotAuthorized")
     assert "is not authorized" in stack.lockflight("guard", "open", target, "--change=repair", person="ines").stderr
-    _approve(stack, "repair")
+    stack.approve_plan("repair")
     stack.wait_for_condition("lfchg", "repair", "Authorized", "Authorized")
     assert "Deployment planned was created (by gus)" in _write_while_open(stack, target, "planned", "--change=repair")
     assert stack.status("lfchg", "repair")["openings"][0]["until"] == end

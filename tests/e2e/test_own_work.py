@@ -99,8 +99,7 @@ def _with_hooks(folder: Path) -> None:
 def _approved(stack: Stack, name: str, release: str, scenario: Scenario, **spec: Any) -> str:
     plan = {"strategy": scenario.strategy, **({"steps": ["ask"]} if scenario.strategy == "Manual" else {})}
     change = stack.change(name, release, scenario.environment, rollbackPlan=plan, **spec)
-    seen = stack.status("lfchg", change)["planDigest"]
-    stack.append("alice", "lfchg", change, "approvals", {"role": "cab", "decision": "Approved", "planDigest": seen})
+    stack.approve_plan(change)
     return change
 
 

@@ -36,8 +36,7 @@ def _release(stack: Stack, version: str, values: dict[str, Any], **spec: Any) ->
 
 def _approve(stack: Stack, release: str) -> str:
     change = stack.change(f"chg-{release}", release, rollbackPlan={"strategy": "HelmRollback"})
-    seen = stack.status("lfchg", change)["planDigest"]
-    stack.append("alice", "lfchg", change, "approvals", {"role": "cab", "decision": "Approved", "planDigest": seen})
+    stack.approve_plan(change)
     return change
 
 
@@ -45,8 +44,7 @@ def _install(stack: Stack) -> str:
     stack.install(PRODUCTION)
     release = _release(stack, "1.0.0", {})
     change = stack.change("chg-first", release)
-    seen = stack.status("lfchg", change)["planDigest"]
-    stack.append("alice", "lfchg", change, "approvals", {"role": "cab", "decision": "Approved", "planDigest": seen})
+    stack.approve_plan(change)
     stack.wait_for_phase(stack.promote(release, "production"), "Succeeded")
     return release
 

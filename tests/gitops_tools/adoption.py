@@ -4,7 +4,7 @@ import re
 import shlex
 from collections.abc import Iterator
 
-from tests.e2e.stack import Stack, eventually
+from tests.e2e.stack import Stack
 
 
 def steps_in(printed: str) -> Iterator[tuple[str, list[list[str]]]]:
@@ -17,13 +17,7 @@ def steps_in(printed: str) -> Iterator[tuple[str, list[list[str]]]]:
 
 def approve_change(stack: Stack, text: str) -> None:
     """Approve the change that the step's text names."""
-    approve_plan(stack, text.split()[-1])
-
-
-def approve_plan(stack: Stack, change: str) -> None:
-    """Approve a change with the digest of its plan, as a high risk demands."""
-    digest = eventually(lambda: stack.status("lfchg", change).get("planDigest"), "the plan")
-    stack.append("alice", "lfchg", change, "approvals", {"role": "cab", "decision": "Approved", "planDigest": digest})
+    stack.approve_plan(text.split()[-1])
 
 
 def run_command(stack: Stack, program: str, *arguments: str) -> None:

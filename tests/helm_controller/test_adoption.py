@@ -11,7 +11,7 @@ import yaml
 
 from lockflight.devcluster.state import CommandFailedError
 from tests.e2e.stack import EVIDENCE, Stack, eventually
-from tests.gitops_tools.adoption import approve_change, approve_plan, run_command, steps_in
+from tests.gitops_tools.adoption import approve_change, run_command, steps_in
 from tests.gitops_tools.service import Service
 from tests.gitops_tools.site import Site
 from tests.gitops_tools.test_leaving import check_that_nothing_is_lost, leave
@@ -139,7 +139,7 @@ class Team:
         }
         stack.create("Release", "next", spec)
         if environment == "production":
-            approve_plan(stack, stack.change("next", "next"))
+            stack.approve_plan(stack.change("next", "next"))
         stack.wait_for_phase(stack.promote("next", environment), "Succeeded")
         assert self.template()["metadata"]["labels"]["app.kubernetes.io/version"] == "1.1.0"
 

@@ -77,8 +77,7 @@ class Ledger(Stack):
         if environment == "production":
             strategy = "HelmRollback" if self.status("lfenv", environment).get("targets") else "Uninstall"
             change = self.change(f"chg-{release}", release, rollbackPlan={"strategy": strategy})
-            approval = {"role": "cab", "decision": "Approved", "planDigest": self.status("lfchg", change)["planDigest"]}
-            self.append("alice", "lfchg", change, "approvals", approval)
+            self.approve_plan(change)
         return self.promote(release, environment)
 
     def deploy(self, release: str, environment: str, phase: str = "Succeeded") -> dict[str, Any]:
