@@ -12,6 +12,7 @@ import pytest
 import yaml
 
 from lockflight.assets import asset
+from lockflight.devcluster.crds import wait_until_established
 from lockflight.devcluster.deployers import ArgoCD, DeployerTool
 from tests.e2e.stack import EVIDENCE, IMAGE, Stack, eventually
 from tests.gitops_tools.adoption import approve_change, run_command, steps_in
@@ -346,7 +347,7 @@ def test_helm_releases_keep_their_names_and_pods(stack: Stack, tool: DeployerToo
     legacy = Legacy(stack, tool, git.repository(stack.name, stack.folder / "work"))
     (url, digest), target = stack.chart(), legacy.target
     stack.kubectl("apply", "-f", "-", stdin=HELM_RELEASES)
-    stack.kubectl("wait", "--for=condition=Established", "crd/helmreleases.helm.toolkit.fluxcd.io")
+    wait_until_established(tool.cluster.api())
     charts = {
         "web": {"chartRef": {"kind": "OCIRepository", "name": "app"}},
         "db": {"chart": {"spec": {"chart": "app", "sourceRef": {"kind": "HelmRepository", "name": "app"}}}},

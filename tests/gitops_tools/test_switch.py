@@ -7,6 +7,7 @@ import yaml
 
 from lockflight.api import reasons
 from lockflight.api.deployer import NOT_PINNED, PIN_ANNOTATION, DeployerType
+from lockflight.devcluster.crds import wait_until_established
 from lockflight.devcluster.deployers import DEPLOYER_TOOLS, DeployerTool
 from tests.e2e.stack import Stack
 from tests.gitops_tools.service import Service
@@ -65,9 +66,7 @@ def test_the_other_tool_is_missing_then_too_old_and_then_takes_over(service: Ser
         "-",
         stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": [old, *unchanged]}),
     )
-    stack.kubectl(
-        "wait", "--for=condition=Established", "crd", *(each["metadata"]["name"] for each in (old, *unchanged))
-    )
+    wait_until_established(other.cluster.api())
     service.install(deployer)
     stack.wait_for_gate(promotion, "Binding", reasons.TOOL_TOO_OLD, words=deployer.product)
     stack.kubectl("delete", "crd", old["metadata"]["name"])

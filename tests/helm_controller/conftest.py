@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from lockflight.devcluster.crds import wait_until_established
 from lockflight.devcluster.programs import Program
 from lockflight.devcluster.state import LOOPBACK, listening
 from tests.e2e.stack import Stack
@@ -53,7 +54,7 @@ def _start_controller(site: Site, executable: Path) -> None:
     """With the rights that `flux install` grants."""
     cluster, namespace = site.cluster, site.tool.namespace
     cluster.kubectl("apply", "--server-side", "-f", os.environ.get("HELM_CONTROLLER_CRD", "-"), stdin=DEFINITION)
-    cluster.kubectl("wait", "--for=condition=Established", "crd/helmreleases.helm.toolkit.fluxcd.io")
+    wait_until_established(cluster.api())
     cluster.kubectl("-n", namespace, "create", "serviceaccount", NAME)
     cluster.kubectl(
         "create", "clusterrolebinding", NAME, "--clusterrole=cluster-admin", f"--serviceaccount={namespace}:{NAME}"

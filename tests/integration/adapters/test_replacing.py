@@ -85,7 +85,7 @@ def gauges(cluster: ClusterLike) -> None:
     }
     name = {"metadata": {"name": "gauges.replacing.example"}}
     apply(cluster, _object("apiextensions.k8s.io/v1", "CustomResourceDefinition", spec=spec) | name)
-    cluster.kubectl("wait", "--for=condition=Established", "crd/gauges.replacing.example")
+    connected(cluster.kubeconfig()).wait_for_crds()
 
 
 @pytest.fixture(scope="module")

@@ -11,7 +11,7 @@ from lockflight.admission.shipped import policies
 from lockflight.admission.writers import Guard, by_subject
 from lockflight.devcluster.external import ClusterLike
 from lockflight.policy.access.profiles import PROFILES
-from tests.apiserver import ApiServer, RequestRefusedError
+from tests.apiserver import ApiServer, RequestRefusedError, connected
 from tests.documents import parsed
 
 from .conftest import apply
@@ -278,7 +278,7 @@ def controllers(cluster: ClusterLike, world: World) -> Iterator[Controllers]:
     guard, definitions = yaml.safe_dump_all([policy, binding]), yaml.safe_dump_all(map(_definition, KINDS))
     world.send("admin", "POST", "/api/v1/namespaces", named(NAMESPACE))
     apply(cluster, definitions)
-    cluster.kubectl("wait", "--for=condition=Established", "crd", *KINDS)
+    connected(cluster.kubeconfig()).wait_for_crds()
     cluster.kubectl("-n", NAMESPACE, "create", "role", ROLE_WRITERS, "--verb=create", "--resource=roles")
     cluster.kubectl(
         "-n", NAMESPACE, "create", "rolebinding", ROLE_WRITERS, f"--role={ROLE_WRITERS}", f"--group={ROLE_WRITERS}"

@@ -19,6 +19,7 @@ from lockflight.devcluster.state import private_folder
 from lockflight.policy.access.selftest import AdmissionStatus
 from lockflight.workflow.gather import selftest
 from lockflight.workflow.runtime.deps import Options
+from tests.apiserver import connected
 from tests.unit.workflow.deps import make_deps
 
 from . import attacks_pins, attacks_tickets
@@ -51,7 +52,7 @@ def guarded(cluster: Cluster) -> World:
     """A stack on this API server, whose API does not show the policies."""
     apply(cluster, "\n---\n".join(path.read_text() for path in sorted(CRDS.glob("*.yaml"))))
     apply(cluster, attacks_pins.CRDS)
-    cluster.kubectl("wait", "--for=condition=Established", "crd", "--all")
+    connected(cluster.kubeconfig()).wait_for_crds()
     annotations = {WRITERS: "user:lockflight-dev-admin create serviceaccounts/token"}
     root = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": ROOT, "annotations": annotations}}
     apply(cluster, json.dumps(root))

@@ -22,6 +22,7 @@ from lockflight.assets import asset
 from lockflight.devcluster.access import Person
 from lockflight.devcluster.external import ClusterLike
 from lockflight.devcluster.state import CommandFailedError
+from tests.apiserver import connected
 from tests.commands import run_lockflight
 
 STACK = "cli"
@@ -162,7 +163,7 @@ def _await_policies(cluster: ClusterLike) -> None:
 def world(cluster: ClusterLike) -> Iterator[World]:
     """The stack, which is deleted afterwards."""
     cluster.kubectl("apply", "--server-side", "--force-conflicts", "-f", str(asset("crds")))
-    cluster.kubectl("wait", "--for=condition=Established", "crd", "--all")
+    connected(cluster.kubeconfig()).wait_for_crds()
     cluster.kubectl("apply", "-f", "-", stdin=WORLD)
     cluster.kubectl(
         "apply",

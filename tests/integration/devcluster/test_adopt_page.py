@@ -14,6 +14,7 @@ import yaml
 from lockflight.api.release import WITHHELD
 from lockflight.assets import asset
 from tests.adopters import NAMESPACES, PROCESS, REHEARSE, Adopter
+from tests.apiserver import connected
 from tests.newcomer import Newcomer, commands_of
 
 pytestmark = pytest.mark.cluster(own=True)
@@ -175,7 +176,9 @@ def test_the_steps_for_argo_cd_and_flux_build_one_stack_and_write_no_secret(comp
     company.run(f"""
         for name in tools shop-int shop-live; do kubectl create namespace $name; done
         echo {shlex.quote(definitions)} | kubectl create -f -
-        kubectl wait crd --all --for=condition=Established
+    """)
+    connected(Path(company.run("printenv KUBECONFIG").strip())).wait_for_crds()
+    company.run(f"""
         echo {shlex.quote(objects)} | kubectl -n tools create -f -
         helm install shop {chart} -n shop-live --wait
         helm -n shop-live get manifest shop | kubectl -n shop-int apply --field-manager=argocd-controller -f -
