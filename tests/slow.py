@@ -101,6 +101,8 @@ BROAD = (
     "tests/unit/web/*",
     # It needs a program that ``make test`` does not compile.
     "tests/unit/admission/test_old_servers.py",
+    # `make test-dates` runs `make test` under this tool, which cannot run under itself.
+    "tests/unit/suites/test_as_of.py",
 )
 """Patterns for ``make test-core``, apart from what is ``SLOW``. New scenarios thus stay out of ``make test``."""
 

@@ -16,6 +16,8 @@ _KINDS = ["environments", "releases", "promotions", "changerequests", "freezewin
 EXAMPLES = Path(__file__).parents[3] / "manifests/examples"
 REVIEWS = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/lockflight-system/leases"
+LIST_PODS = ("kubectl", "get", "--raw", f"/api/v1/namespaces/{TARGET}/pods")
+"""Without discovery, whose refusal names no reason, and which kubectl leaves out only while its cache is fresh."""
 
 
 def as_operator(cluster: ClusterLike, *args: str) -> subprocess.CompletedProcess[str]:
@@ -56,15 +58,13 @@ def test_a_deployer_has_no_access_to_other_namespaces(cluster: ClusterLike, worl
     "user", ["alice", "admin", deployer_user("kube-system"), "system:serviceaccount:kube-system:default"]
 )
 def test_the_operator_cannot_impersonate_other_users(cluster: ClusterLike, world: World, user: str) -> None:
-    done = as_operator(cluster, "kubectl", "get", "pods", "-n", TARGET, "--as", user)
+    done = as_operator(cluster, *LIST_PODS, "--as", user)
     assert "cannot impersonate" in done.stderr
 
 
 @pytest.mark.parametrize("group", ["system:masters", "cab"])
 def test_the_operator_cannot_impersonate_groups(cluster: ClusterLike, world: World, group: str) -> None:
-    done = as_operator(
-        cluster, "kubectl", "get", "pods", "-n", TARGET, "--as", deployer_user(TARGET), "--as-group", group
-    )
+    done = as_operator(cluster, *LIST_PODS, "--as", deployer_user(TARGET), "--as-group", group)
     assert "cannot impersonate" in done.stderr
 
 
