@@ -145,7 +145,8 @@ def cli() -> None:
 def main() -> None:
     """Run the command line, as ``lockflight`` or ``kubectl lockflight``."""
     # Most of what a command loads stays in memory until it ends: looking for garbage takes a tenth of its time.
-    gc.set_threshold(100_000, 20, 20)
+    # The commands create 100,000 to 250,000 such objects, so the first search has to come later than that.
+    gc.set_threshold(400_000, 5, 20)
     # Otherwise pydantic reads the metadata of all installed packages, to look for plugins.
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")
     called = Path(sys.argv[0]).stem

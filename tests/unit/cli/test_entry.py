@@ -58,6 +58,17 @@ def test_board_and_why_do_not_load_what_computes_a_status(name):
     assert {f"lockflight.{each}" for each in needless}.isdisjoint(loaded)
 
 
+def test_a_large_command_starts_without_a_search_for_garbage():
+    script = (
+        "import gc, sys\nsys.argv = ['lockflight', 'report', '--help']\nfrom lockflight.cli.main import main\n"
+        "gc.collect()\ngc.callbacks.append(lambda phase, _: print(phase, file=sys.stderr))\n"
+        "try:\n    main()\nfinally:\n    gc.callbacks.clear()\n"
+    )
+    done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
+    assert "Generate the release strategy" in done.stdout
+    assert done.stderr == ""
+
+
 @pytest.mark.parametrize("name", list(ENTRIES))
 def test_the_list_of_commands_shows_their_first_line(name: str) -> None:
     command = cli.get_command(click.Context(cli), name)
