@@ -40,7 +40,7 @@ from lockflight.policy.changes.automatic import draft_change
 from lockflight.policy.changes.review import review_command_for
 from lockflight.policy.changes.strategies import Reversal, advised_strategy, is_target_empty
 from lockflight.policy.changes.tickets import current_ticket
-from lockflight.policy.promotion.refusals import only_waits
+from lockflight.policy.promotion.refusals import exceeded_by_plan, only_waits
 
 BY_PEOPLE: Final = (Strategy.MANUAL, Strategy.RESTORE, Strategy.ROLL_FORWARD)
 """The strategies that need steps."""
@@ -56,6 +56,9 @@ def default_name(app: Session, release: str, environment: str, standard: str | N
     patterns = {each.metadata.name: ref.name for each in changes if (ref := each.spec.standard_change_ref)}
     phases = {existing.metadata.name: existing.status.phase for existing in changes}
     over = {name for name, phase in phases.items() if phase and (phase.ended or phase is ChangePhase.REVIEW)}
+    if standard is None:
+        # Gate StandardPattern asks for a normal change, although another deployment may yet make this one fit.
+        over |= {each.metadata.name for each in changes if exceeded_by_plan(each) is not None}
     if free_name(release, environment, Action.DEPLOY, over) in phases:
         spent = Foresight(app, release, environment).prospect().spent
         repeated = {name for name, refusal in spent.items() if only_waits(refusal) and patterns.get(name) == standard}

@@ -30,6 +30,13 @@ from tests.unit.operations.desk import (
 USUAL = "payments-2.0.0-production"
 STACK = [environment(changeControl={"standard": {"catalog": CAB}}), release("2.0.0")]
 STANDARD = {"type": "Standard", "standardChangeRef": {"name": "patches"}}
+EXCEEDED = {
+    "type": "Approved",
+    "status": "False",
+    "reason": "PatternExceeded",
+    "message": "create a normal change",
+    "lastTransitionTime": ago(1),
+}
 
 
 @cases(
@@ -48,6 +55,12 @@ STANDARD = {"type": "Standard", "standardChangeRef": {"name": "patches"}}
 )
 def test_the_default_name(existing, standard, name):
     assert changes.default_name(Desk(*STACK, *existing), "payments-2.0.0", "production", standard) == name
+
+
+@cases("standard name", {"a normal change": (None, f"{USUAL}-2"), "the same pattern": ("patches", USUAL)})
+def test_the_default_name_after_a_change_that_only_the_operator_finds_to_exceed_its_pattern(standard, name):
+    existing = change(USUAL, spec=STANDARD, conditions=[EXCEEDED], observedGeneration=3)
+    assert changes.default_name(Desk(existing), "payments-2.0.0", "production", standard) == name
 
 
 @cases(

@@ -151,7 +151,7 @@ def _pattern_misfit(s: Snapshot, change: ChangeRequest, now: datetime) -> Verdic
     verdict = check_pattern(standard, control.standard, approvals, s.standard_uses, target, now)
     if not verdict.open:
         return verdict
-    return _exceeded_by_plan(change) if is_next else None
+    return exceeded_by_plan(change) if is_next else None
 
 
 def _is_next_in_line(s: Snapshot, release: str) -> bool:
@@ -163,8 +163,8 @@ def _runs_there(s: Snapshot, application: str) -> bool:
     return bool(s.revisions or (s.environment is not None and s.environment.targets_of(application)))
 
 
-def _exceeded_by_plan(change: ChangeRequest) -> Verdict | None:
-    """What the operator found when it planned the change."""
+def exceeded_by_plan(change: ChangeRequest) -> Verdict | None:
+    """Why a standard change does not fit its pattern, as the operator found when it planned the change."""
     approved = find(change.status.conditions, reasons.APPROVED)
     is_current = change.status.observed_generation == change.metadata.generation
     if approved is None or approved.reason != reasons.PATTERN_EXCEEDED or len(change.spec.environments) > 1:
