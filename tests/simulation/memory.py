@@ -136,6 +136,9 @@ class MemoryStage(HubStage):
                 self._applied_by_tools[address, name] = revisions, [deployment | {"status": ready}, *others]
             return attempt.succeeded
 
+    def is_uninstalled(self, address: str, helm_release: str) -> bool:
+        return not self.world.helm.history(address, helm_release)
+
     def overwritten(self, address: str, helm_release: str) -> None:
         self.scaled.discard((address, helm_release))
         if not self.world.helm.history(address, helm_release):

@@ -74,6 +74,10 @@ class Stage(ABC):
         """Whether the operator is going to be killed before anything of its next write arrives."""
         return False
 
+    def is_uninstalled(self, address: str, helm_release: str) -> bool:
+        """Whether Helm is known to have no revision of it. Only a stage that kills the operator has to know."""
+        return False
+
     def overwritten(self, address: str, helm_release: str) -> None:  # noqa: B027 - most stages have nothing to do
         """A component was applied or removed, and with it went what was changed by hand."""
 

@@ -194,6 +194,14 @@ HISTORIES = {
         )
         for deployer in ("ArgoCD", "Flux")
     },
+    "the operator is killed before it learns that a failed first deployment is uninstalled": (
+        Rules(),
+        step("release", version="1.0.0"),
+        *promoted("1.0.0", "first", strategy="Uninstall")[:2],
+        step("fail", component="app"),
+        step("crash", at=7, kind="after"),
+        step("promote", name="first", version="1.0.0", change="chg-first"),
+    ),
     "a rollback by hand during a Helm test": (
         Rules(smoke_test=True),
         *shipped("1.0.0", "first"),

@@ -6,6 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from lockflight.workflow.audit.helm_comparison import RecordComparer
 from tests.simulation.history import History, Outcome, Step, play_alone
 from tests.simulation.judge.model import PRODUCTION
 from tests.simulation.judge.process.facts import Facts, Settings
@@ -117,8 +118,9 @@ class _TwinStage(ProcessStage):
             self.log.append(f"    jo brings back {release}")
 
     async def _night(self) -> None:
-        """Retention works, and the operator is restarted now and then."""
-        before = self.twin.pruned_releases()
+        """The records are compared with Helm's storage, retention works, and now and then the operator is restarted."""
+        deps, before = self.world.process.deps, self.twin.pruned_releases()
+        await RecordComparer(deps, deps.audit).round()
         await self.twin.prune()
         if names := self.twin.pruned_releases() - before:
             self.log.append(f"    retention moves {', '.join(sorted(names))} to the archive")

@@ -141,7 +141,8 @@ class Witness(Onlooker):
             runs = await stage.runs(place)
             # The operator may have been killed before it got the answer.
             had = self.model.targets[place].runs.get(component)
-            succeeded = attempt.succeeded or had != runs.get(component) == version
+            is_gone = version is None and stage.is_uninstalled(address, helm_release)
+            succeeded = attempt.succeeded or is_gone or had != runs.get(component) == version
             targets.after_action(self.model, place, component, version, runs, succeeded=succeeded)
             if succeeded:
                 stage.overwritten(address, helm_release)
