@@ -257,10 +257,21 @@ def _edit_entry(action: AuditAction, obj: Promotion | Release, key: str, facts: 
 
 def expected_promotion_entries(promotion: Promotion) -> Iterator[tuple[AuditAction, str]]:
     """Action and key of entries that may be missing for a finished promotion."""
-    for index, entry in enumerate(promotion.status.sign_offs):
-        if entry.decision != "Approved":
-            yield _DECISIONS["signOffs", entry.choice], f"signOffs/{index}"
+    yield from late_decisions(promotion)
     yield AuditAction.FINISHED, ""
+
+
+def late_decisions(obj: Promotion | ChangeRequest) -> Iterator[tuple[AuditAction, str]]:
+    """Action and key of the decisions that people may have added after the object ended."""
+    if isinstance(obj, Promotion):
+        for index, entry in enumerate(obj.status.sign_offs):
+            if entry.decision != "Approved":
+                yield _DECISIONS["signOffs", entry.choice], f"signOffs/{index}"
+        return
+    seen_in_time = {each.index for each in obj.status.observed}
+    for index, approval in enumerate(obj.status.approvals):
+        if index not in seen_in_time:
+            yield _DECISIONS["approvals", approval.choice], f"approvals/{index}"
 
 
 def change_entries(change: ChangeRequest) -> Iterator[AuditEntry]:

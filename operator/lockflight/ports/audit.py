@@ -140,6 +140,10 @@ class Audit(Protocol):
         """The time of the stack's oldest record in the cluster. Raises PortError."""
         ...
 
+    async def link(self, stack: str) -> ArchiveLink | None:
+        """What connects the stack's records in the cluster to those in the archive. Raises PortError."""
+        ...
+
     async def rules(self, stack: str | None = None) -> Sequence[SealedRule]:
         """The latest record of every rule object in one stack, or in all. Raises PortError."""
         ...

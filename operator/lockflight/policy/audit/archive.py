@@ -73,10 +73,16 @@ class ArchiveLink:
     began: datetime
     """When the first record of the chain was sealed."""
     kept: Mapping[str, tuple[bytes, ...]] = field(default_factory=dict)
-    """By UID: identities of the archived records about objects that have not ended."""
+    """By UID: identities of the archived records about objects that have not ended, and of late decisions."""
     rules: tuple[SealedRule, ...] = ()
     """The last record of each rule object that still exists."""
     hold: LegalHold = LegalHold()
+    late_decisions_at: datetime | None = None
+    """When ``kept`` got the recorded decisions that came after the end of an object. None if it lacks them."""
+
+    def knows_late_decisions(self, created: datetime | None) -> bool:
+        """Whether a late decision about an object of this age is new if neither ``kept`` nor a later record has it."""
+        return self.late_decisions_at is not None and created is not None and created <= self.late_decisions_at
 
     @property
     def identities(self) -> frozenset[bytes]:
@@ -196,6 +202,7 @@ def link_of(spec: AuditRecordSpec) -> ArchiveLink | None:
             {uid: tuple(map(base64.b64decode, encoded)) for uid, encoded in (facts.get("kept") or {}).items()},
             tuple(SealedRule(**row) for row in facts.get("rules") or ()),
             LegalHold(**(facts.get("hold") or {})),
+            spec.instant if facts.get("keptLateDecisions") else None,
         )
     except (KeyError, TypeError) as problem:
         msg = f"{record_name(spec.stack, spec.sequence)} does not say up to where the chain is archived"
@@ -268,12 +275,13 @@ def archived_entry(
     leaves: Sequence[AuditRecord],
     living: Mapping[str, datetime | None],
     summary: ChainSummary | None = None,
+    late_decisions: Mapping[str, set[bytes]] | None = None,
 ) -> AuditEntry:
     """The audit entry to seal before the records ``leaves`` are removed from the cluster.
 
     ``living`` are the objects in the cluster by UID, with their end time. With a ``summary`` of all records,
-    ``records`` only has to reach the first one that stays. Raises TooMuchKeptError, and ValueError if an earlier link
-    is invalid.
+    ``records`` only has to reach the first one that stays. ``late_decisions`` are those on record about ended
+    objects, by UID. Raises TooMuchKeptError, and ValueError if an earlier link is invalid.
     """
     if summary is None:
         summary = ChainSummary()
@@ -286,6 +294,11 @@ def archived_entry(
     if count > MOST_KEPT:
         msg = f"{count} entries about open objects would have to be kept, but at most {MOST_KEPT} are possible"
         raise TooMuchKeptError(msg)
+    # They must not keep records from leaving the cluster.
+    if late_decisions is not None and count + sum(map(len, late_decisions.values())) > MOST_KEPT:
+        late_decisions = None
+    for uid, identities in (late_decisions or {}).items():
+        kept.setdefault(uid, set()).update(identities)
     began = link.began if link else records[0].spec.instant
     facts: dict[str, Any] = {
         "upTo": _place(head_of(last_leaving.spec)),
@@ -298,6 +311,8 @@ def archived_entry(
         },
         "rules": [{name: getattr(rule, name) for name in SealedRule.__slots__} for rule in rules],
     }
+    if late_decisions is not None:
+        facts["keptLateDecisions"] = True
     if releases := summary.releases.link(last_leaving.spec.sequence):
         facts["releases"] = releases
     hold = link.hold if link else LegalHold()

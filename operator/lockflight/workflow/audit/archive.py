@@ -49,6 +49,7 @@ from lockflight.ports.audit import Archive, ChainStore, Checkpoints, Span
 from lockflight.ports.errors import PortError, TamperedError
 from lockflight.workflow.audit import trail
 from lockflight.workflow.audit.reading import stream_records
+from lockflight.workflow.audit.unsealed import recorded_late_decisions
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.status import write_status
 
@@ -209,7 +210,8 @@ class Archiver:
             return
         await self._check_archived(stack, leaves)
         if not archived:
-            await self.trail.seal(stack, archived_entry(records, leaves, self._end_times(), summary))
+            late_decisions = await recorded_late_decisions(self.deps, stack)
+            await self.trail.seal(stack, archived_entry(records, leaves, self._end_times(), summary, late_decisions))
         # After a snapshot of etcd, the records between two in the cluster can be only in the archive.
         for record, following in zip(leaves, records[1:], strict=False):
             meta = record.metadata

@@ -11,7 +11,7 @@ without a lock. Records of different stacks are ordered only by their time.
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
@@ -66,8 +66,6 @@ from lockflight.policy.records import (
     abort_entry,
     change_entries,
     ended_at,
-    expected_change_entries,
-    expected_promotion_entries,
     promotion_entries,
     rule_entries,
 )
@@ -78,6 +76,7 @@ from lockflight.ports.kubernetes import Hub
 from lockflight.ports.operator import Clock
 from lockflight.workflow.audit.reading import stream_records
 from lockflight.workflow.audit.release_record import seal_adverse_events, seal_events_of_promotion
+from lockflight.workflow.audit.unsealed import EntryKey, entries_after_archived_end, unsealed_entries
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Key, key_of
 
@@ -257,6 +256,10 @@ class AuditTrail:
         """When the oldest record of the stack in the cluster was created. Raises PortError."""
         return (await self._chain(stack)).began
 
+    async def link(self, stack: str) -> ArchiveLink | None:
+        """What connects the stack's records in the cluster to those in the archive. Raises PortError."""
+        return (await self._chain(stack)).link
+
     async def rules(self, stack: str | None = None) -> Sequence[SealedRule]:
         """The last record of every rule object in one stack, or in all. Raises PortError."""
         if stack is not None:
@@ -413,27 +416,29 @@ def record_manifest(spec: AuditRecordSpec, root: str) -> dict[str, Any]:
     }
 
 
-async def seal_promotion(deps: Deps, obj: Promotion) -> None:
-    """Record what is due for a promotion as it was last written. Raises PortError."""
+async def seal_promotion(deps: Deps, obj: Promotion, *, only: Container[EntryKey] | None = None) -> None:
+    """Record what is due for a promotion as it was last written, or ``only`` these entries. Raises PortError."""
     # First, so that no crash loses them: nothing looks at a promotion again once its end is recorded.
     await seal_events_of_promotion(deps, obj)
-    if (aborted := abort_entry(obj)) is not None:
-        await deps.audit.seal(obj.metadata.namespace, aborted)
-    for entry in promotion_entries(obj):
+    for entry in _selected(filter(None, (abort_entry(obj), *promotion_entries(obj))), only):
         await deps.audit.seal(obj.metadata.namespace, entry)
 
 
-async def seal_change(deps: Deps, obj: ChangeRequest) -> None:
-    """Record what is due for a change as it was last written. Raises PortError."""
+async def seal_change(deps: Deps, obj: ChangeRequest, *, only: Container[EntryKey] | None = None) -> None:
+    """Record what is due for a change as it was last written, or ``only`` these entries. Raises PortError."""
     stack, uid = obj.metadata.namespace, obj.metadata.uid
     for namespace, name in _releases_of(deps, obj):
         await seal_adverse_events(deps, namespace, [name])
-    for entry in change_entries(obj):
+    for entry in _selected(change_entries(obj), only):
         rejects_release = is_rejection(entry) and not obj.spec.removes
         if rejects_release and not await deps.audit.sealed(stack, uid, entry.action, entry.key):
             # First, so that no crash loses it, and only now: later, the name may be that of other content.
             await _seal_rejected_releases(deps, obj)
         await deps.audit.seal(stack, entry)
+
+
+def _selected(entries: Iterable[AuditEntry], only: Container[EntryKey] | None) -> Iterator[AuditEntry]:
+    return (entry for entry in entries if only is None or (entry.action, entry.key) in only)
 
 
 def _releases_of(deps: Deps, change: ChangeRequest) -> list[tuple[str, str]]:
@@ -490,7 +495,7 @@ async def seal_deleted_rule(deps: Deps, key: Key) -> None:
 
 
 async def seal_finished_promotion(deps: Deps, obj: Promotion) -> None:
-    """Record the end of a promotion if the process that wrote it could not. Raises PortError.
+    """Record the end of a promotion if the process that wrote it could not, and later decisions. Raises PortError.
 
     Promotions that ended before the audit trail began are not recorded.
     """
@@ -499,7 +504,13 @@ async def seal_finished_promotion(deps: Deps, obj: Promotion) -> None:
     # The store only keeps the outcome of finished promotions.
     current = await deps.hub.get("Promotion", obj.metadata.namespace, obj.metadata.name)
     if isinstance(current, Promotion) and current.metadata.uid == obj.metadata.uid:
-        await seal_promotion(deps, current)
+        await seal_promotion(deps, current, only=await entries_after_archived_end(deps, current))
+
+
+async def seal_finished_change(deps: Deps, obj: ChangeRequest) -> None:
+    """The same for a change."""
+    if await has_unsealed_entries(deps, obj):
+        await seal_change(deps, obj, only=await entries_after_archived_end(deps, obj))
 
 
 async def is_sealed(deps: Deps, obj: Promotion | ChangeRequest) -> bool:
@@ -515,18 +526,8 @@ async def is_sealed(deps: Deps, obj: Promotion | ChangeRequest) -> bool:
 
 
 async def has_unsealed_entries(deps: Deps, obj: Promotion | ChangeRequest) -> bool:
-    """Whether the object ended after the audit trail of its stack began, but is not completely recorded. Raises
-    PortError."""
-    stack, uid = obj.metadata.namespace, obj.metadata.uid
-    trail_began, ended = await deps.audit.began(stack), ended_at(obj)
-    if trail_began is None or ended is None or ended < trail_began:
-        return False
-    # People may have added decisions after it ended.
-    due = expected_change_entries(obj) if isinstance(obj, ChangeRequest) else expected_promotion_entries(obj)
-    for action, key in due:
-        if not await deps.audit.sealed(stack, uid, action, key):
-            return True
-    return False
+    """Whether the object has ended, and is known to lack a record. Raises PortError."""
+    return bool(await unsealed_entries(deps, obj))
 
 
 async def queue_unsealed(deps: Deps, add: Callable[[Key], None]) -> None:

@@ -57,8 +57,7 @@ class _BulkTargetObjects:
 async def reconcile(deps: Deps, change: ChangeRequest) -> datetime | None:
     """Reconcile once; returns when to reconcile again. Raises PortError."""
     if change_is_finished(change):
-        if await trail.has_unsealed_entries(deps, change):
-            await trail.seal_change(deps, change)
+        await trail.seal_finished_change(deps, change)
         return None
     decision = decide_change(await gather_bulk_change(deps, change), deps.clock.now())
     retry_at = await write_change(deps, change, decision)

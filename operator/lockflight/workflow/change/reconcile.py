@@ -65,8 +65,7 @@ async def reconcile(deps: Deps, change: ChangeRequest) -> datetime | None:
     """Reconcile once; returns when to reconcile again. Raises PortError."""
     if change_is_finished(change):
         # A finished change is not modified any more.
-        if await trail.has_unsealed_entries(deps, change):
-            await trail.seal_change(deps, change)
+        await trail.seal_finished_change(deps, change)
         return None
     postponed = _postponed_until(deps, change)
     if postponed is not None:
