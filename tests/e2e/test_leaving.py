@@ -120,6 +120,8 @@ def test_no_automatic_promotion_takes_it_back(stack: Stack) -> None:
     stack.wait_for_phase(f"{first}-integration", "Succeeded")
     lockflight(stack, "remove", stack.name, "--env", "integration", "--keep-running")
     stack.wait_for_phase(f"{first}-integration-remove", "Succeeded")
+    # Until then, the operator may still create a promotion, which gate Binding rejects.
+    eventually(lambda: stack.status("lfenv", "integration").get("removedTargets"), "the handover to be listed")
 
     second = stack.release("1.1.0")
     eventually(lambda: stack.condition("lfrel", second, "Promotable"), "the release to be assessed")
