@@ -9,12 +9,13 @@ from lockflight.api.changerequest import ChangePhase, ChangePlan, ChangeRequest
 from lockflight.api.common import ChangeType
 from lockflight.api.environment import ChangeControl, NormalChange
 from lockflight.api.promotion import Action, WaitingFor
-from lockflight.policy.approvals.conditions import describe_unmet
+from lockflight.policy.approvals.conditions import describe_unmet, list_conditions
 from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.approvals.required import Count, lacks_submission, merge_role_counts
 from lockflight.policy.calendar.times import local_or_utc
 from lockflight.policy.calendar.windows import zone_name
 from lockflight.policy.changes.answers import quoted_objection, rejecting_entry
+from lockflight.policy.changes.asked import why_approval_is_useless
 from lockflight.policy.changes.back_out import back_out
 from lockflight.policy.changes.bulk import why_not_approved
 from lockflight.policy.changes.change import current_uses, observed_approvals
@@ -201,6 +202,9 @@ def _rejected(change: ChangeRequest, by: str) -> Verdict:
 
 def _condition_unmet(change: ChangeRequest, count: Count) -> Verdict:
     name, roles = change.metadata.name, dict.fromkeys(each.role for each in count.unmet)
+    if (obstacle := why_approval_is_useless(change)) is not None:
+        message = f"the condition {list_conditions(count.unmet)} of change {name} cannot be confirmed yet: {obstacle}"
+        return waiting(reasons.CONDITION_UNMET, message, waiting_for=[WaitingFor(who="requester", what=f"edit {name}")])
     return waiting(
         reasons.CONDITION_UNMET,
         f"change {name} is approved under the condition {describe_unmet(change, count.unmet)}",

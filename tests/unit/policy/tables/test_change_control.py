@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from lockflight.api import reasons
+from lockflight.api.ballots import MissingStatement
 from lockflight.api.changerequest import ChangePhase, ChangePlan
 from lockflight.api.common import RiskLevel
 from lockflight.api.environment_rules import Debt
@@ -309,3 +310,12 @@ def test_a_promotion_that_has_succeeded_uses_the_approval_before_the_change_show
     first = promotion("first", phase=Phase.SUCCEEDED)
     made = change(used_by=(use(first.metadata.uid),))
     assert verdict_on(made, upstream_promotions=(first,)).reason == reasons.APPROVAL_USED
+
+
+def test_nobody_is_asked_to_confirm_a_condition_before_the_rollback_plan_is_corrected():
+    conditional = with_status(change(approvals=(ALICE, approval("bob", comment="Condition: a backup"))), observed=())
+    impossible = MissingStatement(field="spec.rollbackPlan", message="it cannot work: edit it")
+    before, after = verdict_on(with_status(conditional, missing_statements=(impossible,))), verdict_on(conditional)
+    assert (before.reason, [each.who for each in before.waiting_for]) == (reasons.CONDITION_UNMET, ["requester"])
+    assert before.message.endswith(f"cannot be confirmed yet: {impossible.message}")
+    assert "confirm chg-1042 --role cab" in after.message
