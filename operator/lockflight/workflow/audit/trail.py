@@ -497,7 +497,7 @@ async def seal_deleted_rule(deps: Deps, key: Key) -> None:
 async def seal_finished_promotion(deps: Deps, obj: Promotion) -> None:
     """Record the end of a promotion if the process that wrote it could not, and later decisions. Raises PortError.
 
-    Promotions that ended before the audit trail began are not recorded.
+    Of a promotion that ended before the oldest record in the cluster, only late decisions are recorded.
     """
     if not await has_unsealed_entries(deps, obj):
         return
