@@ -121,15 +121,25 @@ def test_a_release_that_no_longer_runs_upstream_soaks_again() -> None:
     assert found.start == NOW + hours(72)
 
 
-def test_approvals_that_expire_before_the_start_do_not_count() -> None:
-    s = world(freezes=(freeze(end="2026-12-20T00:00:00"),))
-    alone = forecast_start(s, NOW, renew=False)
-    assert alone.start is None
-    assert alone.blocked is not None
-    assert alone.blocked.verdict.reason == reasons.APPROVAL_EXPIRED
-    again = forecast_start(s, NOW)
-    assert again.start == datetime(2026, 12, 19, 23, tzinfo=UTC)
-    assert who(again) == ["requester", "requester", "cab"]
+LONG_FREEZE = (freeze(end="2026-12-20T00:00:00"),)
+AFTER_LONG_FREEZE = datetime(2026, 12, 19, 23, tzinfo=UTC)
+
+
+def test_approvals_that_will_expire_before_the_start_need_a_schedule() -> None:
+    s = world(freezes=LONG_FREEZE)
+    found, status = forecast_start(s, NOW), promotion_forecast(s, evaluate_all(s, NOW), NOW)
+    assert found.start == status.earliest_start == AFTER_LONG_FREEZE
+    assert found.people == status.waiting_for[:1]
+    assert who(found) == ["requester"]
+    assert found.people[0].what.endswith("change edit chg-1042 --schedule-start 2026-12-19T23:00:00+00:00")
+
+
+def test_approvals_that_have_expired_need_another_change() -> None:
+    s, later = world(freezes=LONG_FREEZE), NOW + timedelta(days=10)
+    alone = forecast_start(s, later, renew=False)
+    assert (alone.start, alone.blocked.verdict.reason) == (None, reasons.APPROVAL_EXPIRED)
+    again = forecast_start(s, later)
+    assert (again.start, who(again)) == (AFTER_LONG_FREEZE, ["requester", "requester", "cab"])
 
 
 def test_a_schedule_that_ends_too_early_gives_no_start() -> None:

@@ -20,7 +20,7 @@ from lockflight.api.changerequest import (
     Schedule,
     Strategy,
 )
-from lockflight.api.common import MAX_ROLE_COUNT
+from lockflight.api.common import MAX_ROLE_COUNT, ChangeType
 from lockflight.api.release import Passage, Release
 from lockflight.policy.calendar.aboard import is_drop
 from lockflight.policy.calendar.times import InvalidTime
@@ -76,6 +76,20 @@ def without_change(s: Snapshot) -> Snapshot:
         return replace(each, promotion=promotion, changes=(), bulk_change=None, standard_change=None, standard_uses=())
 
     return _in_all_clusters(s, renewed)
+
+
+def with_lasting_approvals(s: Snapshot) -> Snapshot | None:
+    """Return the snapshot as if a schedule kept the approvals of its change; None if it cannot get a first one."""
+    change = s.change
+    if change is None or s.bulk_change is not None or change.spec.type is not ChangeType.NORMAL:
+        return None
+    has_ended = change.status.phase is not None and change.status.phase.ended
+    if has_ended or change.status.used_by or change.spec.schedule is not None:
+        return None
+    lasting = tuple(each.with_fields(at=FOREVER) for each in change.status.observed)
+    if lasting == change.status.observed:
+        return None
+    return _in_all_clusters(s, lambda each: _with_status(each, change, observed=lasting))
 
 
 def _in_all_clusters(s: Snapshot, change: Callable[[Snapshot], Snapshot]) -> Snapshot:

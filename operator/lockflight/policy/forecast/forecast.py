@@ -15,9 +15,10 @@ from lockflight.policy.calendar.windows import FOREVER
 from lockflight.policy.changes.expected_route import with_expected_route
 from lockflight.policy.changes.route import route_of
 from lockflight.policy.changes.route_advice import how_to_raise
-from lockflight.policy.forecast.assumptions import NEW_CHANGE, assume_resolved, without_change
+from lockflight.policy.forecast.assumptions import NEW_CHANGE, assume_resolved, with_lasting_approvals, without_change
 from lockflight.policy.gates import evaluate_all
 from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.commands import schedule_command
 from lockflight.policy.terms.gate_traits import TRAITS, Opening, gates_where
 from lockflight.policy.terms.verdicts import NamedVerdict, waiting
 
@@ -93,6 +94,8 @@ class _Search:
     renew: bool
     people: dict[WaitingFor, NamedVerdict] = field(default_factory=dict)
     delays: list[Delay] = field(default_factory=list)
+    expiry: NamedVerdict | None = None
+    """The verdict that the change will get unless somebody gives it a schedule."""
 
     def resolve(self, rows: Iterable[NamedVerdict]) -> NamedVerdict | bool | None:
         """Return True if all gates are open, a verdict that nobody can resolve, or None to evaluate the gates again."""
@@ -134,7 +137,23 @@ class _Search:
         self.s = with_expected_route(self.s, self.at)
         return True
 
+    def ask_for_schedule(self, start: datetime) -> None:
+        """Add that task if the approvals expire before ``start``."""
+        if self.expiry is None or self.s.change is None:
+            return
+        change = self.s.change.metadata
+        task = (
+            f"the approvals of change {change.name} will expire before it can start: give it a schedule, and have it "
+            f"approved again: {schedule_command(change.namespace, change.name, start)}"
+        )
+        self.people[WaitingFor(who="requester", what=task)] = self.expiry
+
     def _denied(self, row: NamedVerdict) -> NamedVerdict | None:
+        expires_later = row.verdict.reason == reasons.APPROVAL_EXPIRED and self.at > self.given_at
+        if expires_later and (scheduled := with_lasting_approvals(self.s)) is not None:
+            self.s, self.expiry = scheduled, row
+            return None
+        self.expiry = None
         if not self.renew or row.verdict.reason not in _RENEWABLE or not self.s.changes:
             return row
         self.people |= dict.fromkeys(people_to_act([row]), row)
@@ -196,6 +215,7 @@ def forecast_start(  # noqa: PLR0913
         forecast = search.resolve(rows)
         if forecast is True:
             start = search.at
+            search.ask_for_schedule(start)
             break
         if isinstance(forecast, NamedVerdict):
             blocked = forecast
@@ -251,15 +271,14 @@ def promotion_forecast(
     only people are missing, there is no start time, because it depends on when they act.
     """
     closed = [row for row in verdicts if not row.verdict.open] if listed_gates is None else listed_gates
-    return Forecast(earliest_start=_start(s, verdicts, now), waiting_for=people_to_act(closed)[:_ROWS])
-
-
-def _start(s: Snapshot, verdicts: Sequence[NamedVerdict], now: datetime) -> datetime | None:
-    hour = now.replace(minute=0, second=0, microsecond=0)
+    tasks, hour = people_to_act(closed), now.replace(minute=0, second=0, microsecond=0)
     try:
         forecast = forecast_start(
             s, now, given_at=hour, renew=False, max_steps=MAX_STEPS_IN_OPERATOR, verdicts=verdicts
         )
     except Exception:  # noqa: BLE001 - a forecast is optional and must not prevent a decision from being written
-        return None
-    return forecast.start if forecast.start is not None and forecast.start > now else None
+        return Forecast(waiting_for=tasks[:_ROWS])
+    # No gate is closed for this yet, and once one is, the change has ended.
+    in_time = (task for task, gate in forecast.gate_by_task.items() if gate.verdict.reason == reasons.APPROVAL_EXPIRED)
+    start = forecast.start if forecast.start is not None and forecast.start > now else None
+    return Forecast(earliest_start=start, waiting_for=(*in_time, *tasks)[:_ROWS])

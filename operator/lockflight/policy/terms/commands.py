@@ -1,5 +1,7 @@
 """Commands that several messages tell people to run. What the reader replaces is in capitals, such as ROLE."""
 
+from datetime import datetime
+
 from lockflight.api.address import cluster_of, namespace_in
 
 
@@ -20,6 +22,11 @@ def create_change_command(stack: str, release: str, environment: str, strategy: 
 def edit_strategy_command(namespace: str, change: str, strategy: str) -> str:
     """The command that gives a change another rollback strategy."""
     return f"lockflight -n {namespace} change edit {change} --strategy {strategy}" + _step_option(strategy)
+
+
+def schedule_command(namespace: str, change: str, start: datetime) -> str:
+    """The command that gives a change a schedule of the default length."""
+    return f"lockflight -n {namespace} change edit {change} --schedule-start {start.isoformat(timespec='seconds')}"
 
 
 def _step_option(strategy: str) -> str:
