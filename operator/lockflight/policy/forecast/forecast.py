@@ -142,9 +142,10 @@ class _Search:
         if self.expiry is None or self.s.change is None:
             return
         change = self.s.change.metadata
+        command = schedule_command(change.namespace, change.name, start.isoformat(timespec="seconds"))
         task = (
             f"the approvals of change {change.name} will expire before it can start: give it a schedule, and have it "
-            f"approved again: {schedule_command(change.namespace, change.name, start)}"
+            f"approved again: {command}"
         )
         self.people[WaitingFor(who="requester", what=task)] = self.expiry
 

@@ -1,7 +1,5 @@
 """Commands that several messages tell people to run. What the reader replaces is in capitals, such as ROLE."""
 
-from datetime import datetime
-
 from lockflight.api.address import cluster_of, namespace_in
 
 
@@ -24,9 +22,9 @@ def edit_strategy_command(namespace: str, change: str, strategy: str) -> str:
     return f"lockflight -n {namespace} change edit {change} --strategy {strategy}" + _step_option(strategy)
 
 
-def schedule_command(namespace: str, change: str, start: datetime) -> str:
-    """The command that gives a change a schedule of the default length."""
-    return f"lockflight -n {namespace} change edit {change} --schedule-start {start.isoformat(timespec='seconds')}"
+def schedule_command(namespace: str, change: str, start: str) -> str:
+    """The command that gives a change a schedule of the default length. ``start`` is in RFC 3339."""
+    return f"lockflight -n {namespace} change edit {change} --schedule-start {start}"
 
 
 def _step_option(strategy: str) -> str:
