@@ -19,15 +19,14 @@ from pathlib import Path
 from provision.downloads import pinned_archives, this_platform
 from provision.environment import Environment
 from provision.files import digest, write_text
-from provision.golang import GoBuild
+from provision.golang import COMPILER_FLAGS, GoBuild
 from provision.programs import download_program, forget_download
 from provision.steps import ProvisionError, Step
 
 ROOT = Path(__file__).resolve().parent.parent
 WORK = ROOT / ".tools"
 PINS = ROOT / "tools" / "prebuilt.toml"
-# Without debugging information the compiler needs a fifth less time.
-FLAGS = ("-trimpath", "-gcflags=all=-dwarf=false", "-ldflags", "-s -w")
+FLAGS = (*COMPILER_FLAGS, "-ldflags", "-s -w")
 
 
 @dataclass(frozen=True)
