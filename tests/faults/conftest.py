@@ -69,10 +69,10 @@ def running(cluster: ClusterLike, tmp_path_factory: pytest.TempPathFactory) -> I
 
 @pytest.fixture
 def operator(running: Operator) -> Iterator[Operator]:
-    """The operator, running and without faults at the beginning of each test."""
+    """The operator, running with the usual settings and without faults at the beginning of each test."""
     running.proxy.weather = CALM
-    if running.process is None or not running.process.alive:
-        running.come_back()
+    if not (running.is_running and running.has_usual_settings):
+        running.restart()
         running.wait_leading()
     yield running
     running.proxy.weather = CALM

@@ -16,7 +16,11 @@ SETTINGS = {
     "LOCKFLIGHT_RECONCILE_CONCURRENCY": "256",
     "LOCKFLIGHT_PLAN_RETRY_SECONDS": "1",
     "LOCKFLIGHT_RESYNC_SECONDS": "60",
+    # The proxy shares its interpreter with the tests. On a busy machine, it holds up renewals for ten seconds or more.
+    "LOCKFLIGHT_LEASE_SECONDS": "120",
 }
+DEFAULT_LEASE = {"LOCKFLIGHT_LEASE_SECONDS": "15"}
+"""For tests in which the operator may lose its Lease, and end."""
 _LEASE = f"/apis/coordination.k8s.io/v1/namespaces/{NAMESPACE}/leases/lockflight"
 
 
@@ -37,9 +41,16 @@ class Operator:
         self._through_proxy = self.proxy.start(folder)
         self._killing = threading.Lock()
         self.process: OperatorProcess | None = None
+        self.has_usual_settings = True
+
+    @property
+    def is_running(self) -> bool:
+        """Whether it was started, and has not ended."""
+        return self.process is not None and self.process.alive
 
     def start(self, command: list[str] | None = None, **environment: str) -> None:
-        """Start the operator, and wait until it is the leader."""
+        """Start the operator, optionally with another command or other settings."""
+        self.has_usual_settings = command is None and not environment
         settings = {**self._settings, "KUBECONFIG": str(self._through_proxy), **environment}
         self.process = start(self.cluster, self._folder, extra_env=settings, command=command)
 
@@ -54,12 +65,13 @@ class Operator:
             if self.process is not None and self.process.alive:
                 self.process.kill()
 
-    def come_back(self, **environment: str) -> None:
-        """Start the operator after it was killed and its Lease has expired."""
+    def restart(self, command: list[str] | None = None, **environment: str) -> None:
+        """Kill the operator if it runs, and start it as if its Lease had expired."""
+        self.kill()
         lease = self._api.send("GET", _LEASE)
         lease["spec"]["holderIdentity"] = ""
         self._api.send("PUT", _LEASE, lease)
-        self.start(**environment)
+        self.start(command, **environment)
 
     def send(self, number: signal.Signals) -> None:
         """Send a signal to the operator and to everything that it started."""

@@ -16,7 +16,7 @@ from lockflight.devcluster.operator import install
 from lockflight.policy.audit.chain import verify_records
 from tests.e2e.operators import PEOPLE
 from tests.faults.audit import flaws
-from tests.faults.operator import CALM, Operator
+from tests.faults.operator import CALM, DEFAULT_LEASE, Operator
 from tests.faults.proxy import Change, Fate, Weather
 from tests.faults.world import ClusterWorld
 from tests.real import SAMPLE, push
@@ -52,8 +52,8 @@ class Storm:
 
     async def revive(self) -> None:
         """Restart the operator if it has ended, like a kubelet."""
-        if self._operator.process is None or not self._operator.process.alive:
-            await asyncio.to_thread(self._operator.come_back)
+        if not self._operator.is_running:
+            await asyncio.to_thread(self._operator.restart)
 
     def _weather(self, name: str) -> Weather:
         match name:
@@ -99,7 +99,7 @@ async def soak(minutes: float, seed: int) -> int:
             install(cluster)
             push(cluster, SAMPLE, folder)
             # What the watches miss is found when everything is compared.
-            operator = Operator(cluster, folder / "operator", LOCKFLIGHT_RESYNC_SECONDS="5")
+            operator = Operator(cluster, folder / "operator", LOCKFLIGHT_RESYNC_SECONDS="5", **DEFAULT_LEASE)
             operator.start()
             operator.wait_leading()
             worlds = [ClusterWorld(operator, folder) for _ in range(STACKS)]

@@ -24,8 +24,6 @@ SPACING = 5
 """Where the operator survives a fault, the same stack has the next one so many requests later."""
 CATCHING_UP = 3 * MAX_WAIT
 """The longest wait for the final state, in seconds. All stacks finish their deployments at the same time."""
-LONG_LEASE = "120"
-"""Seconds. The proxy shares its interpreter with the checks of all those stacks, which can hold up the renewals."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,8 +59,6 @@ async def test_the_operator_dies_at_every_request(
         points, problems = points + struck, problems + found
         if struck < size:
             break
-    # The next test starts one with the usual Lease.
-    await asyncio.to_thread(operator.kill)
     _report(table, f"{scenario.__name__}: killed", points, problems)
 
 
@@ -99,7 +95,7 @@ async def _in_stacks(
     if kills:
         await asyncio.to_thread(operator.kill)
         operator.proxy.weather = CALM
-        await asyncio.to_thread(operator.come_back, LOCKFLIGHT_LEASE_SECONDS=LONG_LEASE)
+        await asyncio.to_thread(operator.restart)
     found = await asyncio.gather(*(_problems(scenario, *each) for each in zip(worlds, strikes, strict=True)))
     operator.proxy.weather = CALM
     return sum(len(strike.struck) for strike in strikes), [problem for problems in found for problem in problems]

@@ -8,7 +8,6 @@ import subprocess
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
-from functools import partial
 from pathlib import Path
 
 import pytest
@@ -19,7 +18,7 @@ from lockflight.devcluster.supervisor import load
 from tests.documents import ROOT
 from tests.e2e.clocked import FILE, MovableClock
 from tests.faults.conftest import Table
-from tests.faults.operator import CALM, Operator
+from tests.faults.operator import CALM, DEFAULT_LEASE, Operator
 from tests.faults.proxy import Weather
 from tests.faults.test_every_request import problems_of
 from tests.faults.world import ClusterWorld
@@ -67,8 +66,7 @@ async def test_changes_missed_by_watches_and_reads_are_found(
     wanted = await undisturbed(operator, folder)
     operator.proxy.weather = WEATHERS[name]
     # Watches that are open already are begun anew. What they miss is found when everything is compared.
-    await asyncio.to_thread(operator.kill)
-    await asyncio.to_thread(partial(operator.come_back, LOCKFLIGHT_RESYNC_SECONDS="5"))
+    await asyncio.to_thread(operator.restart, LOCKFLIGHT_RESYNC_SECONDS="5")
     world = ClusterWorld(operator, folder)
     await upgrade(world)
     problems = problems_of(world, await world.ends(wanted), wanted)
@@ -86,9 +84,9 @@ async def test_a_program_of_the_cluster_restarts(operator: Operator, folder: Pat
         await asyncio.sleep(1)
         await asyncio.to_thread(Cluster.up, cluster.state)
         await asyncio.to_thread(eventually, lambda: _serves_stacks(cluster), "the kinds of Lockflight")
-        if operator.process is None or not operator.process.alive:
-            # Without the API server, it loses its Lease and ends. A kubelet starts it again.
-            await asyncio.to_thread(operator.start)
+        if not operator.is_running:
+            # It ends if the API server is away for too long. A kubelet starts it again.
+            await asyncio.to_thread(operator.restart)
 
     await during_an_upgrade(operator, folder, table, f"{program} restarts", restart)
 
@@ -105,6 +103,7 @@ def _serves_stacks(cluster: Cluster) -> bool:
 async def test_a_suspended_leader_wakes_up_after_another_took_over(
     operator: Operator, folder: Path, table: Table
 ) -> None:
+    await asyncio.to_thread(operator.restart, **DEFAULT_LEASE)
     standby = Operator(operator.cluster, folder / "standby")
 
     async def suspend(_: ClusterWorld) -> None:
@@ -143,9 +142,8 @@ async def test_the_operators_disk_is_full(operator: Operator, folder: Path, tabl
 async def test_the_operators_clock_jumps(operator: Operator, folder: Path, table: Table) -> None:
     wanted = await undisturbed(operator, folder)
     clock = MovableClock(folder / "ahead")
-    await asyncio.to_thread(operator.kill)
     command = ["python", "-m", "tests.e2e.clocked"]
-    operator.start(command, **{FILE: str(clock.file), "PYTHONPATH": str(ROOT)})
+    await asyncio.to_thread(operator.restart, command, **{FILE: str(clock.file), "PYTHONPATH": str(ROOT)})
     await asyncio.to_thread(operator.wait_leading)
     world = ClusterWorld(operator, folder)
     await upgrade(world)
@@ -154,7 +152,6 @@ async def test_the_operators_clock_jumps(operator: Operator, folder: Path, table
     clock.reset()
     problems = problems_of(world, await world.ends(wanted), wanted)
     table.add("the clock jumps by an hour, and back", 1, len(problems))
-    await asyncio.to_thread(operator.kill)
     assert not problems, "\n".join(problems)
 
 

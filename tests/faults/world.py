@@ -109,7 +109,8 @@ class ClusterWorld(World):
         read_at, longest_pause = -inf, inf
         # Reading takes time, in which the operator may have gone on. So its last request is looked at afterwards.
         while self._last_request >= read_at or self._idle < longest_pause:
-            assert monotonic() < deadline, f"the operator never comes to rest: {self._there.summary()}"
+            assert self.operator.is_running, f"the operator has ended:\n{self.operator.tail()}"
+            assert monotonic() < deadline, f"the operator never comes to rest: {self.summary()}\n{self.operator.tail()}"
             if self._is_worth_reading(read_at):
                 read_at = monotonic()
                 longest_pause = await asyncio.to_thread(self._longest_pause)
