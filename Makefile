@@ -15,6 +15,9 @@ PARALLEL := --dist loadgroup --no-loadscope-reorder -n
 EXAMPLES := $(patsubst %,tests/integration/devcluster/test_%.py,demo process_page adopt_page bank role_paths) \
             tests/e2e/test_gitops_page.py tests/e2e/test_rule_pages.py tests/integration/api/test_examples.py
 
+# Many container images set this. Packages are installed without bytecode, so each command would compile them again.
+unexport PYTHONDONTWRITEBYTECODE
+
 # Only make's command line chooses an existing cluster: many people export KUBECONFIG, or CLUSTER, in their profile.
 ifneq ($(origin CLUSTER),command line)
 ifeq ($(origin LOCKFLIGHT_CLUSTER),command line)

@@ -6,7 +6,6 @@ import os
 import shutil
 import ssl
 import subprocess
-import tarfile
 import urllib.request
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -56,8 +55,8 @@ class Keycloak:
 @contextmanager
 def running(folder: Path, pki: Path) -> Iterator[Keycloak]:
     """A new server in ``folder``, with a certificate from the authority in ``pki``."""
-    with tarfile.open(_archive()) as archive:
-        archive.extractall(folder, filter="data")
+    folder.mkdir(parents=True, exist_ok=True)
+    subprocess.run(["tar", "-x", "-z", "-f", _archive(), "-C", folder], check=True)
     pair, port, log = Authority(pki, "ca").server("keycloak", (LOOPBACK,)), free_port(), folder / "keycloak.log"
     command = [
         str(folder / f"keycloak-{VERSION}" / "bin" / "kc.sh"),

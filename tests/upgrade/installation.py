@@ -1,10 +1,8 @@
 """Lockflight as a released commit installs it on embedded clusters: its own charts, operator, and command."""
 
-import io
 import json
 import subprocess
 import sys
-import tarfile
 import threading
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
@@ -162,8 +160,7 @@ class Installation:
         return [subprocess.CompletedProcess(**each) for each in json.loads(done.stdout)]
 
     def _old_env(self, person: str) -> dict[str, str]:
-        """With bytecode, or every command would compile the unpacked sources again."""
-        return self.hub.env_for(person) | {"PYTHONPATH": str(self.source / "operator"), "PYTHONDONTWRITEBYTECODE": ""}
+        return self.hub.env_for(person) | {"PYTHONPATH": str(self.source / "operator")}
 
     def administrator_env(self) -> dict[str, str]:
         """The environment of somebody who has a context for each cluster, and this checkout's command."""
@@ -182,8 +179,8 @@ class Installation:
         command = ["git", "archive", self.commit, "operator", "charts", "crds", "manifests/examples"]
         done = subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
         assert done.returncode == 0, f"commit {self.commit} is not in this clone: run git fetch --unshallow"
-        with tarfile.open(fileobj=io.BytesIO(done.stdout)) as files:
-            files.extractall(self.source, filter="data")
+        self.source.mkdir()
+        subprocess.run(["tar", "-x", "-f", "-", "-C", self.source], input=done.stdout, check=True)
         # The chart tells versions apart by its files, which are still the same right after a release.
         (self.source / "charts/lockflight/files/commit.txt").write_text(self.commit)
 
