@@ -10,6 +10,8 @@ import pytest
 
 from tests.documents import ROOT
 
+pytestmark = pytest.mark.cluster(own=True)
+
 RESTART = """
 lockflight dev down
 lockflight dev up
