@@ -6,8 +6,10 @@ the end, everything must have been deployed exactly once, and the audit trail mu
 
 import asyncio
 import random
+import shutil
 import sys
 import tempfile
+from contextlib import ExitStack
 from pathlib import Path
 from time import monotonic
 
@@ -16,16 +18,19 @@ from lockflight.devcluster.operator import install
 from lockflight.policy.audit.chain import verify_records
 from tests.e2e.operators import PEOPLE
 from tests.faults.audit import flaws
-from tests.faults.operator import CALM, DEFAULT_LEASE, Operator
+from tests.faults.operator import CALM, Operator
 from tests.faults.proxy import Change, Fate, Weather
 from tests.faults.world import ClusterWorld
 from tests.real import SAMPLE, push
+from tests.waiting import MAX_WAIT
 from tests.workflow.scenarios import repeated_revisions
 from tests.workflow.world import INTEGRATION, SMOKE
 
 STACKS = 4
 _FAULTY = 0.1
 """The share of the operator's own requests that fail in bad phases."""
+_FAULTS = ("kill", "lose", "refuse", "cut", "gone", "missed", "twice", "calm")
+_OVERDUE_SECONDS = 90
 
 
 class Storm:
@@ -34,11 +39,12 @@ class Storm:
     def __init__(self, operator: Operator, dice: random.Random) -> None:
         self._operator, self._dice = operator, dice
         self.faults: dict[str, int] = {}
+        self._overdue: set[str] = set()
 
     async def blow(self, until: float) -> None:
         """Continue until then. Afterwards, the operator runs without faults."""
         while monotonic() < until:
-            name = self._dice.choice(["kill", "lose", "refuse", "cut", "gone", "missed", "twice", "calm"])
+            name = "paused" if self._overdue else self._dice.choice(_FAULTS)
             self.faults[name] = self.faults.get(name, 0) + 1
             if name == "kill":
                 await asyncio.sleep(self._dice.random() * 2)
@@ -49,6 +55,20 @@ class Storm:
             await self.revive()
         self._operator.proxy.weather = CALM
         await self.revive()
+
+    async def wait_for_success(self, world: ClusterWorld, promotion: str) -> None:
+        """Wait for a promotion, and pause the faults once it is overdue.
+
+        On a busy machine, one operator after another is killed before it has caught up. And if the promotion is really
+        stuck, the next restart must not hide that.
+        """
+        success = asyncio.create_task(world.reaches(promotion, "Succeeded", _OVERDUE_SECONDS + MAX_WAIT))
+        await asyncio.wait({success}, timeout=_OVERDUE_SECONDS)
+        if not success.done():
+            print(f"{promotion} is overdue: the faults pause until it has succeeded", flush=True)
+            self._overdue.add(promotion)
+        await success
+        self._overdue.discard(promotion)
 
     async def revive(self) -> None:
         """Restart the operator if it has ended, like a kubelet."""
@@ -78,42 +98,37 @@ class Storm:
         return "lose" if name == "lose" else "refuse"
 
 
-async def releases(world: ClusterWorld, until: float) -> int:
+async def releases(world: ClusterWorld, storm: Storm, until: float) -> int:
     """Deploy one release after another. Returns the number of deployed releases."""
     await world.environment("integration", {**INTEGRATION, "exit": SMOKE})
     count = 0
     while monotonic() < until:
         promotion = await world.promote(await world.release(f"1.{count}.0"), "integration")
-        await world.reaches(promotion, "Succeeded", 300)
+        await storm.wait_for_success(world, promotion)
         count += 1
     return count
 
 
-async def soak(minutes: float, seed: int) -> int:
+async def soak(minutes: float, seed: int, folder: Path) -> int:
     """Returns the number of problems."""
-    with tempfile.TemporaryDirectory(prefix="soak-") as name:
-        folder = Path(name)
+    with ExitStack() as started:
         cluster = Cluster.up(folder / "state", people=PEOPLE)
-        operator = None
-        try:
-            install(cluster)
-            push(cluster, SAMPLE, folder)
-            # What the watches miss is found when everything is compared.
-            operator = Operator(cluster, folder / "operator", LOCKFLIGHT_RESYNC_SECONDS="5", **DEFAULT_LEASE)
-            operator.start()
-            operator.wait_leading()
-            worlds = [ClusterWorld(operator, folder) for _ in range(STACKS)]
-            dice = random.Random(seed)  # noqa: S311  nothing secret
-            storm, until = Storm(operator, dice), monotonic() + 60 * minutes
-            *counts, _ = await asyncio.gather(*(releases(world, until) for world in worlds), storm.blow(until))
-            problems = [problem for world in worlds for problem in _problems(world)]
-            print(f"{sum(filter(None, counts))} releases in {STACKS} stacks, faults: {storm.faults}, seed {seed}")
-            print("\n".join(problems) or "no problems")
-            return len(problems)
-        finally:
-            if operator is not None:
-                operator.close()
-            cluster.down()
+        started.callback(cluster.down)
+        install(cluster)
+        push(cluster, SAMPLE, folder)
+        # What the watches miss is found when everything is compared.
+        operator = Operator(cluster, folder / "operator", LOCKFLIGHT_RESYNC_SECONDS="5")
+        started.callback(operator.close)
+        operator.start()
+        operator.wait_leading()
+        worlds = [ClusterWorld(operator, folder) for _ in range(STACKS)]
+        dice = random.Random(seed)  # noqa: S311  nothing secret
+        storm, until = Storm(operator, dice), monotonic() + 60 * minutes
+        *counts, _ = await asyncio.gather(*(releases(world, storm, until) for world in worlds), storm.blow(until))
+        problems = [problem for world in worlds for problem in _problems(world)]
+        print(f"{sum(filter(None, counts))} releases in {STACKS} stacks, faults: {storm.faults}")
+        print("\n".join(problems) or "no problems")
+        return len(problems)
 
 
 def _problems(world: ClusterWorld) -> list[str]:
@@ -127,6 +142,15 @@ def _problems(world: ClusterWorld) -> list[str]:
     ]
 
 
+def main(arguments: list[str]) -> int:
+    seed = int(arguments[1]) if arguments[1:] else int(monotonic())
+    folder = Path(tempfile.mkdtemp(prefix="soak-"))
+    print(f"seed {seed}; after a failure, the logs stay in {folder}", flush=True)
+    if asyncio.run(soak(float(arguments[0]), seed, folder)):
+        return 1
+    shutil.rmtree(folder)
+    return 0
+
+
 if __name__ == "__main__":
-    chosen = int(sys.argv[2]) if len(sys.argv) > 2 else int(monotonic())
-    sys.exit(min(1, asyncio.run(soak(float(sys.argv[1]), chosen))))
+    sys.exit(main(sys.argv[1:]))
