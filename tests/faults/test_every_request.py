@@ -91,11 +91,14 @@ async def _in_stacks(
         for world, number in zip(worlds, first_faults, strict=True)
     ]
     operator.proxy.weather = Weather(fate=partial(_first_fate, strikes), status=status)
-    await asyncio.gather(*(_until_struck(scenario, *each) for each in zip(worlds, strikes, strict=True)))
-    if kills:
-        await asyncio.to_thread(operator.kill)
-        operator.proxy.weather = CALM
-        await asyncio.to_thread(operator.restart)
+    try:
+        await asyncio.gather(*(_until_struck(scenario, *each) for each in zip(worlds, strikes, strict=True)))
+    finally:
+        # Also after a failure, or the held requests would keep their deployment slots in the next tests.
+        if kills:
+            await asyncio.to_thread(operator.kill)
+            operator.proxy.weather = CALM
+            await asyncio.to_thread(operator.restart)
     found = await asyncio.gather(*(_problems(scenario, *each) for each in zip(worlds, strikes, strict=True)))
     operator.proxy.weather = CALM
     return sum(len(strike.struck) for strike in strikes), [problem for problems in found for problem in problems]
@@ -127,14 +130,20 @@ async def _until_struck(scenario: Scenario, world: ClusterWorld, strike: Strike)
         if number == known.created:
             strike.arm()
 
+    async def end() -> None:
+        await world.ends(known.end, CATCHING_UP)
+        await world.settle()
+
     world.before_creating = arm
     await scenario(world)
-    ended = asyncio.create_task(world.ends(known.end))
+    # The fault can occur during either wait, and a stack with a held request never comes to rest.
+    ended = asyncio.create_task(end())
     while not strike.struck and not ended.done():
         await asyncio.wait({ended}, timeout=0.2)
-    if not strike.struck:
-        await world.settle()
-    ended.cancel()
+    if strike.struck:
+        ended.cancel()
+    else:
+        await ended
 
 
 async def _problems(scenario: Scenario, world: ClusterWorld, strike: Strike) -> list[str]:
