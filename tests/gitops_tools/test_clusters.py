@@ -1,6 +1,7 @@
 """One environment whose clusters have different deployers: Flux behind a kubeconfig, and Argo CD behind an agent."""
 
 import json
+from contextlib import ExitStack
 from pathlib import Path
 
 from lockflight.api.deployer import Deployer, tool_in
@@ -18,9 +19,11 @@ _REPOSITORY_LOGIN = ("-n", "argocd", "patch", "secret", "registry", "-p")
 def test_each_cluster_is_deployed_by_its_own_tool_and_then_by_helm(tmp_path: Path) -> None:
     hub = Cluster.up(tmp_path / "hub", nodes=1, people=PEOPLE)
     operator = Operator(hub, tmp_path / "operator")
-    try:
+    with ExitStack() as started:
+        started.callback(hub.down)
         install(hub)
         operator.start()
+        started.callback(operator.stop)
         with pushed(operator, "eu", tmp_path / "eu") as eu, pulled(operator, "us", tmp_path / "us") as us:
             repository = f"oci://{hub.registry}/deployments"
             deployer = {
@@ -58,6 +61,3 @@ def test_each_cluster_is_deployed_by_its_own_tool_and_then_by_helm(tmp_path: Pat
             for target, resource in ((eu, "kustomizations"), (us, "applications")):
                 (obj,) = json.loads(target.cluster.kubectl("get", resource, "-A", "-o", "json"))["items"]
                 assert obj["metadata"]["annotations"]["lockflight.dev/pin"] == "none"
-    finally:
-        operator.stop()
-        hub.down()
