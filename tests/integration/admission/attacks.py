@@ -391,8 +391,11 @@ def _confirm_in_vault(world: World, who: str) -> None:
 
 
 def _delete_all(world: World, who: str) -> None:
-    world.observe(world.make("releases"), inUse=True)
-    world.send(who, "DELETE", f"{API}/namespaces/{world.namespace}/releases?dryRun=All")
+    release = world.make("releases")
+    world.observe(release, inUse=True)
+    # The first refusal ends the request, and other tests leave releases that are kept for other reasons.
+    only_this = f"fieldSelector=metadata.name={release.name}"
+    world.send(who, "DELETE", f"{API}/namespaces/{world.namespace}/releases?dryRun=All&{only_this}")
 
 
 def _give_owner(plural: str) -> Act:
