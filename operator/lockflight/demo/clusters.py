@@ -84,9 +84,9 @@ def _deploy(s: Steps, prod: Narrator) -> None:
     s.lockflight("jo", "change", "new", *arguments, "--assessment", "first release", "--security-impact", "none")
     s.planned("lfchg", "chg-1")
     s.approve("alice", "lfchg", "chg-1")
-    s.passed(s.promote(release, "production"), "Succeeded")
-    s.n.until("the environment to list the release", lambda: bool(s.status("lfenv", "production").get("targets")))
-    s.lockflight("jo", "board", "--by-cluster")
+    promotion = s.promote(release, "production")
+    s.passed(promotion, "Succeeded")
+    s.board("--by-cluster", after=promotion)
     if TARGET not in prod.run("admin", ["helm", "list", "-n", TARGET]):
         msg = f"{release} does not run in cluster {CLUSTER}"
         raise DemoError(msg)
