@@ -2,7 +2,7 @@
 
 The command and everything that it starts see a clock that runs on from there: Python, the API server, etcd, Helm, and
 Git. The machine's clock stays as it is, and so do the times of files. Run `make setup` first, because certificates
-of download servers are not valid on every date.
+of download servers are not valid on every date. What the command leaves running is killed.
 
 Programs read the time through the vDSO, a few functions that the kernel maps into each process. libfaketime misses
 Go programs, which call them directly. So this follows the processes as a debugger does, and gives each new program a
@@ -16,12 +16,14 @@ import signal
 import struct
 import sys
 import time
+from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
 
 PTRACE_CONT, PTRACE_SEIZE, PTRACE_LISTEN = 7, 0x4206, 0x4208
 PTRACE_EVENT_EXEC, PTRACE_EVENT_STOP = 4, 128
 FOLLOW_FORK_VFORK_CLONE_EXEC = 0b11110
+KILL_WHEN_WE_EXIT = 0x100000
 WAIT_FOR_THREADS_TOO = 0x40000000
 
 REPLACEMENTS = {
@@ -119,7 +121,8 @@ def start_followed(command: list[str]) -> int:
         except OSError as error:
             print(f"{command[0]}: {error.strerror}", file=sys.stderr)
             os._exit(127)
-    if ptrace(PTRACE_SEIZE, pid, FOLLOW_FORK_VFORK_CLONE_EXEC) != 0:
+    # Without us, the programs that it starts would get the machine's date.
+    if ptrace(PTRACE_SEIZE, pid, FOLLOW_FORK_VFORK_CLONE_EXEC | KILL_WHEN_WE_EXIT) != 0:
         os.kill(pid, signal.SIGKILL)
         sys.exit(f"cannot follow the command ({os.strerror(ctypes.get_errno())}): run it where ptrace is allowed")
     os.close(writing)
@@ -129,12 +132,19 @@ def start_followed(command: list[str]) -> int:
 def resume(pid: int, status: int, patches: dict[int, bytes]) -> None:
     """Let a thread continue that the kernel has stopped for us. If it has been killed meanwhile, nothing happens."""
     event, received = status >> 16, os.WSTOPSIG(status)
-    if event == PTRACE_EVENT_EXEC and (vdso := vdso_of(pid)):
-        with Path(f"/proc/{pid}/mem").open("r+b", buffering=0) as memory:
-            for offset, code in patches.items():
-                os.pwrite(memory.fileno(), code, vdso.start + offset)
+    if event == PTRACE_EVENT_EXEC:
+        move_clock(pid, patches)
     was_told_to_stop = event == PTRACE_EVENT_STOP and received != signal.SIGTRAP
     ptrace(PTRACE_LISTEN if was_told_to_stop else PTRACE_CONT, pid, 0 if event else received)
+
+
+def move_clock(pid: int, patches: dict[int, bytes]) -> None:
+    """Patch the vDSO of a new program, which can be killed at any moment."""
+    with suppress(ProcessLookupError):
+        if vdso := vdso_of(pid):
+            with Path(f"/proc/{pid}/mem").open("r+b", buffering=0) as memory:
+                for offset, code in patches.items():
+                    os.pwrite(memory.fileno(), code, vdso.start + offset)
 
 
 def ptrace(request: int, pid: int, data: int) -> int:
