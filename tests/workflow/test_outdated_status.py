@@ -2,8 +2,11 @@
 
 from datetime import timedelta
 
+import pytest
+
 from lockflight.api import reasons
 from lockflight.workflow.runtime.keys import Key
+from tests.workflow.terminal import run_as
 from tests.workflow.test_waves import approved, regions, versions
 from tests.workflow.world import INTEGRATION, PRODUCTION, UAT, FakeWorld
 
@@ -102,3 +105,29 @@ async def test_a_hotfix_does_not_replace_a_release_that_the_environment_does_not
     await reconcile_only(fake, second)
     assert versions(fake) == {"eu": "1.1.0", "us": "1.1.0"}
     assert await fake.gate(second, "Version") == reasons.BASE_NOT_RUNNING
+
+
+@pytest.mark.parametrize(
+    ("earlier", "version", "action", "cell"),
+    [
+        ((), "1.0.0", "Deploy", "1.0.0"),
+        (("1.0.0",), "1.1.0", "Deploy", "1.1.0"),
+        (("1.0.0", "1.1.0"), "1.0.0", "Rollback", "1.0.0 (1.1.0 rolled back)"),
+        (("1.0.0",), "1.0.0", "Remove", "- (1.0.0 removed)"),
+    ],
+)
+async def test_the_board_shows_what_runs_before_the_environment_does(fake, earlier, version, action, cell) -> None:
+    await fake.environment("integration", INTEGRATION)
+    for each in earlier:
+        await fake.promote(await fake.release(each), "integration")
+        await fake.advance(minutes=10)
+    if version not in earlier:
+        await fake.release(version)
+    await fake.settle()
+    before = await fake.status("Environment", "integration")
+    await reconcile_only(fake, await fake.promote(f"payments-{version}", "integration", name="last", action=action))
+    assert (await fake.phase("last"), await fake.status("Environment", "integration")) == ("Succeeded", before)
+
+    board = await run_as(fake, "jo", ["board"], fake.stack)
+
+    assert board.stdout.splitlines()[1].split(maxsplit=1) == ["payments", cell]

@@ -1,8 +1,10 @@
 """``board``: what runs where."""
 
-from collections.abc import Sequence
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
 from itertools import product
 from typing import Any
 
@@ -36,6 +38,8 @@ from lockflight.policy.terms.internal_errors import internal_error_of
 _SIGNS = {"→": "is being promoted", "?": "is deployed, but its promotion is still open"}
 _CLUSTER_HEADERS = ("cluster", "stack", "environment", "application", "release")
 _UNREADABLE_HEADERS = ("kind", "namespace", "name", "problem")
+_MAX_LAG = timedelta(minutes=2)
+"""How far the status of an environment may be behind its promotions. A busy operator waits for 30 seconds."""
 
 
 @click.command(cls=Command)
@@ -114,7 +118,7 @@ def show_stacks(app: App, root: str, *, all_namespaces: bool, by_cluster: bool =
         stack.with_drops(
             calendars, (each for each in freezes if each.metadata.namespace in (stack.name, root)), app.now()
         )
-        for stack in stacks(environments, contents.releases, contents.promotions)
+        for stack in stacks(_with_latest_targets(contents, app.now()), contents.releases, contents.promotions)
     ]
     unreadable = _unreadable(app, objects)
     is_one_stack = namespace is not None and contents.namespaces == [namespace]
@@ -146,6 +150,35 @@ def show_stacks(app: App, root: str, *, all_namespaces: bool, by_cluster: bool =
         for text in (text for each in stack.environments for text in describe_left_behind(each)):
             output.line(f"! {text}")
     note_missing_operator(app, root)
+
+
+def _with_latest_targets(contents: _Contents, now: datetime) -> Iterator[Environment]:
+    """The environments with what promotions have just left there. Their status follows a moment later."""
+    promotions = defaultdict[tuple[str, str], list[Promotion]](list)
+    for promotion in contents.promotions:
+        promotions[promotion.metadata.namespace, promotion.spec.environment_ref.name].append(promotion)
+    releases = defaultdict[str, dict[str, Release]](dict)
+    for release in contents.releases:
+        releases[release.metadata.namespace][release.metadata.name] = release
+    for environment in contents.environments:
+        stack = environment.metadata.namespace
+        own = promotions[stack, environment.metadata.name]
+        news = filter(None, (each.status.finished_at or each.status.deployed_at for each in own))
+        may_lag = any(now - time < _MAX_LAG for time in news)
+        yield _caught_up(environment, own, releases[stack]) if may_lag else environment
+
+
+def _caught_up(
+    environment: Environment, promotions: Sequence[Promotion], releases: Mapping[str, Release]
+) -> Environment:
+    # Importing it would make every call of the command a fifth slower.
+    from lockflight.policy.environments.waves import environment_targets
+
+    # Past promotions were not read, so a target that the status already lists is more complete there.
+    listed = {(each.namespace, each.promotion_uid, each.state): each for each in environment.status.targets}
+    latest = environment_targets(environment, promotions, releases)
+    targets = tuple(listed.get((each.namespace, each.promotion_uid, each.state), each) for each in latest)
+    return environment.with_fields(status=environment.status.with_fields(targets=targets))
 
 
 def _advise_on_empty_board(app: App, namespace: str | None) -> str:

@@ -84,9 +84,8 @@ def _deploy(s: Steps, prod: Narrator) -> None:
     s.lockflight("jo", "change", "new", *arguments, "--assessment", "first release", "--security-impact", "none")
     s.planned("lfchg", "chg-1")
     s.approve("alice", "lfchg", "chg-1")
-    promotion = s.promote(release, "production")
-    s.passed(promotion, "Succeeded")
-    s.board("--by-cluster", after=promotion)
+    s.passed(s.promote(release, "production"), "Succeeded")
+    s.lockflight("jo", "board", "--by-cluster")
     if TARGET not in prod.run("admin", ["helm", "list", "-n", TARGET]):
         msg = f"{release} does not run in cluster {CLUSTER}"
         raise DemoError(msg)

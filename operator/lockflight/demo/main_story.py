@@ -69,7 +69,7 @@ def _release(s: Steps) -> None:
     )
     _lockflight(s, "robot-ci", lines)
     _reach(s, f"{RELEASE}-system-test", "AwaitingSignOff")
-    s.board(after=f"{RELEASE}-integration")
+    s.lockflight("jo", "board")
     s.n.because("a promotion takes one release to one environment; ? means that it waits for a sign-off")
 
 
@@ -114,7 +114,7 @@ def _approval(s: Steps) -> None:
     s.n.until("the gate to open", lambda: s.gate(PRODUCTION, "ChangeControl")["outcome"] == "Passed")
     _reach(s, PRODUCTION, "OnHold")
     s.n.because("two approvals are enough, but the freeze still holds")
-    s.board(after=f"{RELEASE}-uat")
+    s.lockflight("jo", "board")
 
 
 def _production(s: Steps) -> None:
@@ -124,7 +124,7 @@ def _production(s: Steps) -> None:
     )
     s.lockflight("alice", "freeze", "lift", "quarter-end", "--reason", "The books are closed")
     _sign_off(s, "carol", PRODUCTION, "business")
-    s.board(after=PRODUCTION)
+    s.lockflight("jo", "board")
 
 
 def _audit_trail(s: Steps) -> None:

@@ -193,17 +193,6 @@ class Steps:
         """Run a lockflight command in the stack."""
         return self.n.run(who, ["lockflight", "-n", self.stack, *arguments], refused=refused)
 
-    def board(self, *options: str, after: str) -> None:
-        """Show the board once it knows that the promotion ``after`` has succeeded. Environments follow a bit later."""
-        environment = self.n.get("lfpromo", self.stack, after)["spec"]["environmentRef"]["name"]
-
-        def is_listed() -> bool:
-            targets = self.status("lfenv", environment).get("targets", ())
-            return any((target["promotion"], target["state"]) == (after, "Succeeded") for target in targets)
-
-        self.n.until(f"environment {environment} to list promotion {after}", is_listed)
-        self.lockflight("jo", "board", *options)
-
     def kubectl(self, who: str, *arguments: str) -> str:
         """Run kubectl in the stack."""
         return self.n.run(who, ["kubectl", *arguments, "-n", self.stack])

@@ -30,6 +30,7 @@ def test_a_newcomer_sets_up_and_rehearses_the_whole_process(tmp_path: Path) -> N
         after = newcomer.run_script(in_folder + "lockflight dev as admin lockflight process check process\n")
     finally:
         newcomer.dev("down", "--purge")
+    print(seen)
     assert re.search(r"train \S+ may enter UAT and production from now", seen)
     assert re.search(r"^OnHold: .*Year-end rehearsal", seen, re.MULTILINE)
     assert re.search(r"^payments +\D+( +1\.0\.1){4}$", seen, re.MULTILINE), "no build enters local by itself"
