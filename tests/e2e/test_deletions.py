@@ -35,6 +35,7 @@ def test_running_promotions_cannot_be_deleted_but_aborted(stack: Stack, neighbor
     stack.kubectl("patch", "lfpromo", promotion, "--type=merge", "-p", '{"spec":{"abort":true}}', person="jo")
     stack.wait_for_phase(promotion, "Aborted")
     assert stack.deployed(target) == {}
+    eventually(lambda: not stack.status("lfpromo", promotion)["inUse"], "the promotion to be free")
     stack.kubectl("delete", "lfpromo", promotion)
     eventually(lambda: not stack.status("lfrel", release)["inUse"], "the release to be free")
     stack.kubectl("delete", "lfrel", release)

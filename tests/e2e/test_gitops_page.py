@@ -103,6 +103,8 @@ def test_git_and_kubectl_are_enough_for_the_second_day(stack: Stack) -> None:
     team, name = Team(stack), stack.name
     team.release("1.0.0")
     team.follow("bob", "lfchg", f"{name}-1.0.0", "howToReview")
+    promotions = [f"lfpromo/{name}-1.0.0-{environment}" for environment in ("uat", "production")]
+    stack.kubectl("wait", *promotions, "--for=jsonpath={.status.inUse}=false", "--timeout=3m")
     team.release("1.1.0")
 
     # git revert, once the tool has pruned all that it may.

@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from lockflight.api import reasons
-from lockflight.workflow.runtime.keys import Key
+from lockflight.workflow.runtime.keys import Key, key_of
 from tests.workflow.terminal import run_as
 from tests.workflow.test_waves import approved, regions, versions
 from tests.workflow.world import INTEGRATION, PRODUCTION, UAT, FakeWorld
@@ -107,27 +107,78 @@ async def test_a_hotfix_does_not_replace_a_release_that_the_environment_does_not
     assert await fake.gate(second, "Version") == reasons.BASE_NOT_RUNNING
 
 
-@pytest.mark.parametrize(
-    ("earlier", "version", "action", "cell"),
-    [
-        ((), "1.0.0", "Deploy", "1.0.0"),
-        (("1.0.0",), "1.1.0", "Deploy", "1.1.0"),
-        (("1.0.0", "1.1.0"), "1.0.0", "Rollback", "1.0.0 (1.1.0 rolled back)"),
-        (("1.0.0",), "1.0.0", "Remove", "- (1.0.0 removed)"),
-    ],
-)
-async def test_the_board_shows_what_runs_before_the_environment_does(fake, earlier, version, action, cell) -> None:
-    await fake.environment("integration", INTEGRATION)
+ACTIONS = [
+    pytest.param((), "1.0.0", "Deploy", id="installation"),
+    pytest.param(("1.0.0",), "1.1.0", "Deploy", id="upgrade"),
+    pytest.param(("1.0.0", "1.1.0"), "1.0.0", "Rollback", id="rollback"),
+    pytest.param(("1.0.0",), "1.0.0", "Remove", id="removal"),
+]
+
+
+async def just_ended(world: FakeWorld, earlier: tuple[str, ...], version: str, action: str) -> None:
+    """The promotion "last" has succeeded, and nothing else has been reconciled since it was created."""
+    await world.environment("integration", INTEGRATION)
     for each in earlier:
-        await fake.promote(await fake.release(each), "integration")
-        await fake.advance(minutes=10)
+        await world.promote(await world.release(each), "integration")
+        await world.settle()
+        await world.advance(minutes=10)
     if version not in earlier:
-        await fake.release(version)
-    await fake.settle()
-    before = await fake.status("Environment", "integration")
-    await reconcile_only(fake, await fake.promote(f"payments-{version}", "integration", name="last", action=action))
-    assert (await fake.phase("last"), await fake.status("Environment", "integration")) == ("Succeeded", before)
+        await world.release(version)
+    await world.settle()
+    before = await world.status("Environment", "integration")
+    await reconcile_only(world, await world.promote(f"payments-{version}", "integration", name="last", action=action))
+    assert (await world.phase("last"), await world.status("Environment", "integration")) == ("Succeeded", before)
 
+
+@pytest.mark.parametrize(("earlier", "version", "action"), ACTIONS)
+async def test_the_board_shows_what_runs_before_the_environment_does(fake, earlier, version, action) -> None:
+    await just_ended(fake, earlier, version, action)
     board = await run_as(fake, "jo", ["board"], fake.stack)
-
+    cell = {"Deploy": version, "Rollback": "1.0.0 (1.1.0 rolled back)", "Remove": "- (1.0.0 removed)"}[action]
     assert board.stdout.splitlines()[1].split(maxsplit=1) == ["payments", cell]
+
+
+async def shown_to_run(world: FakeWorld) -> tuple[list[str], list[str]]:
+    """The versions, according to the environment and according to the releases."""
+    targets = (await world.status("Environment", "integration")).get("targets", ())
+    releases = (each for each in world.cluster.everything() if each.kind == "Release")
+    running = [each.spec.version for each in releases if any(row.running_since for row in each.status.environments)]
+    return [each["version"] for each in targets], running
+
+
+@pytest.mark.parametrize("first", ["Environment", "Release"])
+@pytest.mark.parametrize(("earlier", "version", "action"), ACTIONS)
+async def test_a_promotion_that_is_deleted_as_early_as_possible_leaves_what_runs(fake, earlier, version, action, first):
+    await just_ended(fake, earlier, version, action)
+    followers = [key_of(each) for each in fake.cluster.everything() if each.kind in ("Environment", "Release")]
+    followers.sort(key=lambda key: key.kind != first)
+    while (await fake.status("Promotion", "last"))["inUse"]:
+        await fake.process.process_key(followers.pop(0))
+        await reconcile_only(fake, "last")
+
+    await fake.delete("Promotion", "last")
+    await fake.advance(minutes=1)
+
+    runs = [] if action == "Remove" else [version]
+    assert await shown_to_run(fake) == (runs, runs)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+async def test_a_promotion_can_be_deleted_once_its_result_is_shown(fake: FakeWorld, restarts: bool) -> None:
+    await just_ended(fake, ("1.0.0",), "1.1.0", "Deploy")
+    await reconcile_only(fake, "last")
+    assert (await fake.status("Promotion", "last"))["inUse"]
+    await (fake.restart() if restarts else fake.settle())
+    assert not (await fake.status("Promotion", "last"))["inUse"]
+
+
+async def test_a_promotion_is_in_use_again_until_its_release_has_the_sign_off(fake: FakeWorld) -> None:
+    await fake.environment("integration", {**INTEGRATION, "exit": {"signOffs": [{"role": "qa"}]}})
+    promotion = await fake.promote(await fake.release("1.0.0"), "integration")
+    await fake.settle()
+    assert not (await fake.status("Promotion", promotion))["inUse"]
+    await fake.sign_off(promotion, "quinn", "qa")
+    await reconcile_only(fake, promotion)
+    assert (await fake.phase(promotion), (await fake.status("Promotion", promotion))["inUse"]) == ("Succeeded", True)
+    await fake.settle()
+    assert not (await fake.status("Promotion", promotion))["inUse"]

@@ -49,7 +49,9 @@ spec:
   validations:
   - expression: variables.collector || !oldObject.?status.?inUse.orValue(false)
     messageExpression: |-
-      oldObject.kind == 'Promotion'
+      oldObject.kind == 'Promotion' && has(oldObject.status.finishedAt)
+        ? 'this promotion has ended, but it is still watched, or its result is not recorded yet: delete it once status.inUse is false'
+      : oldObject.kind == 'Promotion'
         ? 'this promotion is under way: abort it first: ' + variables.kubectl + 'lfpromo '
           + variables.name + ' --type=merge -p \'{"spec":{"abort":true}}\''
       : oldObject.kind == 'ChangeRequest'

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:135a52cd38c338ba45665fda3ed6071d67fbd1cf4acbeb4cdb75d12e0d851e18 '
+      'sha256:75e458ee1a1ce6b4d2447219f293ad80b61e8e8f90851197d7b69f8ef931d1df '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -65,6 +65,8 @@ def _in_use() -> list[dict[str, Any]]:
         [
             Check(
                 "variables.collector || !oldObject.?status.?inUse.orValue(false)",
+                "oldObject.kind == 'Promotion' && has(oldObject.status.finishedAt) ? 'this promotion has ended, but "
+                "it is still watched, or its result is not recorded yet: delete it once status.inUse is false' : "
                 "oldObject.kind == 'Promotion' ? 'this promotion is under way: abort it first: ' + variables.kubectl + "
                 "'lfpromo ' + variables.name + ' --type=merge -p \\'{\"spec\":{\"abort\":true}}\\'' : "
                 "oldObject.kind == 'ChangeRequest' ? 'this change is being implemented or reviewed: it stays as the "

@@ -558,7 +558,11 @@ class PromotionStatus(Schema):
         "verified.",
     )
     finished_at: Time | None = Field(None, description="When the promotion reached a final phase.")
-    in_use: bool = Field(False, description="True while the promotion runs. It cannot be deleted then.")
+    in_use: bool = Field(
+        False,
+        description="True while the promotion runs, and until its environment and the releases show the result. It "
+        "cannot be deleted then.",
+    )
     history: Annotated[tuple[HistoryEntry, ...], Field(max_length=32)] = ()
     left: RunningComponents | None = Field(
         None, description="After a failure or an abort that changed the target: what ran there when it ended."

@@ -43,7 +43,7 @@ from lockflight.workflow.promotion import reconcile as promotion_reconcile
 from lockflight.workflow.promotion.metrics import is_measuring
 from lockflight.workflow.promotion.monitor import soaking_promotions
 from lockflight.workflow.promotion.reconcile import interrupt
-from lockflight.workflow.retention.protection import protect
+from lockflight.workflow.retention.protection import promotions_awaiting, protect
 from lockflight.workflow.runtime import internal_errors, unreadable
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import NAMESPACE, Key, key_of, version_in_force
@@ -98,7 +98,7 @@ class Enqueuer:
         keys = self._deps.store.readers(key, old, new)
         if isinstance(new, Promotion) and not _spec_changed(old, new):
             keys = self._postpone_while_crowded(keys)
-        keys |= self._soaks_after(old, new)
+        keys |= self._soaks_after(old, new) | promotions_awaiting(self._deps.store, old, new)
         if old is None:
             keys |= self._releases_named_by(new)
         if _concerns_itself(old, new):
@@ -226,7 +226,7 @@ def _is_marked(obj: AnyObject) -> bool:
 def _finished(obj: AnyObject) -> bool:
     match obj:
         case Promotion():
-            return not is_open(obj) and not is_monitored(obj)
+            return not (is_open(obj) or is_monitored(obj) or obj.status.in_use)
         case ChangeRequest():
             return obj.status.phase is not None and obj.status.phase.ended
         case FreezeWindow():

@@ -379,6 +379,12 @@ def _delete_in_use(plural: str) -> Act:
     return act
 
 
+def _delete_ended(world: World, who: str) -> None:
+    promotion = world.make("promotions")
+    world.observe(promotion, inUse=True, phase="Succeeded", finishedAt="2026-12-01T09:00:00Z")
+    world.send(who, "DELETE", promotion.path)
+
+
 def _delete_way_back(world: World, who: str) -> None:
     release = world.make("releases")
     world.observe(release, inUse=False, neededBecause="a rollback would return to it")
@@ -751,6 +757,7 @@ _IN_USE: dict[str, _Tries] = {
         ("system:masters deletes a release that runs", "admin", _delete_in_use("releases")),
         ("deleting all at once", "nosy", _delete_all),
     ),
+    "its result is not recorded yet": (("deleting a promotion that has just ended", "nosy", _delete_ended),),
     "this release is still needed": (
         ("deleting the way back", "nosy", _delete_way_back),
         ("system:masters deletes the way back", "admin", _delete_way_back),

@@ -1526,7 +1526,8 @@ spec:
                 maxLength: 2048
                 type: string
               inUse:
-                description: True while the promotion runs. It cannot be deleted then.
+                description: True while the promotion runs, and until its environment
+                  and the releases show the result. It cannot be deleted then.
                 type: boolean
               irreversible:
                 description: 'true: at the start, its release said that it cannot

@@ -52,7 +52,6 @@ from lockflight.workflow.live.replaced import find_replacement
 from lockflight.workflow.promotion.external import deployed_after
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.status import truncate, write_status
-from lockflight.workflow.runtime.store import is_open
 
 MAX_SOAK_PAUSE: Final = timedelta(minutes=10)
 """A soak is in no hurry, so it takes the measurements of up to this time at once."""
@@ -154,9 +153,8 @@ def _is_recorded(deps: Deps, promotion: Promotion) -> bool:
 
 def _with_watch(promotion: Promotion, watch: WatchStatus) -> PromotionStatus:
     status = promotion.status
-    in_several_clusters = bool(status.waves) and is_open(promotion)
     waves = with_watch_result(status.waves, watch) if watch.cluster else status.waves
-    return status.with_fields(watch=watch, waves=waves, in_use=in_several_clusters or is_watching(watch))
+    return status.with_fields(watch=watch, waves=waves, in_use=status.in_use or is_watching(watch))
 
 
 async def _measure_watch(deps: Deps, promotion: Promotion, before: WatchStatus) -> Promotion:

@@ -22,7 +22,6 @@ from lockflight.api.promotion import (
     PromotionStatus,
     RemovedStatus,
 )
-from lockflight.policy.analysis.watch import is_watching
 from lockflight.policy.approvals.external import cancel_verifications
 from lockflight.policy.changes.bulk import change_name_in_stack
 from lockflight.policy.changes.override import aborting_freeze
@@ -33,6 +32,7 @@ from lockflight.policy.environments.waves import end_waves
 from lockflight.policy.gates import evaluate_all
 from lockflight.policy.gates.ticket import STOPPING_REASONS
 from lockflight.policy.plans.generated import generated_status
+from lockflight.policy.retention.in_use import is_active
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.gate_traits import gates_where
 from lockflight.policy.terms.plan import Plan, PlanProblem
@@ -118,10 +118,9 @@ def enter_phase(status: PromotionStatus, phase: Phase, now: datetime, message: s
     if status.phase is phase:
         return status
     entry = HistoryEntry(phase=phase, at=now, message=truncate(message, 512))
-    # Between two clusters, the promotion is still needed to know what runs in the first one. Deleting it later would
-    # end its watch period.
-    in_use = phase.executing or (bool(status.waves) and not phase.final) or is_watching(status.watch)
-    return status.with_fields(phase=phase, history=(*status.history, entry)[-_MOST_HISTORY_ENTRIES:], in_use=in_use)
+    entered = status.with_fields(phase=phase, history=(*status.history, entry)[-_MOST_HISTORY_ENTRIES:])
+    # Once it has started, each phase is news for its environment and its release. ``protect`` frees it afterward.
+    return entered.with_fields(in_use=status.execution is not None or is_active(entered))
 
 
 def finished_status(
@@ -149,7 +148,6 @@ def finished_status(
         finished_at=now,
         waits_for=None,
         forecast=None,
-        in_use=is_watching(ended.watch),
     )
 
 

@@ -9,11 +9,14 @@ from lockflight.api.environment import Environment
 from lockflight.api.kinds import AnyObject
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
+from lockflight.policy.retention.in_use import is_listed_by_environment, is_listed_by_releases, waits_to_be_listed
 from lockflight.policy.retention.needs import Need, StackObjects, needs
 from lockflight.policy.retention.prune_guard import prune_guard
+from lockflight.policy.terms.progress import promoted_application
 from lockflight.ports.errors import GoneError, RefusedError
+from lockflight.workflow.gather.passages import application_history
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.keys import Index, key_of
+from lockflight.workflow.runtime.keys import Index, Key, key_of
 from lockflight.workflow.runtime.status import write_status
 from lockflight.workflow.runtime.store import Place, Store
 
@@ -24,6 +27,8 @@ async def protect(deps: Deps, before: AnyObject) -> None:
     """Bring the marks up to date after the object was reconciled. Raises PortError."""
     store, key = deps.store, key_of(before)
     obj = store.find(key)
+    if isinstance(obj, Promotion) and waits_to_be_listed(obj) and _is_listed(deps, obj):
+        obj = await write_status(deps, obj, obj.status.with_fields(in_use=False), guarded=True)
     if isinstance(obj, Promotion | ChangeRequest):
         await _set_annotations(deps, obj, prune_guard(obj.metadata, in_use=obj.status.in_use))
     if isinstance(obj, Release):
@@ -34,6 +39,41 @@ async def protect(deps: Deps, before: AnyObject) -> None:
             await _protect_releases(deps, key.namespace, application)
     elif isinstance(obj, ChangeRequest) and (release := store.get(Release, key.namespace, obj.spec.release or "")):
         await _protect_releases(deps, key.namespace, release.spec.application)
+
+
+def _is_listed(deps: Deps, promotion: Promotion) -> bool:
+    store, stack = deps.store, promotion.metadata.namespace
+    environment = store.get(Environment, stack, promotion.spec.environment_ref.name)
+    if environment is None:
+        return True
+    releases = store.siblings(stack, promoted_application(promotion))
+    if not is_listed_by_environment(promotion, store.others_into_target(promotion), environment, releases):
+        return False
+    release = releases.get(promotion.spec.release_ref.name)
+    return release is None or is_listed_by_releases(
+        promotion, application_history(deps, release), environment, releases.values(), deps.clock.now()
+    )
+
+
+def promotions_awaiting(store: Store, old: AnyObject | None, new: AnyObject | None) -> set[Key]:
+    """The promotions that may cease to be in use with this change of an environment or a release."""
+    changed = new or old
+    if not isinstance(changed, Environment | Release) or _listing(old) == _listing(new):
+        return set()
+    # This may be called inside the reconciliation that wrote the change, which does not depend on them.
+    with store.without_tracking():
+        in_use = store.by_index(Promotion, Index.PROMOTIONS_IN_USE, changed.metadata.namespace, "")
+    waiting = filter(waits_to_be_listed, in_use)
+    if isinstance(changed, Environment):
+        return {key_of(each) for each in waiting if each.spec.environment_ref.name == changed.metadata.name}
+    return {key_of(each) for each in waiting if promoted_application(each) == changed.spec.application}
+
+
+def _listing(obj: AnyObject | None) -> object:
+    """What its status says of promotions."""
+    if isinstance(obj, Environment):
+        return obj.installed
+    return obj.status.environments if isinstance(obj, Release) else None
 
 
 def _running(environment: Environment) -> set[tuple[str, str]]:

@@ -69,6 +69,7 @@ class Index(StrEnum):
     ROLLBACKS_OF_APPLICATION = "rollbacks of an application"
     PROMOTIONS_REVISING = "promotions that made revisions of a Helm release"
     PROMOTIONS_ON_HOLD = "promotions that are on hold"
+    PROMOTIONS_IN_USE = "promotions that cannot be deleted"
     EXECUTING_IN = "promotions that execute in an environment"
     PROMOTIONS_UNDER = "promotions under a change"
     CHANGES_FOR = "changes that name an environment"
@@ -95,6 +96,8 @@ def _promotion_entries(promotion: Promotion) -> Iterable[tuple[Index, str]]:
     yield Index.PROMOTIONS_INTO, promotion.spec.environment_ref.name
     if promotion.status.phase is Phase.ON_HOLD:
         yield Index.PROMOTIONS_ON_HOLD, ""
+    if promotion.status.in_use:
+        yield Index.PROMOTIONS_IN_USE, ""
     for name in _executing(promotion):
         yield Index.EXECUTING_IN, name
     earlier = (component for wave in promotion.status.waves for component in wave.components)

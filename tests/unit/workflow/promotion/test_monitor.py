@@ -12,6 +12,7 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.authorization import Authorization
 from lockflight.api.promotion import Phase
 from lockflight.policy.promotion.decision import Finish, Wait
+from lockflight.policy.retention.in_use import is_active
 from lockflight.policy.snapshot import Snapshot
 from lockflight.ports.errors import ConflictError, GoneError, NotLeaderError, RefusedError, UnreachableError
 from lockflight.workflow.promotion import monitor
@@ -64,9 +65,9 @@ def owe_rollback(site, **status):
 
 async def test_a_healthy_watch_period_is_recorded_once_and_frees_the_promotion(site):
     assert await look(site, MINUTE) == NOW + 90 * SECOND
-    assert (site.state.in_use, results(site)) == (True, [])
+    assert (is_active(site.state), results(site)) == (True, [])
     assert await look(site, 2 * MINUTE) is None
-    assert (site.state.in_use, results(site), site.events.reasons) == (False, [("Passed", None)], [])
+    assert (is_active(site.state), results(site), site.events.reasons) == (False, [("Passed", None)], [])
 
 
 async def test_an_unhealthy_release_is_rolled_back_and_kept_until_its_release_knows(site):
@@ -77,10 +78,10 @@ async def test_an_unhealthy_release_is_rolled_back_and_kept_until_its_release_kn
     assert site.state.watch.rollback == rollback["metadata"]["name"]
     assert site.deps.store.promotion(rollback["metadata"]["uid"]) is not None
     assert (results(site), site.events.reasons) == ([("Failed", "Rollback")], [reasons.UNHEALTHY])
-    assert (site.state.in_use, site.state.watch.unrecorded) == (True, True)
+    assert (is_active(site.state), site.state.watch.unrecorded) == (True, True)
     await site.delete("Release", "payments-1.1.0")
     await look(site)
-    assert (site.state.in_use, site.state.watch.unrecorded, len(rollbacks(site))) == (False, None, 1)
+    assert (is_active(site.state), site.state.watch.unrecorded, len(rollbacks(site))) == (False, None, 1)
 
 
 @pytest.mark.parametrize("namespace", ["", "lockflight-system"])
@@ -93,7 +94,11 @@ async def test_a_missing_result_is_kept_until_the_change_knows(namespace):
         site.set(change=f"{namespace}/chg")
     site.prometheus.report()
     await look(site, 5 * MINUTE)
-    assert (site.state.watch.state, site.state.watch.unrecorded, site.state.in_use) == (State.INCONCLUSIVE, True, True)
+    assert (site.state.watch.state, site.state.watch.unrecorded, is_active(site.state)) == (
+        State.INCONCLUSIVE,
+        True,
+        True,
+    )
 
 
 async def test_a_blind_watch_period_is_reported_and_rolls_nothing_back(site):
@@ -272,17 +277,17 @@ async def test_an_emergency_owes_the_metrics_of_a_cluster_that_it_leaves_unwatch
 
 
 @pytest.mark.parametrize(
-    ("phase", "clusters", "in_use"),
+    ("phase", "clusters", "active"),
     [
         (Phase.WAITING, waves(eu="Deployed"), True),
         (Phase.FAILED, waves(eu="Deployed"), False),
         (Phase.WAITING, (), False),
     ],
 )
-async def test_between_two_clusters_the_promotion_stays_in_use_after_the_watch(site, phase, clusters, in_use):
+async def test_between_two_clusters_the_promotion_stays_active_after_the_watch(site, phase, clusters, active):
     passed = WatchStatus(state=State.PASSED, until=NOW, finished_at=NOW, cluster="eu")
     status = monitor._with_watch(site.set(phase=phase, waves=clusters), passed)
-    assert (status.in_use, [each.watched_at for each in status.waves]) == (in_use, [NOW] * len(clusters))
+    assert (is_active(status), [each.watched_at for each in status.waves]) == (active, [NOW] * len(clusters))
 
 
 @pytest.mark.parametrize(
