@@ -230,11 +230,12 @@ async def test_a_rule_deleted_while_the_operator_was_down_is_recorded_at_startup
 async def test_the_next_process_adds_a_missing_final_record(fake: FakeWorld) -> None:
     undisturbed = FakeWorld()
     promotion = await _promoted(undisturbed)
-    last = max(n for n, call in enumerate(undisturbed.faults.calls, 1) if call == f"patch Promotion {promotion}")
-    fake.faults.strike = Strike(last, "after")
+    patches = [n for n, call in enumerate(undisturbed.faults.calls, 1) if call == f"patch Promotion {promotion}"]
+    # The last one only says that it may be deleted.
+    fake.faults.strike = Strike(patches[-2], "after")
     with pytest.raises(Killed):
         await _promoted(fake)
-    assert await fake.phase(promotion) == "Succeeded"
+    assert (await fake.phase(promotion), (await fake.status("Promotion", promotion))["inUse"]) == ("Succeeded", True)
     assert fake.records(AuditAction.FINISHED) == []
     await fake.restart()
     (record,) = fake.records(AuditAction.FINISHED)

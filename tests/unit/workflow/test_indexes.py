@@ -46,9 +46,7 @@ def _promotion(name: str, version: str, to: str, phase: Phase, under: str | None
         if phase is not Phase.WAITING
         else ()
     )
-    return made.model_copy(
-        update={"status": made.status.model_copy(update={"change": under, "components": components})}
-    )
+    return made.with_fields(status=made.status.with_fields(change=under, components=components, in_use=phase.executing))
 
 
 def _change(name: str, environments: list[str], owes: str | None, version: str, more: dict[str, Any]) -> ChangeRequest:
@@ -150,6 +148,7 @@ def test_an_index_finds_the_same_as_a_full_search(steps: list[tuple[bool, AnyObj
             lambda p, v: p.status.components and target_value("payments-app", p.spec.environment_ref.name) == v,
         ),
         Index.PROMOTIONS_ON_HOLD: (Promotion, ("",), lambda p, _: p.status.phase is Phase.ON_HOLD),
+        Index.PROMOTIONS_IN_USE: (Promotion, ("",), lambda p, _: p.status.in_use),
         Index.PROMOTIONS_UNDER_WAY: (
             Promotion,
             ("",),

@@ -221,7 +221,9 @@ def is_guarded(hub: ArchivedHub, obj: Any) -> bool:
     return FLUX.items() <= hub.current(obj).metadata.annotations.items()
 
 
-@pytest.mark.parametrize("obj", [ran(1), change_for(1)], ids=["promotion", "change"])
+@pytest.mark.parametrize(
+    "obj", [with_status(ran(1), phase=Phase.VERIFYING), change_for(1)], ids=["promotion", "change"]
+)
 @pytest.mark.parametrize("in_use", [True, False])
 async def test_flux_is_told_to_leave_what_is_in_use(obj: Any, in_use: bool) -> None:
     hub = ArchivedHub(with_status(with_meta(obj, labels=SYNCED), in_use=in_use))

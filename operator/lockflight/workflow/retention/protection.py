@@ -29,6 +29,8 @@ async def protect(deps: Deps, before: AnyObject) -> None:
     obj = store.find(key)
     if isinstance(obj, Promotion) and waits_to_be_listed(obj) and _is_listed(deps, obj):
         obj = await write_status(deps, obj, obj.status.with_fields(in_use=False), guarded=True)
+        # Its release may have been replaced meanwhile, and then be needed for another reason.
+        await _protect_releases(deps, key.namespace, promoted_application(obj))
     if isinstance(obj, Promotion | ChangeRequest):
         await _set_annotations(deps, obj, prune_guard(obj.metadata, in_use=obj.status.in_use))
     if isinstance(obj, Release):
