@@ -257,8 +257,8 @@ COST_OF_A_PROMOTION = Counter(
         # What was applied, compared with what was rendered, and its images again after the test.
         "get Deployment": 2,
         "list Pod": 1,
-        # Intent, verification begun, end.
-        "patch Promotion": 3,
+        # Intent, verification begun, end, and no longer in use.
+        "patch Promotion": 4,
         # The proof of passing, and what runs.
         "patch Release": 1,
         "patch Environment": 1,
@@ -283,8 +283,8 @@ COST_AFTER_AN_APPROVAL = Counter(
         "get Lease": 2,
         # Its use, and once for everything that the promotion changes.
         "patch ChangeRequest": 2,
-        # Intent and end.
-        "patch Promotion": 2,
+        # Intent, end, and no longer in use.
+        "patch Promotion": 3,
         "patch Release": 1,
         "patch Environment": 1,
         # The approval, the deployment, and the end.
