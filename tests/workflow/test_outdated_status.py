@@ -182,3 +182,20 @@ async def test_a_promotion_is_in_use_again_until_its_release_has_the_sign_off(fa
     assert (await fake.phase(promotion), (await fake.status("Promotion", promotion))["inUse"]) == ("Succeeded", True)
     await fake.settle()
     assert not (await fake.status("Promotion", promotion))["inUse"]
+
+
+@pytest.mark.parametrize("removal", ["a-removal", "the-removal"])
+async def test_a_removal_in_the_second_of_the_deployment_leaves_nothing(fake: FakeWorld, removal: str) -> None:
+    await just_ended(fake, ("1.0.0",), "1.1.0", "Deploy")
+    await reconcile_only(fake, await fake.promote("payments-1.1.0", "integration", name=removal, action="Remove"))
+    assert await fake.phase(removal) == "Succeeded"
+    await fake.advance(minutes=1)
+    assert await shown_to_run(fake) == ([], [])
+
+
+async def test_an_installation_in_the_second_of_the_removal_runs(fake: FakeWorld) -> None:
+    await just_ended(fake, ("1.0.0",), "1.0.0", "Remove")
+    await reconcile_only(fake, await fake.promote("payments-1.0.0", "integration", name="return"))
+    assert await fake.phase("return") == "Succeeded"
+    await fake.advance(minutes=1)
+    assert await shown_to_run(fake) == (["1.0.0"], ["1.0.0"])

@@ -167,7 +167,7 @@ def target_statuses(
     undone = {p.metadata.uid for p in promotions if p.spec.action is not Action.REMOVE and _was_rolled_back(p)}
     result = {row.application: row for row in rows if row.promotion_uid not in undone}
     by_uid = {p.metadata.uid: p for p in promotions}
-    for promotion in sorted(promotions, key=_order_of_changes):
+    for promotion in _with_removals_in_place(sorted(promotions, key=_order_of_changes)):
         if promotion.spec.action is Action.REMOVE:
             _apply_removal(result, promotion)
             continue
@@ -201,6 +201,29 @@ def _order_of_changes(promotion: Promotion) -> tuple[datetime, int, str]:
     """Like ``execution_order``, but within one second, Helm's revisions decide."""
     numbers = (number for component in promotion.status.components for number in component.numbers)
     return execution_start(promotion), max(numbers, default=0), promotion.metadata.name
+
+
+def _with_removals_in_place(in_order: Sequence[Promotion]) -> Sequence[Promotion]:
+    """The same order, except that a removal comes last in its second if it took away a revision of that second."""
+    if not any(each.spec.action is Action.REMOVE for each in in_order):
+        return in_order
+    # After a removal, Helm uses its numbers again. So the earliest promotion counts.
+    made_at = {
+        (promotion.spec.release_ref.name, component.helm_release, number): execution_start(promotion)
+        for promotion in reversed(in_order)
+        for component in promotion.status.components
+        for number in component.numbers
+        if promotion.spec.action is not Action.REMOVE
+    }
+
+    def order(promotion: Promotion) -> tuple[datetime, bool]:
+        start, release = execution_start(promotion), promotion.spec.release_ref.name
+        removed = promotion.status.components if promotion.spec.action is Action.REMOVE else ()
+        return start, any(
+            made_at.get((release, each.helm_release, each.previous_revision)) == start for each in removed
+        )
+
+    return sorted(in_order, key=order)
 
 
 def _replaces(deployed: TargetStatus, previous: TargetStatus | None) -> bool:
@@ -529,7 +552,7 @@ def running_periods(row: Passage, release: Release, promotions: Sequence[Promoti
     if since is None and any(execution_start(promotion) == counted_until for promotion in promotions):
         # The one that replaced it may still back out.
         since = counted_until
-    for promotion in sorted(promotions, key=execution_order):
+    for promotion in _with_removals_in_place(sorted(promotions, key=execution_order)):
         start = execution_start(promotion)
         if promotion.spec.left_in or (counted_until is not None and start < counted_until):
             continue
