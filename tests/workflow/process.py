@@ -18,7 +18,7 @@ from lockflight.workflow.runtime.keys import Key, key_of
 from lockflight.workflow.runtime.store import LiveStore
 from tests.fakes import FakeAdmission
 
-_MOST_PASSES = 400
+_MAX_PASSES = 400
 _DUE_WITHIN = timedelta(seconds=1)
 
 
@@ -110,7 +110,7 @@ class Process:
             if key not in there:
                 self.store.remove(key)
 
-    async def settle(self, most: int = _MOST_PASSES) -> None:
+    async def settle(self, most: int = _MAX_PASSES) -> None:
         """Reconcile until nothing is due within a second. Raises the errors of reconcile functions."""
         for _ in range(most):
             key = await self._next()

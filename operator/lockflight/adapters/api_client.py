@@ -43,7 +43,7 @@ _ITEMS_PER_TURN = 20
 _CHUNK = 16_384
 LARGEST_OF_OTHERS: Final = 64 * 1_048_576
 """Bytes of an answer of a target cluster. A compromised one could otherwise use up the memory of the operator."""
-_MOST_PARTS: Final = 2_000_000
+_MAX_PARTS: Final = 2_000_000
 """Objects and lists in such an answer. In memory, empty ones are much larger than their text."""
 _CONNECTIONS = 100
 _CORRECT_CA: Final = (
@@ -483,8 +483,8 @@ class KubeClient:
 
     def _check(self, text: bytes | bytearray) -> None:
         """Raises UnreachableError if the text would be too large in memory."""
-        if self._max_bytes is not None and text.count(b"{") + text.count(b"[") > _MOST_PARTS:
-            msg = f"the answer of {self._server} is too large: it has more than {_MOST_PARTS} objects and lists"
+        if self._max_bytes is not None and text.count(b"{") + text.count(b"[") > _MAX_PARTS:
+            msg = f"the answer of {self._server} is too large: it has more than {_MAX_PARTS} objects and lists"
             raise UnreachableError(msg)
 
 

@@ -57,7 +57,7 @@ _WAITS_FOR_A_HOOK = 3
 """Until the object of its last run is gone, until it has ended, and until it is gone itself."""
 _HOOKS_STOP_WITHIN = timedelta(minutes=5)
 _TESTS = re.compile(r"^TEST SUITE:\s+([-.a-z0-9]{1,253})\s*$", re.MULTILINE)
-_MOST_TESTS = 8
+_MAX_TESTS = 8
 
 
 class HelmCli:
@@ -385,7 +385,7 @@ class HelmCli:
     async def _logs_of_tests(self, namespace: str, result: Finished) -> str:
         """The logs of the pods that Helm names as tests, if they still exist."""
         parts = []
-        for name in _TESTS.findall(result.out.decode(errors="replace"))[:_MOST_TESTS]:
+        for name in _TESTS.findall(result.out.decode(errors="replace"))[:_MAX_TESTS]:
             # A test can be a pod or a Job.
             with suppress(PortError):
                 parts.append(f"== {name}\n{await self._logs.of_pod_or_job(namespace, name)}")

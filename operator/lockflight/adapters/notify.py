@@ -25,7 +25,7 @@ from lockflight.policy.notifications.payloads import Post
 from lockflight.ports.errors import BusyError, PartlyDeliveredError, RefusedError, UnreachableError
 
 _SECONDS: Final = 10.0
-_MOST_BYTES: Final = 65_536
+_MAX_BYTES: Final = 65_536
 _MAIL_SECONDS: Final = 30.0
 """The timeout for sending one mail. ``_SECONDS`` limits only each read, which a slow server could repeat forever."""
 _BUSY: Final = (429, 503)
@@ -162,9 +162,9 @@ async def _hand_over(address: Address, mail: EmailMessage, login: _Login) -> Map
 
 async def _start_of(content: aiohttp.StreamReader) -> bytes:
     found = b""
-    async for piece in content.iter_chunked(_MOST_BYTES):
+    async for piece in content.iter_chunked(_MAX_BYTES):
         found += piece
-        if len(found) >= _MOST_BYTES:
+        if len(found) >= _MAX_BYTES:
             break
     return found
 

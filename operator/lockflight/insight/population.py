@@ -408,7 +408,7 @@ def _happened_at(record: AuditRecord) -> datetime:
     return spec.instant
 
 
-_MOST_TEXTS: Final = 5
+_MAX_TEXTS: Final = 5
 
 
 def _joined(rows: Iterable[RecordedChange]) -> Iterable[RecordedChange]:
@@ -420,10 +420,10 @@ def _joined(rows: Iterable[RecordedChange]) -> Iterable[RecordedChange]:
         by_change.setdefault((key, row.environment), []).append(row)
     for found in by_change.values():
         texts = list(dict.fromkeys(row.what for row in found))
-        more = [f"and {len(texts) - _MOST_TEXTS} more"] if len(texts) > _MOST_TEXTS else []
+        more = [f"and {len(texts) - _MAX_TEXTS} more"] if len(texts) > _MAX_TEXTS else []
         names = tuple(dict.fromkeys(name for row in found for name in row.by))
         known = tuple(name for name in names if name != _UNKNOWN)
-        yield replace(found[0], what="; ".join([*texts[:_MOST_TEXTS], *more]), by=known or names)
+        yield replace(found[0], what="; ".join([*texts[:_MAX_TEXTS], *more]), by=known or names)
 
 
 _UNKNOWN: Final = "unknown"

@@ -430,7 +430,7 @@ def _without(subject: AuditSubject, action: AuditAction, key: str) -> Finding:
 
 
 MOST_FINDINGS: Final = 64
-_MOST_TEXT: Final = 1024
+_MAX_TEXT: Final = 1024
 
 
 @dataclass(frozen=True, slots=True)
@@ -454,12 +454,12 @@ def comparison_entry(
         "upTo": {"sequence": head.sequence, "hash": head.hash},
         "namespaces": sorted(observed.namespaces),
         "notCompared": [
-            {"namespace": name, "problem": problem[:_MOST_TEXT]} for name, problem in sorted(observed.unread.items())
+            {"namespace": name, "problem": problem[:_MAX_TEXT]} for name, problem in sorted(observed.unread.items())
         ],
         "helmReleases": len({deployment.helm_release_key for deployment in observed.deployed}),
         "revisions": len(observed.deployed),
         "findings": [
-            {"flaw": finding.flaw.value, "record": finding.record, "message": finding.message[:_MOST_TEXT]}
+            {"flaw": finding.flaw.value, "record": finding.record, "message": finding.message[:_MAX_TEXT]}
             for finding in findings[:MOST_FINDINGS]
         ],
         "moreFindings": max(0, len(findings) - MOST_FINDINGS),

@@ -21,7 +21,7 @@ VALID_FOR: Final = timedelta(days=365)
 _SHORTEST_KEY: Final = 32
 _LONGEST: Final = 1_800
 """Longer addresses are cut off by some calendar programs."""
-_MOST_BYTES: Final = 65_536
+_MAX_BYTES: Final = 65_536
 _SIGNATURE: Final = 32
 
 
@@ -80,7 +80,7 @@ class CalendarLinks:
         signature, packed = raw[:_SIGNATURE], raw[_SIGNATURE:]
         if not hmac.compare_digest(signature, self._sign(packed)):
             return None
-        user, groups, stacks, until = json.loads(zlib.decompressobj().decompress(packed, _MOST_BYTES))
+        user, groups, stacks, until = json.loads(zlib.decompressobj().decompress(packed, _MAX_BYTES))
         subscription = Subscription(user, tuple(groups), tuple(stacks), datetime.fromtimestamp(until, UTC))
         revoked = {user, signature.hex()[:12]} & self._revoked
         return None if revoked or subscription.until <= self._now() else subscription

@@ -24,7 +24,7 @@ __all__ = ["OidcEntrance", "Provider"]
 _SESSION: Final = "__Host-lockflight"
 _LOGIN: Final = "__Host-lockflight-login"
 _LOGIN_WITHIN: Final = timedelta(minutes=10)
-_MOST_LOGINS: Final = 10_000
+_MAX_LOGINS: Final = 10_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,7 +79,7 @@ class OidcEntrance:
     async def _log_in(self, request: web.Request) -> web.Response:
         now = self._now()
         self._logins = {k: v for k, v in self._logins.items() if now - v.began < _LOGIN_WITHIN}
-        if len(self._logins) >= _MOST_LOGINS:
+        if len(self._logins) >= _MAX_LOGINS:
             # Anybody can begin logins and leave them, which must not keep others out.
             del self._logins[next(iter(self._logins))]
         state, nonce, verifier = (secrets.token_urlsafe(32) for _ in range(3))

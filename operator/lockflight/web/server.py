@@ -26,7 +26,7 @@ _FORBIDDEN: Final = " is forbidden: "
 """In the API server's message about a missing right."""
 _KEEP_ALIVE: Final = 20.0
 """Seconds after which a page without changes gets an empty message, so that proxies keep the connection."""
-_MOST_BYTES: Final = 262_144
+_MAX_BYTES: Final = 262_144
 """The largest form: decisions on some hundred changes."""
 
 
@@ -43,7 +43,7 @@ def application(site: Site, entrance: Entrance, hosts: Collection[str] = ()) -> 
             answer.headers.update(protection.HEADERS)
         return answer
 
-    app = web.Application(middlewares=[protected], client_max_size=_MOST_BYTES)
+    app = web.Application(middlewares=[protected], client_max_size=_MAX_BYTES)
     app[SITE] = site
     app.add_routes(entrance.routes())
     app.router.add_static(f"{site.base}/static/", HERE / "static")

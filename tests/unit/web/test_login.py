@@ -177,7 +177,7 @@ async def test_people_can_log_in_again_after_the_api_server_refused_their_token(
 
 
 async def test_logins_that_nobody_ends_keep_nobody_out(pages: Pages, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("lockflight.web.oidc._MOST_LOGINS", 2)
+    monkeypatch.setattr("lockflight.web.oidc._MAX_LOGINS", 2)
     for _ in range(3):
         await pages.get("/login")
     await pages.log_in()

@@ -137,7 +137,7 @@ async def test_without_notifiers_the_audit_trail_is_not_read() -> None:
 
 
 async def test_a_round_reads_a_limited_number_of_records_of_all_stacks(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(delivery_module, "_MOST_READ", 3)
+    monkeypatch.setattr(delivery_module, "_MAX_READ", 3)
     office = await started(namespace=ROOT)
     for name, stack in zip("abcd", (STACK, STACK, "shop", "shop"), strict=True):
         await office.finishes(name, stack)
@@ -169,7 +169,7 @@ async def test_without_news_the_position_is_saved_only_now_and_then(monkeypatch:
 
 
 async def test_only_the_latest_records_are_kept_in_memory(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(delivery_module, "_MOST_KEPT", 2)
+    monkeypatch.setattr(delivery_module, "_MAX_KEPT", 2)
     office = await started()
     for name in "abc":
         await office.finishes(name)

@@ -222,7 +222,7 @@ def test_a_cached_list_is_the_same_until_an_object_of_its_kind_comes_or_goes() -
 
 
 def test_the_oldest_cached_result_makes_room(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(store_module, "_MOST_KEPT", 2)
+    monkeypatch.setattr(store_module, "_MAX_KEPT", 2)
     store = Store()
 
     def cached(name: str) -> object:

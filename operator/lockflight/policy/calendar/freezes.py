@@ -145,7 +145,7 @@ def _freeze_status(freezes: Sequence[FreezeWindow], target: Target, now: datetim
 
 LOOK_AHEAD: Final = timedelta(days=366)
 """How far ahead trains are compared with freezes."""
-_MOST_TRAINS: Final = 32
+_MAX_TRAINS: Final = 32
 
 
 @dataclass(frozen=True, slots=True)
@@ -209,7 +209,7 @@ def frozen_trains(calendar: ReleaseCalendar, freezes: Sequence[FreezeWindow], no
         return ()
     rows: list[FrozenTrain] = []
     for train in calendar_trains.since(now.astimezone(calendar_trains.zone).date()):
-        if train.production > now + LOOK_AHEAD or len(rows) >= _MOST_TRAINS:
+        if train.production > now + LOOK_AHEAD or len(rows) >= _MAX_TRAINS:
             break
         if train.until <= now:
             continue
@@ -272,7 +272,7 @@ def describe_frozen_train(row: FrozenTrain, calendar: ReleaseCalendar) -> str:
 # Scheduled changes
 
 
-_MOST_TIMES: Final = 100
+_MAX_TIMES: Final = 100
 """How many occurrences of a freeze are shown for a change. A schedule can last until the year 2999."""
 
 
@@ -295,7 +295,7 @@ def freezes_in_schedule(
         apply = _applying(target, freezes, exempts)
         for key, freeze in apply.items():
             if key not in known:
-                known[key] = tuple(islice(freeze_times(freeze, period), _MOST_TIMES))
+                known[key] = tuple(islice(freeze_times(freeze, period), _MAX_TIMES))
         times = [time for key in apply for time in known[key]]
         closed = bool(times) and not uncovered_periods(period, (time.span for time in times))
         rows += [

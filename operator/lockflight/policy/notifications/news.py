@@ -18,7 +18,7 @@ from lockflight.policy.terms.verdicts import format_utc
 
 _AHEAD: Final = timedelta(days=1)
 """How long before a freeze or a meeting it is announced."""
-_MOST_HELD: Final = 10
+_MAX_HELD: Final = 10
 """How many releases a message about a freeze names."""
 HOLDING: Final = ("freeze.declared", "freeze.changed", "freeze.begins")
 """The types of news about a freeze that holds something back."""
@@ -208,8 +208,8 @@ def with_held_releases(item: Item, held_releases: Sequence[str]) -> Item:
     if not held_releases:
         return replace(item, details=(*item.details, "It holds back no release at the moment."))
     names, unlisted = (
-        ", ".join(plain(name, 120) for name in held_releases[:_MOST_HELD]),
-        len(held_releases) - _MOST_HELD,
+        ", ".join(plain(name, 120) for name in held_releases[:_MAX_HELD]),
+        len(held_releases) - _MAX_HELD,
     )
     releases = "1 release" if len(held_releases) == 1 else f"{len(held_releases)} releases"
     text = f"Holds back {releases}: {names}{f' and {unlisted} more' if unlisted > 0 else ''}"

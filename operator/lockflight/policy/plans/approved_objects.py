@@ -29,11 +29,11 @@ _KEPT_FIELDS: Final[Mapping[str, frozenset[str]]] = {
     "PersistentVolumeClaim": frozenset({"volumeName"}),
 }
 """By kind: the fields that the cluster assigns. Charts look them up to keep them."""
-_MOST_RENAMED: Final = 300
+_MAX_RENAMED: Final = 300
 """How many objects may have another name than in the plan, because each is compared with those that are missing."""
-_MOST_MISSING: Final = 1000
+_MAX_MISSING: Final = 1000
 """With how many."""
-_MOST_SAME: Final = 16
+_MAX_SAME: Final = 16
 """How many objects may have the same name, such as hooks, because each is compared with all of them."""
 
 
@@ -77,9 +77,9 @@ class ApprovedObjects:
             difference = self._differs(approved[identity], obj, revision)
             if difference is not None:
                 return difference
-        if len(unknown) > _MOST_RENAMED:
+        if len(unknown) > _MAX_RENAMED:
             return f"{_describe(unknown[0])} and {len(unknown) - 1} other objects are not in the plan"
-        candidates = sorted(missing)[:_MOST_MISSING]
+        candidates = sorted(missing)[:_MAX_MISSING]
         for obj in unknown:
             names = (each for each in candidates if each in missing)
             renamed = next((each for each in names if _may_become(approved[each], obj, revision)), None)
@@ -100,7 +100,7 @@ class ApprovedObjects:
         """Each object that differs from the planned one of its name, its first such field, and the value in both."""
         approved = _pairs(self.planned, self.planned_again)
         for obj in applied:
-            pairs = approved.get(identity_of(obj), ())[:_MOST_SAME]
+            pairs = approved.get(identity_of(obj), ())[:_MAX_SAME]
             paths = [_Comparison(revision, str(obj.get("kind"))).find(*pair, obj) for pair in pairs]
             if paths and all(paths):
                 field = str(paths[0]).strip(".")
@@ -120,7 +120,7 @@ class ApprovedObjects:
 
     def _differs(self, pairs: Sequence[Pair], obj: Manifest, revision: int) -> str | None:
         """How an object differs from the approved one. A hook and another object can have the same name."""
-        if len(pairs) > _MOST_SAME:
+        if len(pairs) > _MAX_SAME:
             return f"{_describe(obj)} is in the plan {len(pairs)} times"
         unplanned = self._unplanned_images(pairs, obj)
         if unplanned:

@@ -27,7 +27,7 @@ _SHORTEST: Final = 8
 """Shorter texts are not replaced, because they could also occur by chance."""
 _INDENT: Final = re.compile(r"[ -]*")
 _INT_FROM, _INTS = 20_000, 12_000
-_MOST_RESTORED: Final = 64 * 1_048_576
+_MAX_RESTORED: Final = 64 * 1_048_576
 """So many characters of secret values are put back into one rendering: a chart may repeat one without end."""
 
 Scalar = str | int | float
@@ -141,7 +141,7 @@ def restore_secrets(objects: Any, stand_ins: StandIns) -> Any:
 class _Restorer:
     def __init__(self, stand_ins: StandIns) -> None:
         self._stand_ins = stand_ins
-        self._left = _MOST_RESTORED
+        self._left = _MAX_RESTORED
 
     def restore(self, value: Any) -> Any:
         if isinstance(value, Mapping):

@@ -100,9 +100,9 @@ def missing_overlay(release: Release, environment: str) -> PlanProblem | None:
 # Parsing Helm values from ConfigMaps and Secrets. Messages never quote them.
 
 
-_MOST_NODES = 100_000
+_MAX_NODES = 100_000
 _LARGEST_EXACT = 2**53
-_TOO_LARGE = f"has more than {_MOST_NODES} values or is nested deeper than {MOST_VALUES_LEVELS}: check its YAML anchors"
+_TOO_LARGE = f"has more than {_MAX_NODES} values or is nested deeper than {MOST_VALUES_LEVELS}: check its YAML anchors"
 
 
 class ValuesSourceError(Exception):
@@ -123,7 +123,7 @@ def parse_values(text: str | bytes, source: str, limit: int, *, secret: bool = T
             reasons.VALUES_TOO_LARGE, f"{source} is {len(text)} bytes, but at most {limit} are allowed"
         )
     try:
-        values = read_values_file(text, Budget(_MOST_NODES))
+        values = read_values_file(text, Budget(_MAX_NODES))
     except NotAMappingError:
         msg = f"{source} is not a YAML mapping: write Helm values as key: value"
         raise ValuesSourceError(reasons.VALUES_UNREADABLE, msg) from None

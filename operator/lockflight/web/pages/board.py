@@ -14,7 +14,7 @@ from lockflight.web import offers, waiting
 from lockflight.web.pipelines import banners, pipeline_of
 from lockflight.web.visit import Visit
 
-_MOST_ROWS: Final = 250
+_MAX_ROWS: Final = 250
 """Number of applications that are shown without a filter. Applications that need an action are always shown."""
 _MAX_COLUMNS: Final = 7
 
@@ -53,7 +53,7 @@ async def show(visit: Visit) -> web.Response:
     chosen = [name for name in query.getall("stack", ()) if name]
     selected = [name for name in all_stacks if not chosen or name in chosen]
     words, only_open = query.get("find", "").lower().split(), query.get("show") == "open"
-    limit, objects = None if "all" in query else _MOST_ROWS, await visit.objects(selected, partial=True)
+    limit, objects = None if "all" in query else _MAX_ROWS, await visit.objects(selected, partial=True)
     namespaces = (*selected, visit.site.root)
     pipelines = {name: pipeline for name in selected if (pipeline := pipeline_of(visit, objects, name))}
     sections, hidden_rows = _sections(pipelines, words, only_open=only_open, limit=limit)

@@ -25,7 +25,7 @@ from lockflight.workflow.runtime.deps import ClusterTest, Deps
 GUARD: Final = "lockflight-guard"
 _INTERVAL: Final = timedelta(minutes=1)
 _AFTER_FAILURE: Final = timedelta(seconds=10)
-_MOST_PROBES: Final = 16
+_MAX_PROBES: Final = 16
 """Forged writes sent to a cluster in one round. If it has more guarded namespaces, they take turns."""
 
 
@@ -96,7 +96,7 @@ async def check_regularly(deps: Deps, cluster: str) -> None:
     # New ones first, then those that were tested longest ago.
     guarded = sorted(_guarded_namespaces(deps, cluster), key=lambda name: order.get(name, 0))
     policies, *probed = await asyncio.gather(
-        _compare(deps, cluster), *(_probe(deps, name) for name in guarded[:_MOST_PROBES])
+        _compare(deps, cluster), *(_probe(deps, name) for name in guarded[:_MAX_PROBES])
     )
     tested = dict(zip(guarded, probed, strict=False))
     kept_results = {name: result for name, result in before.items() if name in guarded and name not in tested}

@@ -42,7 +42,7 @@ from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps, RunningPromotion
 from lockflight.workflow.runtime.status import truncate, write_status
 
-_MOST_REVISIONS: Final = 32
+_MAX_REVISIONS: Final = 32
 
 
 @dataclass(frozen=True, slots=True)
@@ -193,7 +193,7 @@ class Run:
         """Write which revision Helm is about to create, to tell it from revisions that others create at the same
         time."""
         rows = tuple(
-            row.with_fields(made=(*row.numbers, revision)[-_MOST_REVISIONS:])
+            row.with_fields(made=(*row.numbers, revision)[-_MAX_REVISIONS:])
             if row.helm_release == helm_release and revision not in row.numbers
             else row
             for row in self.status.components
@@ -213,7 +213,7 @@ class Run:
         """Update the status of a component. It is written with the next save."""
 
         def noted(row: ComponentStatus) -> ComponentStatus:
-            revisions = row.made if not revision or revision in row.made else (*row.made, revision)[-_MOST_REVISIONS:]
+            revisions = row.made if not revision or revision in row.made else (*row.made, revision)[-_MAX_REVISIONS:]
             return row.with_fields(
                 state=state,
                 revision=revision or row.revision,

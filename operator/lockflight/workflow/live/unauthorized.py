@@ -38,7 +38,7 @@ from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
 from lockflight.workflow.runtime.status import write_status
 
-_MOST_APPLICATION_CHARACTERS: Final = 40
+_MAX_APPLICATION_CHARACTERS: Final = 40
 
 
 def stored_record_name(deps: Deps, environment: Environment, application: str, number: int) -> str:
@@ -257,7 +257,7 @@ def _application_of(environment: Environment, namespace: str) -> str:
     application = namespace.removeprefix(before).removesuffix(after)
     is_named = placeholder and environment.target_namespace(application) == namespace
     result = application if is_named else namespace_in(namespace)
-    return result[:_MOST_APPLICATION_CHARACTERS].rstrip("-")
+    return result[:_MAX_APPLICATION_CHARACTERS].rstrip("-")
 
 
 def break_glass_condition(deps: Deps, environment: Environment, before: Sequence[Condition]) -> Condition | None:

@@ -57,9 +57,9 @@ _AT_ONCE: Final = 8
 """How many requests to receivers may be under way. Stacks take turns."""
 _PATIENCE: Final = timedelta(seconds=15)
 """How long a round waits for receivers. The others get their next messages while a slow one goes on."""
-_MOST_READ: Final = 500
+_MAX_READ: Final = 500
 """How many audit records are read per notifier and round."""
-_MOST_KEPT: Final = 5000
+_MAX_KEPT: Final = 5000
 _SAVED_AFTER: Final = 200
 """The position is saved after that many records, even if none of them was news."""
 
@@ -249,7 +249,7 @@ class Delivery:
     async def _unreported(self, notifier: Notifier, state: NotifierStatus, spans: Mapping[str, Span]) -> Unreported:
         """The news since the last message. Raises PortError."""
         read = {row.stack: row.sequence for row in state.read_up_to}
-        unreported, limit = Unreported([], {}), _MOST_READ
+        unreported, limit = Unreported([], {}), _MAX_READ
         for stack, span in spans.items():
             if not self._follows(notifier, stack):
                 continue
@@ -271,7 +271,7 @@ class Delivery:
                 AuditRecord.__name__, self.deps.options.root_namespace, record_name(stack, sequence)
             )
             self._items[key] = await self._news(record.spec) if isinstance(record, AuditRecord) else None
-            while len(self._items) > _MOST_KEPT:
+            while len(self._items) > _MAX_KEPT:
                 self._items.popitem(last=False)
         return self._items[key]
 

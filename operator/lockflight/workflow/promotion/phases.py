@@ -110,7 +110,7 @@ async def permission_revoked(deps: Deps, promotion: Promotion) -> str | None:
     return None
 
 
-_MOST_HISTORY_ENTRIES = 32
+_MAX_HISTORY_ENTRIES = 32
 
 
 def enter_phase(status: PromotionStatus, phase: Phase, now: datetime, message: str) -> PromotionStatus:
@@ -118,7 +118,7 @@ def enter_phase(status: PromotionStatus, phase: Phase, now: datetime, message: s
     if status.phase is phase:
         return status
     entry = HistoryEntry(phase=phase, at=now, message=truncate(message, 512))
-    entered = status.with_fields(phase=phase, history=(*status.history, entry)[-_MOST_HISTORY_ENTRIES:])
+    entered = status.with_fields(phase=phase, history=(*status.history, entry)[-_MAX_HISTORY_ENTRIES:])
     # Once it has started, each phase is news for its environment and its release. ``protect`` frees it afterward.
     return entered.with_fields(in_use=status.execution is not None or is_active(entered))
 

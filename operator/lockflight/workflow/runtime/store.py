@@ -41,7 +41,7 @@ T = TypeVar("T", bound=AnyObject)
 V = TypeVar("V")
 Place = tuple[type[AnyObject], str] | tuple[Index, str, str]
 """The objects of a kind in a namespace, or those with a value in an index."""
-_MOST_KEPT = 4096
+_MAX_KEPT = 4096
 _APPLICATION = Index.RELEASES_OF_APPLICATION
 _UNREADABLE = "objects that do not parse"
 _APPLICATIONS = "applications"
@@ -212,7 +212,7 @@ class Store:
             with self._reads.collected() as topics:
                 entry = self._kept[key] = versions, topics, make()
             self._kept.move_to_end(key)
-            if len(self._kept) > _MOST_KEPT:
+            if len(self._kept) > _MAX_KEPT:
                 self._kept.popitem(last=False)
         self._reads.note(*entry[1])
         return cast("V", entry[2])
