@@ -199,3 +199,27 @@ async def test_an_installation_in_the_second_of_the_removal_runs(fake: FakeWorld
     assert await fake.phase("return") == "Succeeded"
     await fake.advance(minutes=1)
     assert await shown_to_run(fake) == (["1.0.0"], ["1.0.0"])
+
+
+@pytest.mark.parametrize(
+    ("steps", "running"),
+    [
+        ("Deploy 1.0.0, Remove 1.0.0, Deploy 1.0.0, Remove 1.0.0", []),
+        ("Deploy 1.0.0, Remove 1.0.0, Deploy 1.0.0", ["1.0.0"]),
+        ("Deploy 1.0.0, Deploy 1.1.0", ["1.1.0"]),
+        ("Deploy 1.0.0, Deploy 1.1.0, Rollback 1.0.0", ["1.0.0"]),
+        ("Deploy 1.0.0, Deploy 1.1.0, Remove 1.1.0, Deploy 1.1.0", ["1.1.0"]),
+    ],
+)
+@pytest.mark.parametrize("names", ["abcd", "dcba"])
+async def test_the_last_promotion_of_one_second_decides_what_runs(fake, names, steps, running) -> None:
+    await just_ended(fake, ("1.0.0",), "1.0.0", "Remove")
+    await fake.release("1.1.0")
+    await fake.advance(minutes=10)
+    second = fake.clock.now()
+    for name, step in zip(names, steps.split(", "), strict=False):
+        action, version = step.split()
+        await reconcile_only(fake, await fake.promote(f"payments-{version}", "integration", name=name, action=action))
+        assert (await fake.phase(name), fake.clock.now()) == ("Succeeded", second)
+    await fake.advance(minutes=1)
+    assert await shown_to_run(fake) == (running, running)

@@ -21,7 +21,7 @@ from lockflight.policy.terms.baselines import (
     baseline_for_tier,
     merge_soak,
 )
-from lockflight.policy.terms.progress import execution_order
+from lockflight.policy.terms.progress import start_order
 from lockflight.policy.terms.versions import version_order
 
 _AWAITED = {Phase.AWAITING_VERIFICATION: "verification", Phase.AWAITING_SIGN_OFF: "sign-off"}
@@ -137,7 +137,7 @@ class _Place:
 
     def _last_promotion(self, release: Release) -> Promotion | None:
         own = (each for each in self.promotions if each.spec.release_ref.name == release.metadata.name)
-        return max((each for each in own if each.status.execution), key=execution_order, default=None)
+        return max((each for each in own if each.status.execution), key=start_order, default=None)
 
     def _has_failed(self, release: Release) -> bool:
         meta, last = self.environment.metadata, self._last_promotion(release)

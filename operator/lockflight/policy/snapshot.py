@@ -32,6 +32,7 @@ from lockflight.policy.terms.baselines import calendar_namespaces
 from lockflight.policy.terms.companions import Companions
 from lockflight.policy.terms.helm_history import replaced_revisions
 from lockflight.policy.terms.plan import Footprint, Plan, PlanProblem, Ref, Revision, short_digest, version_label
+from lockflight.policy.terms.progress import start_order
 from lockflight.policy.terms.rights import Rights, Signature
 from lockflight.policy.terms.services import service_of
 from lockflight.policy.terms.verdicts import Verdict, waiting
@@ -73,12 +74,8 @@ class TargetPromotions(tuple[Promotion, ...]):
     @cached_property
     def ended(self) -> tuple[Promotion, ...]:
         """Deployments that have ended, latest start first."""
-        rows = [
-            (p.status.execution.started_at, p.metadata.name, p)
-            for p in self
-            if p.status.phase in _ENDED and p.spec.action is Action.DEPLOY and p.status.execution is not None
-        ]
-        return tuple(row[2] for row in sorted(rows, key=lambda row: row[:2], reverse=True))
+        deployments = (p for p in self if p.spec.action is Action.DEPLOY and p.status.execution is not None)
+        return tuple(sorted((p for p in deployments if p.status.phase in _ENDED), key=start_order, reverse=True))
 
     @cached_property
     def durations(self) -> tuple[timedelta, ...]:

@@ -22,7 +22,7 @@ from lockflight.policy.environments.targets import running_periods
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
 from lockflight.policy.terms.commands import promote_command
 from lockflight.policy.terms.persons import BUILT_IN, Persons
-from lockflight.policy.terms.progress import execution_order, failed_watch
+from lockflight.policy.terms.progress import failed_watch, start_order
 from lockflight.policy.terms.rights import AssumedRights
 from lockflight.policy.terms.verdicts import Verdict, denied, passed, waiting
 
@@ -343,9 +343,7 @@ def updated_passages(  # noqa: PLR0913
         into_environment = [p for p in promotions if p.spec.environment_ref.name == name and _ran_in(p, environment)]
         row = current.get(name)
         uid = environment.metadata.uid if environment else ""
-        for promotion in sorted(
-            (p for p in into_environment if _is_of_release(p, release, digest)), key=execution_order
-        ):
+        for promotion in sorted((p for p in into_environment if _is_of_release(p, release, digest)), key=start_order):
             if promotion.status.deployed_at is None:
                 row = _with_unhealthy_cluster(row, promotion, uid, digest)
                 continue

@@ -8,7 +8,7 @@ from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.analysis.measuring import Subject
 from lockflight.policy.analysis.queries import Placeholders
-from lockflight.policy.terms.progress import failed_watch
+from lockflight.policy.terms.progress import failed_watch, start_order
 
 
 def previous_promotion(promotion: Promotion, peers: Iterable[Promotion]) -> Promotion | None:
@@ -40,16 +40,11 @@ def previous_release(promotion: Promotion, peers: Iterable[Promotion], releases:
 
 def _last_change(promotion: Promotion, peers: Iterable[Promotion]) -> Promotion | None:
     """The last verified promotion or removal before this one."""
-    own = promotion.status.execution
-    earlier = [
-        (status.execution.started_at, max((each.revision for each in status.components), default=0), peer)
-        for peer in peers
-        if own is not None
-        and (status := peer.status).execution is not None
-        and status.execution.started_at <= own.started_at
-        and (status.verified_at is not None or _has_removed(peer))
-    ]
-    return max(earlier, key=lambda entry: entry[:2])[2] if earlier else None
+    if promotion.status.execution is None:
+        return None
+    changes = (peer for peer in peers if peer.status.verified_at is not None or _has_removed(peer))
+    earlier = (peer for peer in changes if start_order(peer) < start_order(promotion))
+    return max(earlier, key=start_order, default=None)
 
 
 def _has_removed(promotion: Promotion) -> bool:
@@ -101,7 +96,7 @@ def _failed_deployments(peers: Iterable[Promotion], before: datetime) -> Iterato
     """Start and end of those that were never verified, or failed their watch period; the latest first."""
     started = [(peer.status.execution, peer) for peer in peers if peer.status.execution is not None]
     replaced_at = before
-    for execution, peer in sorted(started, key=lambda pair: pair[0].started_at, reverse=True):
+    for execution, peer in sorted(started, key=lambda pair: start_order(pair[1]), reverse=True):
         if execution.started_at > before or peer.spec.action is Action.REMOVE:
             continue
         if peer.status.verified_at is not None and failed_watch(peer) is None:

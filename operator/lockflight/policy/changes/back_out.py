@@ -24,7 +24,7 @@ from lockflight.policy.environments.way_back import (
 )
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
 from lockflight.policy.terms.plan import PlanProblem
-from lockflight.policy.terms.progress import execution_order, failed_watch, promoted_application
+from lockflight.policy.terms.progress import failed_watch, promoted_application, start_order
 from lockflight.policy.terms.versions import version_order
 
 DEFAULT_BACK_OUT: Final = timedelta(hours=24)
@@ -202,7 +202,7 @@ def _why_uninstall_goes_further(s: Snapshot, deployed: Collection[str]) -> str |
 
 def has_replaced_for_good(history: TargetHistory, environment: Environment, deployed: Collection[str]) -> bool:
     """Whether the deployments with these UIDs followed a release of which no copy is left, as at the end of a move."""
-    first = min(filter(None, map(history.promotions.by_uid.get, deployed)), key=execution_order, default=None)
+    first = min(filter(None, map(history.promotions.by_uid.get, deployed)), key=start_order, default=None)
     if first is None or release_before(history, first) is None:
         return False
     return not copies_of(environment, promoted_application(first))

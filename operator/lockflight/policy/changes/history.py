@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.automatic import is_active_or_succeeded
-from lockflight.policy.terms.progress import execution_order
+from lockflight.policy.terms.progress import start_order
 from lockflight.policy.terms.versions import version_order
 
 
@@ -25,7 +25,7 @@ class ApplicationHistory:
         self.is_deploying = False
         """Whether a promotion has started and may still be rolled back."""
         active: defaultdict[str, list[Promotion]] = defaultdict(list)
-        for promotion in sorted(promotions, key=execution_order):
+        for promotion in sorted(promotions, key=start_order):
             status, environment = promotion.status, promotion.spec.environment_ref.name
             self._of_release[promotion.spec.release_ref.name].append(promotion)
             if is_active_or_succeeded(promotion) and promotion.spec.release_ref.name in releases:

@@ -15,7 +15,7 @@ from lockflight.policy.changes.emergency import is_emergency, passed_since
 from lockflight.policy.environments.fates import Fates, State
 from lockflight.policy.environments.waves import targets_and_copies
 from lockflight.policy.snapshot import Snapshot
-from lockflight.policy.terms.progress import execution_start, has_left_changes
+from lockflight.policy.terms.progress import has_left_changes, start_order
 
 TESTS: Final = frozenset(
     {Bypass.ORDER, Bypass.SIGN_OFFS, Bypass.SOAK, Bypass.EVIDENCE, Bypass.PROVENANCE, Bypass.METRICS}
@@ -66,16 +66,12 @@ def _is_at_rest(promotions: Sequence[Promotion], used: set[str]) -> bool:
     begun = (each for each in promotions if each.status.execution is not None or each.metadata.uid in used)
     if any(each.status.phase is None or not each.status.phase.final for each in begun):
         return False
-    last = max(filter(has_left_changes, promotions), key=_order, default=None)
+    last = max(filter(has_left_changes, promotions), key=start_order, default=None)
     if last is None:
         return True
     watch = last.status.watch
     may_be_rolled_back = watch is not None and watch.state in (AnalysisState.RUNNING, AnalysisState.FAILED)
     return last.status.phase is Phase.SUCCEEDED and not may_be_rolled_back
-
-
-def _order(promotion: Promotion) -> tuple[datetime, int]:
-    return execution_start(promotion), max((each.revision for each in promotion.status.components), default=0)
 
 
 def same_debts(debt: Debt, changes: Iterable[ChangeRequest]) -> list[Debt]:

@@ -25,7 +25,7 @@ from lockflight.policy.terms.companions import has_ended
 from lockflight.policy.terms.internal_errors import internal_error_of
 from lockflight.policy.terms.open_changes import named_releases
 from lockflight.policy.terms.past_labels import Past, needed_releases
-from lockflight.policy.terms.progress import execution_order, is_in_all_clusters
+from lockflight.policy.terms.progress import execution_start, is_in_all_clusters, start_order
 from lockflight.policy.terms.services import names_in_stack
 from lockflight.policy.terms.versions import version_order
 
@@ -59,7 +59,7 @@ def with_origins(names: Iterable[str], releases: Mapping[str, Release]) -> set[s
 def last_deployments(promotions: Iterable[Promotion]) -> Iterator[Promotion]:
     """Of one target: the last success and what was started since. With several clusters, all that are measured."""
     successes, started = 0, (each for each in promotions if each.status.execution is not None)
-    for promotion in sorted(started, key=execution_order, reverse=True):
+    for promotion in sorted(started, key=start_order, reverse=True):
         if successes < (MAX_MEASURED if promotion.status.waves else 1):
             successes += promotion.status.phase is Phase.SUCCEEDED
             yield promotion
@@ -163,9 +163,9 @@ def _last_events(environment: str, promotions: Collection[Promotion], releases: 
     yield from (_release_of(each) for group in (known, orphans) for each in _all_highest(group, _created))
     succeeded = (each for each in known if each.spec.action is Action.DEPLOY and each.status.phase is Phase.SUCCEEDED)
     yield from map(_name, _all_highest((releases[_release_of(each)] for each in succeeded), _version))
-    started = sorted((each for each in promotions if each.status.execution), key=execution_order, reverse=True)
-    stayed = next((execution_order(each)[0] for each in started if _has_stayed(each)), None)
-    yield from (_release_of(each) for each in started if stayed is None or execution_order(each)[0] >= stayed)
+    started = sorted((each for each in promotions if each.status.execution), key=start_order, reverse=True)
+    stayed = next((execution_start(each) for each in started if _has_stayed(each)), None)
+    yield from (_release_of(each) for each in started if stayed is None or execution_start(each) >= stayed)
     if stayed is None:
         # If its promotion was deleted, only the release tells that it ran before a rollback.
         passages = ((row, name) for name, each in releases.items() for row in each.status.environments)

@@ -9,7 +9,7 @@ from lockflight.api.release import Release
 from lockflight.policy.environments.absence import is_from_before
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.snapshot import Snapshot
-from lockflight.policy.terms.progress import execution_order, has_left_changes
+from lockflight.policy.terms.progress import has_left_changes, start_order
 from lockflight.policy.terms.services import service_of
 
 
@@ -63,7 +63,7 @@ def handed_over_at(s: Snapshot) -> datetime | None:
     if last is None or last.status.application != application or not last.spec.hands_over:
         return None
     # The history leaves out this promotion, whose gates are asked again when its drift is reverted.
-    has_taken_back = has_left_changes(s.promotion) and execution_order(s.promotion) > execution_order(last)
+    has_taken_back = has_left_changes(s.promotion) and start_order(s.promotion) > start_order(last)
     return last.status.finished_at if last.status.phase is Phase.SUCCEEDED and not has_taken_back else None
 
 

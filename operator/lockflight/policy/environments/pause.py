@@ -14,7 +14,7 @@ from lockflight.policy.environments.queue import canary_duration, measuring_dura
 from lockflight.policy.environments.urgency import terms_of_promotion, waives_metrics
 from lockflight.policy.environments.waves import is_between_clusters, pause_between_clusters, pause_ends_at
 from lockflight.policy.snapshot import Snapshot
-from lockflight.policy.terms.progress import execution_order
+from lockflight.policy.terms.progress import start_order
 
 
 def may_skip_pause(s: Snapshot) -> bool:
@@ -96,4 +96,4 @@ def _earlier_attempts(s: Snapshot) -> list[Promotion]:
         and each.spec.action is Action.DEPLOY
         and each.status.execution is not None
     )
-    return sorted(attempts, key=execution_order, reverse=True)
+    return sorted(attempts, key=start_order, reverse=True)

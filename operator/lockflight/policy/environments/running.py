@@ -13,6 +13,7 @@ from lockflight.api.running import MAX_RUNNING, RunningComponent
 from lockflight.policy.snapshot import ApplicationReleases, Snapshot, TargetPromotions
 from lockflight.policy.terms.helm_history import is_complete, revisions_since_complete, running_revisions
 from lockflight.policy.terms.plan import Revision, short_digest
+from lockflight.policy.terms.progress import execution_start, start_order
 from lockflight.policy.terms.progress import has_left_changes as has_left_changes
 from lockflight.policy.terms.status_text import describe_components as describe_components
 from lockflight.policy.terms.versions import version_order
@@ -144,10 +145,10 @@ class TargetHistory:
 
     def last_change(self) -> Promotion | None:
         """The promotion that changed the target last, and was not backed out; None if that one was deleted."""
-        last = max(filter(has_left_changes, self.promotions), key=_start_order, default=None)
+        last = max(filter(has_left_changes, self.promotions), key=start_order, default=None)
         if last is None or self.shown is None or last.metadata.uid == self.shown.promotion_uid:
             return last
-        return last if _start_order(last)[0] >= self.shown.deployed_at else None
+        return last if execution_start(last) >= self.shown.deployed_at else None
 
     def verified_releases(self) -> list[Release]:
         """The releases that were verified here, the one that arrived last first."""
@@ -205,13 +206,13 @@ class TargetHistory:
         for promotion in self.promotions:
             # One that failed leaves no proof, and no revision if it got no further than an external step.
             is_unverified = promotion.spec.action is Action.DEPLOY and promotion.status.verified_at is None
-            if is_unverified and has_left_changes(promotion) and _start_order(promotion)[0] > since:
+            if is_unverified and has_left_changes(promotion) and execution_start(promotion) > since:
                 yield self.releases.get(promotion.spec.release_ref.name)
 
     def irreversible_since(self, since: datetime) -> Iterator[Promotion]:
         """The irreversible deployments after that time. A Release that was created again may say otherwise."""
         irreversible = (each for each in self.promotions if each.status.irreversible and has_left_changes(each))
-        return (each for each in irreversible if _start_order(each)[0] > since)
+        return (each for each in irreversible if execution_start(each) > since)
 
     def irreversible_on_record(
         self, revisions: Iterable[Revision], digests: Collection[str], since: datetime | None
@@ -268,13 +269,6 @@ def is_mixed(components: Iterable[RunningComponent]) -> bool:
 def _newest_of_each(revisions: Iterable[Revision]) -> tuple[Revision, ...]:
     in_order = sorted(revisions, key=lambda each: (each.helm_release, each.revision))
     return tuple({each.helm_release: each for each in in_order}.values())
-
-
-def _start_order(promotion: Promotion) -> tuple[datetime, int]:
-    """Sort key of promotions that have started. Within one second, Helm's revisions decide."""
-    status = promotion.status
-    assert status.execution is not None  # noqa: S101  checked by has_left_changes
-    return status.execution.started_at, max((n for each in status.components for n in each.numbers), default=0)
 
 
 def redeploys_current_release(s: Snapshot) -> bool:

@@ -8,7 +8,7 @@ from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.services import MAX_REMEMBERED, Departure, Rename
 from lockflight.policy.environments.waves import last_removals
-from lockflight.policy.terms.progress import execution_order, execution_start, promoted_application
+from lockflight.policy.terms.progress import execution_start, promoted_application, start_order
 from lockflight.policy.terms.services import service_of
 from lockflight.policy.terms.versions import is_version, version_order
 
@@ -115,7 +115,7 @@ def _departures(
 ) -> list[Departure]:
     """The last of each application, oldest first. It stays after a return, which may be rolled back."""
     last = {each.application: each for each in environment.status.departures or ()}
-    for promotion in sorted(filter(is_departure, promotions), key=execution_order):
+    for promotion in sorted(filter(is_departure, promotions), key=start_order):
         application, left_at = promoted_application(promotion), execution_start(promotion)
         known = last.get(application)
         if known is None or (known.promotion_uid != promotion.metadata.uid and known.left_at <= left_at):

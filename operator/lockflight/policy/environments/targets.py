@@ -19,7 +19,7 @@ from lockflight.policy.terms.plan import DIGEST_VERSION, HelmStatus, Revision, s
 from lockflight.policy.terms.progress import PARTLY_REMOVED as PARTLY_REMOVED
 from lockflight.policy.terms.progress import RunningPeriod as RunningPeriod
 from lockflight.policy.terms.progress import execution_order as execution_order
-from lockflight.policy.terms.progress import execution_start, has_left_changes
+from lockflight.policy.terms.progress import execution_start, has_left_changes, start_order
 from lockflight.policy.terms.progress import promoted_application as promoted_application
 
 # A revision is Lockflight's own if its number was recorded in a status before Helm started. Labels prove nothing:
@@ -53,7 +53,7 @@ def revision_ledger(promotions: Iterable[Promotion], targets: Iterable[TargetSta
     contents: dict[tuple[str, int], str] = {}
     uids, unrecorded = set(), set()
     # The latest last: numbers are used again after a cluster was restored from a backup.
-    in_order = sorted(tracked_promotions(promotions), key=execution_order)
+    in_order = sorted(tracked_promotions(promotions), key=start_order)
     for promotion in in_order:
         uids.add(promotion.metadata.uid)
         execution = promotion.status.execution
@@ -167,7 +167,7 @@ def target_statuses(
     undone = {p.metadata.uid for p in promotions if p.spec.action is not Action.REMOVE and _was_rolled_back(p)}
     result = {row.application: row for row in rows if row.promotion_uid not in undone}
     by_uid = {p.metadata.uid: p for p in promotions}
-    for promotion in _with_removals_in_place(sorted(promotions, key=_order_of_changes)):
+    for promotion in sorted(promotions, key=start_order):
         if promotion.spec.action is Action.REMOVE:
             _apply_removal(result, promotion)
             continue
@@ -195,35 +195,6 @@ def _has_left_nothing(promotion: Promotion, current: TargetStatus | None) -> boo
         return False
     has_uninstalled = execution.remediation == "Uninstall" and status.phase in _REVERTED_PHASES
     return has_uninstalled and current.verified_at is None and current.deployed_at <= execution.started_at
-
-
-def _order_of_changes(promotion: Promotion) -> tuple[datetime, int, str]:
-    """Like ``execution_order``, but within one second, Helm's revisions decide."""
-    numbers = (number for component in promotion.status.components for number in component.numbers)
-    return execution_start(promotion), max(numbers, default=0), promotion.metadata.name
-
-
-def _with_removals_in_place(in_order: Sequence[Promotion]) -> Sequence[Promotion]:
-    """The same order, except that a removal comes last in its second if it took away a revision of that second."""
-    if not any(each.spec.action is Action.REMOVE for each in in_order):
-        return in_order
-    # After a removal, Helm uses its numbers again. So the earliest promotion counts.
-    made_at = {
-        (promotion.spec.release_ref.name, component.helm_release, number): execution_start(promotion)
-        for promotion in reversed(in_order)
-        for component in promotion.status.components
-        for number in component.numbers
-        if promotion.spec.action is not Action.REMOVE
-    }
-
-    def order(promotion: Promotion) -> tuple[datetime, bool]:
-        start, release = execution_start(promotion), promotion.spec.release_ref.name
-        removed = promotion.status.components if promotion.spec.action is Action.REMOVE else ()
-        return start, any(
-            made_at.get((release, each.helm_release, each.previous_revision)) == start for each in removed
-        )
-
-    return sorted(in_order, key=order)
 
 
 def _replaces(deployed: TargetStatus, previous: TargetStatus | None) -> bool:
@@ -451,7 +422,7 @@ def baselines(
 
 def unfinished_replacements(promotions: Iterable[Promotion]) -> Mapping[str, tuple[str, ...]]:
     """By Helm release, the objects that the last promotion began to replace, if it neither finished nor rolled back."""
-    in_order = sorted(promotions, key=execution_order)
+    in_order = sorted(promotions, key=start_order)
     last = {c.helm_release: c for p in in_order for c in p.status.components if c.numbers or c.replaced}
     return {name: c.replaced for name, c in last.items() if c.replaced and c.state not in ("Deployed", "RolledBack")}
 
@@ -497,7 +468,7 @@ def _without_outdated(promotions: Sequence[Promotion], shown: TargetStatus | Non
 def _last_promoted_revisions(promotions: Iterable[Promotion]) -> Mapping[str, int]:
     """The revision of each Helm release that the latest promotion made, if Helm had recorded it."""
     latest: dict[str, int] = {}
-    for promotion in sorted(promotions, key=execution_order):
+    for promotion in sorted(promotions, key=start_order):
         for row in promotion.status.components:
             if promotion.spec.action is Action.REMOVE:
                 # Helm starts again with revision 1.
@@ -552,7 +523,7 @@ def running_periods(row: Passage, release: Release, promotions: Sequence[Promoti
     if since is None and any(execution_start(promotion) == counted_until for promotion in promotions):
         # The one that replaced it may still back out.
         since = counted_until
-    for promotion in _with_removals_in_place(sorted(promotions, key=execution_order)):
+    for promotion in sorted(promotions, key=start_order):
         start = execution_start(promotion)
         if promotion.spec.left_in or (counted_until is not None and start < counted_until):
             continue

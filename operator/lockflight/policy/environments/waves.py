@@ -28,7 +28,7 @@ from lockflight.policy.snapshot import Snapshot, TargetPromotions
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.helm_history import settled_revision
 from lockflight.policy.terms.plan import Plan, PlanProblem, Revision, short_digest
-from lockflight.policy.terms.progress import DONE_WAVE_STATES, execution_order, promoted_application
+from lockflight.policy.terms.progress import DONE_WAVE_STATES, promoted_application, start_order
 from lockflight.policy.terms.progress import clusters_with_release as clusters_with_release
 from lockflight.policy.terms.progress import is_in_all_clusters as is_in_all_clusters
 
@@ -195,7 +195,7 @@ def last_removals(
     """The last removal of each application from each namespace. ``shown`` are those in the status."""
     removals = {(each.application, each.namespace): each for each in shown}
     for there in _by_address(each for each in promotions if each.spec.action is Action.REMOVE).values():
-        for removal in filter(None, map(_removal, sorted(there, key=execution_order))):
+        for removal in filter(None, map(_removal, sorted(there, key=start_order))):
             known = removals.get(place := (removal.application, removal.namespace))
             if known is None or (
                 known.promotion_uid != removal.promotion_uid and known.removed_at <= removal.removed_at

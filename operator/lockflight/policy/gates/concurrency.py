@@ -22,7 +22,7 @@ from lockflight.policy.environments.replaced import is_undone
 from lockflight.policy.environments.revisions import helm_lock_message, newest_revision
 from lockflight.policy.snapshot import GateInput, Snapshot, TargetPromotions, needs_release_and_environment
 from lockflight.policy.terms.plan import HelmStatus, Revision
-from lockflight.policy.terms.progress import clusters_with_release, execution_order
+from lockflight.policy.terms.progress import clusters_with_release, execution_start, start_order
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, format_utc, passed, waiting
 
 
@@ -177,13 +177,13 @@ def _later_deployment(s: Snapshot) -> Promotion | None:
     if own is None or not s.promotion.status.waves:
         return None
     begun = [p for p in s.other_promotions if p.status.execution and p.status.execution.started_at > own.started_at]
-    return max(begun, key=execution_order, default=None)
+    return max(begun, key=start_order, default=None)
 
 
 def _deployment_since_failed_watch(s: Snapshot) -> Promotion | None:
     """For an automatic rollback that still waits, return a promotion that has replaced the unhealthy release."""
     unhealthy = cause_of_rollback(s.promotion, s.other_promotions)
-    return _begun_after(s.other_promotions, execution_order(unhealthy)[0]) if unhealthy is not None else None
+    return _begun_after(s.other_promotions, execution_start(unhealthy)) if unhealthy is not None else None
 
 
 def _deployment_since_request(inputs: GateInput) -> Promotion | None:

@@ -18,7 +18,7 @@ from lockflight.policy.analysis.measuring import expected_end, time_to_measure, 
 from lockflight.policy.analysis.soak import deciding_analyses, result_of, soak_checks
 from lockflight.policy.environments.soak_time import current_interruption, soak_ends_at, soaked_time
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
-from lockflight.policy.terms.progress import execution_order
+from lockflight.policy.terms.progress import start_order
 from lockflight.policy.terms.status_text import describe_analysis
 from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
 from lockflight.policy.upstream import passed_environments, upstream_path
@@ -154,7 +154,7 @@ def _deployments(inputs: GateInput, passage: Passage) -> list[Promotion]:
     if all(promotion.metadata.uid != passage.promotion_uid for promotion in found):
         # The latest one was deleted, and with it a result that may have been a failure.
         return []
-    return sorted(found, key=lambda p: (p.metadata.uid == passage.promotion_uid, execution_order(p)), reverse=True)
+    return sorted(found, key=lambda p: (p.metadata.uid == passage.promotion_uid, start_order(p)), reverse=True)
 
 
 def _soaked(stack: str, name: str, rows: Mapping[str, Passage], required: timedelta, now: datetime) -> Verdict:

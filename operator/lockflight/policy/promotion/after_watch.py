@@ -15,7 +15,7 @@ from lockflight.policy.changes.back_out import back_out_until, uses_with_setback
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.snapshot import Snapshot
-from lockflight.policy.terms.progress import execution_order, failed_watch
+from lockflight.policy.terms.progress import failed_watch, start_order
 from lockflight.policy.terms.verdicts import format_utc
 from lockflight.policy.upstream import updated_passages
 
@@ -72,7 +72,7 @@ def _was_unhealthy(s: Snapshot, release: Release) -> bool:
         and peer.spec.action is Action.DEPLOY
         and peer.status.verified_at is not None
     ]
-    if deployments and failed_watch(max(deployments, key=execution_order)):
+    if deployments and failed_watch(max(deployments, key=start_order)):
         return True
     return _has_failure(release.status.environments, s.promotion.spec.environment_ref.name)
 

@@ -14,7 +14,7 @@ from lockflight.policy.changes.automatic import is_active_or_succeeded
 from lockflight.policy.environments.fates import Fate, Fates
 from lockflight.policy.snapshot import DEPLOYED_PHASES
 from lockflight.policy.terms.open_changes import is_open_or_owes
-from lockflight.policy.terms.progress import execution_order, execution_start
+from lockflight.policy.terms.progress import start_order
 from lockflight.policy.terms.versions import version_order
 
 KEPT_PROMOTIONS: Final = 20
@@ -78,7 +78,7 @@ class FinishedObjects:
         """Those that show that a release which still exists was rolled back. Its fate and its risk rest on them."""
         for fate in rolled_back(into_target, self.releases):
             yield from filter(None, (fate.promotion, fate.ended_by))
-        backed_out = sorted((p for p in into_target if p.status.phase is Phase.ROLLED_BACK), key=execution_order)
+        backed_out = sorted((p for p in into_target if p.status.phase is Phase.ROLLED_BACK), key=start_order)
         last = {p.spec.release_ref.name: p for p in backed_out}
         yield from (p for name, p in last.items() if name in self.releases)
 
@@ -116,7 +116,7 @@ def latest_promotions(into_target: Iterable[Promotion], at_least: int = 0) -> li
     For the risk of a change, a rollback has tested all releases before it, except the one to which it returns. So the
     last one stays, and the last one to another release.
     """
-    started = sorted((each for each in into_target if each.status.execution is not None), key=execution_start)
+    started = sorted((each for each in into_target if each.status.execution is not None), key=start_order)
     rollbacks = [
         each for each in started if each.spec.action is Action.ROLLBACK and each.status.phase in DEPLOYED_PHASES
     ]
@@ -135,9 +135,7 @@ def rolled_back(into_target: Sequence[Promotion], releases: Mapping[str, Release
 
 def removal_is_needed(p: Promotion, in_environment: Iterable[Promotion]) -> bool:
     """Whether a removal must stay, because without it an older promotion would seem to be running."""
-    return p.spec.action is Action.REMOVE and any(
-        execution_order(other) < execution_order(p) for other in in_environment
-    )
+    return p.spec.action is Action.REMOVE and any(start_order(other) < start_order(p) for other in in_environment)
 
 
 def _is_older(obj: Promotion | ChangeRequest, before: datetime) -> bool:

@@ -11,7 +11,7 @@ from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.replacement import with_place
 from lockflight.policy.changes.route import Route, route_of
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.progress import execution_order
+from lockflight.policy.terms.progress import start_order
 from lockflight.workflow.change.authorized import hypothetical_promotion
 from lockflight.workflow.gather.gatherer import snapshot_without_helm
 from lockflight.workflow.gather.rule_lookup import calendar_of
@@ -29,7 +29,7 @@ async def with_route(
     now, deployments = deps.clock.now(), list(_deployments(promotions, production))
     if deployments:
         # From here on, the status keeps the route on which it really went live.
-        status = max(deployments, key=execution_order).status.route
+        status = max(deployments, key=start_order).status.route
         route = Route(replaces=status.replaces if status is not None else None)
     else:
         route = await _requested(deps, release, production)

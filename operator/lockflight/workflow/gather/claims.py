@@ -7,7 +7,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.environments.targets import application_revisions
 from lockflight.policy.terms.plan import HelmStatus, Revision
-from lockflight.policy.terms.progress import execution_order, promoted_application
+from lockflight.policy.terms.progress import execution_start, promoted_application
 from lockflight.workflow.runtime.context import ReadContext
 from lockflight.workflow.runtime.keys import Index
 
@@ -44,7 +44,7 @@ def _owner(environment: Environment, namespace: str, top: Revision, deployer: Pr
             if each.helm_release == top.helm_release
         ]
         return max(claims)[-1] if claims else ""
-    application, (started_at, _) = promoted_application(deployer), execution_order(deployer)
+    application, started_at = promoted_application(deployer), execution_start(deployer)
     handovers = environment.handovers_in(namespace)
     is_free = any(each.application == application and each.removed_at >= started_at for each in handovers)
     return "" if is_free else application

@@ -20,7 +20,7 @@ from lockflight.policy.plans.gone_kinds import GroupKind, kinds_to_leave_out, wi
 from lockflight.policy.plans.immutable import expected_objects, kind_and_name
 from lockflight.policy.plans.one_way import KeptValue, retaining_fields, retaining_volumes, with_kept
 from lockflight.policy.plans.removals import may_lose_pods
-from lockflight.policy.terms.progress import execution_order
+from lockflight.policy.terms.progress import start_order
 from lockflight.ports.deployer import Rollback
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmJob
@@ -107,6 +107,6 @@ def _kept_before(run: Run, helm_release: str, revision: int) -> tuple[KeptField,
         return ()
     meta = environment.metadata
     promotions = promotions_at(run.namespace, promotions_revising(run.deps, meta.namespace, meta.name, [helm_release]))
-    components = (c for p in sorted(promotions, key=execution_order, reverse=True) for c in p.status.components)
+    components = (c for p in sorted(promotions, key=start_order, reverse=True) for c in p.status.components)
     made = next((c for c in components if c.helm_release == helm_release and revision in c.numbers), None)
     return made.kept or () if made is not None and made.revision == revision else ()

@@ -12,7 +12,7 @@ from lockflight.policy.live.manifest_comparison import affects_pods
 from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.plans.immutable import kind_and_name
 from lockflight.policy.terms.helm_history import is_complete
-from lockflight.policy.terms.progress import execution_order
+from lockflight.policy.terms.progress import start_order
 from lockflight.policy.tools.handover import revisions_in_effect
 from lockflight.ports.errors import RefusedError
 from lockflight.workflow.gather.live_objects import promotions_revising, read_application_revisions
@@ -49,7 +49,7 @@ def _started_promotions(deps: Deps, environment: Environment, target: TargetStat
         *promotions_revising(deps, meta.namespace, meta.name, (each.helm_release for each in target.revisions)),
     )
     own = list({p.metadata.uid: p for p in found if p.status.execution is not None}.values())
-    return sorted((p for p in promotions_at(target.namespace, own) if _has_begun(p)), key=execution_order)
+    return sorted((p for p in promotions_at(target.namespace, own) if _has_begun(p)), key=start_order)
 
 
 def _has_begun(promotion: Promotion) -> bool:
@@ -70,7 +70,7 @@ async def read_expected(
     promotion = promotion_in(environment, promotion)
     components = [c for c in installed_components(promotion) if c.revision or c.numbers]
     started = _started_promotions(deps, environment, target)
-    later = [p for p in started if execution_order(p) > execution_order(promotion)]
+    later = [p for p in started if start_order(p) > start_order(promotion)]
     histories = {c.helm_release: [(c.revision, True)] for c in components}
     added: dict[str, list[tuple[int, bool]]] = {}
     if later or any(c.state != "Deployed" for c in components):

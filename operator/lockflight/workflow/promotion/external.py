@@ -42,7 +42,7 @@ from lockflight.policy.calendar.windows import zone_name
 from lockflight.policy.promotion.decision import Finish, sign_offs
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.plan import PlannedStep
-from lockflight.policy.terms.progress import authorized_step
+from lockflight.policy.terms.progress import authorized_step, start_order
 from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
 from lockflight.workflow.gather import gatherer
@@ -361,19 +361,13 @@ def aborted_or_superseded(s: Snapshot, waited_for: str) -> Finish | None:
 
 
 def deployed_after(peer: Promotion, promotion: Promotion) -> bool:
-    """Whether ``peer`` was deployed after ``promotion``. If both started in the same second, Helm's revisions
-    decide."""
-    own, peer_execution = promotion.status.execution, peer.status.execution
-    if own is None or peer_execution is None:
+    """Whether ``peer`` was deployed after ``promotion``."""
+    if promotion.status.execution is None or peer.status.execution is None:
         return False
     if peer.status.phase is not None and peer.status.phase.executing:
         # Only one promotion executes at a time, so the peer started later.
         return True
-    return (peer_execution.started_at, _last_revision(peer)) > (own.started_at, _last_revision(promotion))
-
-
-def _last_revision(promotion: Promotion) -> int:
-    return max((row.revision for row in promotion.status.components), default=0)
+    return start_order(peer) > start_order(promotion)
 
 
 def close_open_step(status: PromotionStatus, message: str, now: datetime, *, generation: int) -> PromotionStatus:

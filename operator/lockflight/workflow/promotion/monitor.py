@@ -39,7 +39,7 @@ from lockflight.policy.promotion.after_watch import is_recorded, too_late, with_
 from lockflight.policy.promotion.decision import Finish, Wait
 from lockflight.policy.records import blocked_rollback_entry, soak_entry, watch_entry
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
-from lockflight.policy.terms.progress import execution_order
+from lockflight.policy.terms.progress import execution_start, start_order
 from lockflight.policy.terms.status_text import describe_analysis
 from lockflight.ports.errors import GoneError, PortError, RefusedError
 from lockflight.ports.operator import Severity
@@ -110,7 +110,7 @@ async def monitor(deps: Deps, promotion: Promotion) -> datetime | None:
 def _later_promotions(deps: Deps, promotion: Promotion) -> list[Promotion]:
     """Those that have begun to change the same target since, the first one first."""
     peers = deps.store.others_into_target(promotion)
-    return sorted((peer for peer in peers if deployed_after(peer, promotion)), key=execution_order)
+    return sorted((peer for peer in peers if deployed_after(peer, promotion)), key=start_order)
 
 
 def _lasting_promotions(deps: Deps, promotion: Promotion) -> list[Promotion]:
@@ -119,7 +119,7 @@ def _lasting_promotions(deps: Deps, promotion: Promotion) -> list[Promotion]:
 
 
 def _start_of_first(promotions: Sequence[Promotion]) -> datetime | None:
-    return execution_order(promotions[0])[0] if promotions else None
+    return execution_start(promotions[0]) if promotions else None
 
 
 # The watch period

@@ -62,7 +62,7 @@ from lockflight.policy.promotion.decision import Decision, Finish, Start, Wait, 
 from lockflight.policy.provenance.judgment import deployed_artifacts
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.plan import Plan, PlanProblem
-from lockflight.policy.terms.progress import promoted_application
+from lockflight.policy.terms.progress import next_sequence, promoted_application
 from lockflight.policy.terms.verdicts import NamedVerdict, without_rechecks
 from lockflight.ports.charts import CacheError
 from lockflight.ports.errors import ConflictError, GoneError, NotLeaderError, PortError, RefusedError, UnreachableError
@@ -396,12 +396,15 @@ async def _write_intent(
     )
     message = f"{verb} {promotion.spec.release_ref.name} {where} {plan.namespace}"
     generation = promotion.metadata.generation
-    # After the first of several clusters, this is the same execution.
-    began = promotion.status.execution.started_at if promotion.status.execution else now
+    if earlier := promotion.status.execution:
+        # After the first of several clusters, this is the same execution.
+        began, sequence = earlier.started_at, earlier.sequence
+    else:
+        began, sequence = now, next_sequence(snapshot.other_promotions)
     status = status.with_fields(
         observed_generation=generation,
         conditions=progress_conditions(status, None, reason, message, generation=generation, now=now),
-        execution=Execution(holder=deps.leadership.holder, fencing=fencing, started_at=began),
+        execution=Execution(holder=deps.leadership.holder, fencing=fencing, started_at=began, sequence=sequence),
         waves=begin_wave(snapshot.waves, cluster_of(plan.namespace), now),
         components=initial_components(snapshot, plan),
         steps=pending_steps(plan.steps) if promotion.spec.action is Action.DEPLOY else (),

@@ -28,7 +28,7 @@ from lockflight.policy.promotion.canaries import flagger, rollouts
 from lockflight.policy.promotion.canaries.progress import Goal, Progress, is_after
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.plan import Plan, Ref
-from lockflight.policy.terms.progress import execution_order
+from lockflight.policy.terms.progress import start_order
 from lockflight.policy.terms.status_text import describe_canary
 
 describe = describe_canary
@@ -151,7 +151,7 @@ def allowed_images(promotion: Promotion, others: Iterable[Promotion], spec: Envi
     if previous is None and not noted:
         return None
     started = (p for p in (*others, promotion) if p.status.execution is not None)
-    plans = (p.status.plan for p in started if execution_order(p) >= execution_order(previous or promotion))
+    plans = (p.status.plan for p in started if start_order(p) >= start_order(previous or promotion))
     planned = (image for plan in plans if plan for component in plan.components for image in component.images)
     return frozenset(planned).union(*noted, spec.entry.images.local if spec.entry and spec.entry.images else ())
 
@@ -159,9 +159,7 @@ def allowed_images(promotion: Promotion, others: Iterable[Promotion], spec: Envi
 def previous_promotion(promotion: Promotion, others: Iterable[Promotion]) -> Promotion | None:
     """The last one that was verified before ``promotion`` started."""
     verified = (p for p in others if p.status.execution is not None and p.status.verified_at)
-    return max(
-        (p for p in verified if execution_order(p) < execution_order(promotion)), key=execution_order, default=None
-    )
+    return max((p for p in verified if start_order(p) < start_order(promotion)), key=start_order, default=None)
 
 
 def with_images_before(
