@@ -210,7 +210,7 @@ def started(at, *revisions, phase=Phase.SUCCEEDED, sequence=None):
     rows = [ComponentStatus(name="a", helm_release="a", state="Deployed", revision=each) for each in revisions]
     execution = Execution(holder="a", fencing=1, started_at=at, sequence=sequence) if at else None
     status = PromotionStatus(phase=phase, execution=execution, components=rows)
-    return Promotion.model_construct(metadata=Meta(name="a"), status=status)
+    return Promotion.model_construct(metadata=Meta(name="a", namespace="a"), status=status)
 
 
 @pytest.mark.parametrize(
