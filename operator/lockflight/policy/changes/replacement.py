@@ -8,6 +8,7 @@ from lockflight.api.routes import Replacement
 from lockflight.policy.calendar.aboard import Place, identify, is_same_train, place_of
 from lockflight.policy.calendar.boarding import UnknownTrain, board_late, calendar_key
 from lockflight.policy.calendar.times import InvalidTime
+from lockflight.policy.changes.asked_route import goes_back
 from lockflight.policy.changes.base_release import has_reached_production, is_behind_production, was_taken_back
 from lockflight.policy.changes.route_status import successor_of
 from lockflight.policy.snapshot import Snapshot
@@ -83,7 +84,16 @@ def place_in(
 ) -> Place:
     """Return the place of the promotion's release. ``late`` is the one that its route permits. Raises InvalidTime."""
     names = s.effective.names_of(release) if s.effective is not None else ()
+    if release.status.earlier_passages and goes_back(s, release):
+        release = _as_before_its_deletion(release)
     return place_of(with_place(release, calendar, late, now), calendar, now, s.freezes, names)
+
+
+def _as_before_its_deletion(release: Release) -> Release:
+    """Return a release that was brought back with its former age, so that a rollback to it is late for no cut-off."""
+    existed_at = min(each.deployed_at for each in release.status.earlier_passages or ())
+    metadata = release.metadata.with_fields(creation_timestamp=existed_at)
+    return release.with_fields(metadata=metadata, status=release.status.with_fields(trains=()))
 
 
 def with_place(release: Release, calendar: ReleaseCalendar, permitted: Replacement | None, now: datetime) -> Release:
