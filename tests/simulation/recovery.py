@@ -6,6 +6,7 @@ from typing import Any
 
 from tests.simulation.judge.model import FINAL, PRODUCTION, UAT, order
 from tests.simulation.mistakes import Mistaken
+from tests.simulation.people import BOARD
 from tests.simulation.readings import read_reports, read_status
 from tests.simulation.reasons import Reason
 from tests.simulation.stage import Manifest
@@ -183,6 +184,8 @@ class Actions(Mistaken):
             return await self.waive_reviews(promotion)
         if "ApprovalsMissing" in reasons:
             return await self.approve(change)
+        if lost := re.findall(r"--accept-loss ([\w.-]+)", str(self.stage.status("Promotion", promotion)["gates"])):
+            return await self._decide(change, BOARD[0], acceptsLossOf=sorted(set(lost)))
         return await self.wait(125 if "LeadTimeNotMet" in reasons else 21)
 
     def _why(self, promotion: str) -> str:

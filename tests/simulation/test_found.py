@@ -252,6 +252,12 @@ def test_a_back_out_after_the_backup_is_no_drift_and_leaves_every_component_ours
     assert (outcome.findings, outcome.story[-1]) == ([], "    third ends as Succeeded"), "\n".join(outcome.story)
 
 
+def test_a_release_that_undoes_the_image_of_an_emergency_goes_once_the_loss_is_accepted():
+    fix = step("release", version="1.1.0", flaw="image"), *promoted("1.1.0", "fix", kind="Emergency")
+    outcome = play(History(Rules(), (*shipped("1.0.0", "first"), *fix, step("recover", then="release"))))
+    assert (outcome.findings, outcome.story[-1]) == ([], "    last ends as Succeeded"), "\n".join(outcome.story)
+
+
 def test_nobody_approves_a_lift_that_the_operator_has_not_seen():
     freeze = Step("freeze", {"name": "stop"}, within="Deploying")
     lift = Step("lift", {"freeze": "stop"}, within="Deploying")
