@@ -138,6 +138,17 @@ async def test_the_board_shows_what_runs_before_the_environment_does(fake, earli
     assert board.stdout.splitlines()[1].split(maxsplit=1) == ["payments", cell]
 
 
+@pytest.mark.parametrize(("earlier", "version", "action"), ACTIONS)
+async def test_the_board_shows_a_result_that_is_listed_between_its_reads(fake, earlier, version, action) -> None:
+    await just_ended(fake, earlier, version, action)
+    outdated = await fake.status("Environment", "integration")
+    await fake.settle()
+    expected = await run_as(fake, "jo", ["board"], fake.stack)
+    await fake.write_status("Environment", "integration", {"targets": outdated.get("targets", [])})
+    assert not (await fake.status("Promotion", "last"))["inUse"]
+    assert (await run_as(fake, "jo", ["board"], fake.stack)).stdout == expected.stdout
+
+
 async def shown_to_run(world: FakeWorld) -> tuple[list[str], list[str]]:
     """The versions, according to the environment and according to the releases."""
     targets = (await world.status("Environment", "integration")).get("targets", ())

@@ -163,9 +163,21 @@ def _with_latest_targets(contents: _Contents, now: datetime) -> Iterator[Environ
     for environment in contents.environments:
         stack = environment.metadata.namespace
         own = promotions[stack, environment.metadata.name]
-        news = filter(None, (each.status.finished_at or each.status.deployed_at for each in own))
-        may_lag = any(now - time < _MAX_LAG for time in news)
+        may_lag = any(_may_be_missing(environment, each, now) for each in own)
         yield _caught_up(environment, own, releases[stack]) if may_lag else environment
+
+
+def _may_be_missing(environment: Environment, promotion: Promotion, now: datetime) -> bool:
+    """Whether the environment's status may lack the result of this promotion."""
+    status = promotion.status
+    changed_at = status.finished_at or status.deployed_at
+    if changed_at is None or now - changed_at >= _MAX_LAG:
+        return False
+    if status.in_use or status.verified_at is None:
+        return True
+    # The operator has listed the result, but perhaps only after the environment was read.
+    shown = [each.verified_at for each in environment.status.targets if each.application == status.application]
+    return not shown or any(verified_at is None or verified_at < status.verified_at for verified_at in shown)
 
 
 def _caught_up(
