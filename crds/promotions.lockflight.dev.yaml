@@ -1220,10 +1220,6 @@ spec:
                     - Uninstall
                     - Hold
                     type: string
-                  sequence:
-                    description: Orders the application's promotions that started in this environment in the same second.
-                    format: int64
-                    type: integer
                   startedAt:
                     description: Start time.
                     format: date-time

@@ -101,6 +101,7 @@ async def test_a_hotfix_does_not_replace_a_release_that_the_environment_does_not
         await reconcile_only(fake, first)
     assert await fake.phase(first) == "Succeeded"
     assert (await fake.status("Environment", "production"))["running"] == "payments-1.0.0"
+    fake.clock.advance(timedelta(seconds=1))
     second = await fake.promote(hotfix, "production")
     await reconcile_only(fake, second)
     assert versions(fake) == {"eu": "1.1.0", "us": "1.1.0"}
@@ -193,44 +194,3 @@ async def test_a_promotion_is_in_use_again_until_its_release_has_the_sign_off(fa
     assert (await fake.phase(promotion), (await fake.status("Promotion", promotion))["inUse"]) == ("Succeeded", True)
     await fake.settle()
     assert not (await fake.status("Promotion", promotion))["inUse"]
-
-
-@pytest.mark.parametrize("removal", ["a-removal", "the-removal"])
-async def test_a_removal_in_the_second_of_the_deployment_leaves_nothing(fake: FakeWorld, removal: str) -> None:
-    await just_ended(fake, ("1.0.0",), "1.1.0", "Deploy")
-    await reconcile_only(fake, await fake.promote("payments-1.1.0", "integration", name=removal, action="Remove"))
-    assert await fake.phase(removal) == "Succeeded"
-    await fake.advance(minutes=1)
-    assert await shown_to_run(fake) == ([], [])
-
-
-async def test_an_installation_in_the_second_of_the_removal_runs(fake: FakeWorld) -> None:
-    await just_ended(fake, ("1.0.0",), "1.0.0", "Remove")
-    await reconcile_only(fake, await fake.promote("payments-1.0.0", "integration", name="return"))
-    assert await fake.phase("return") == "Succeeded"
-    await fake.advance(minutes=1)
-    assert await shown_to_run(fake) == (["1.0.0"], ["1.0.0"])
-
-
-@pytest.mark.parametrize(
-    ("steps", "running"),
-    [
-        ("Deploy 1.0.0, Remove 1.0.0, Deploy 1.0.0, Remove 1.0.0", []),
-        ("Deploy 1.0.0, Remove 1.0.0, Deploy 1.0.0", ["1.0.0"]),
-        ("Deploy 1.0.0, Deploy 1.1.0", ["1.1.0"]),
-        ("Deploy 1.0.0, Deploy 1.1.0, Rollback 1.0.0", ["1.0.0"]),
-        ("Deploy 1.0.0, Deploy 1.1.0, Remove 1.1.0, Deploy 1.1.0", ["1.1.0"]),
-    ],
-)
-@pytest.mark.parametrize("names", ["abcd", "dcba"])
-async def test_the_last_promotion_of_one_second_decides_what_runs(fake, names, steps, running) -> None:
-    await just_ended(fake, ("1.0.0",), "1.0.0", "Remove")
-    await fake.release("1.1.0")
-    await fake.advance(minutes=10)
-    second = fake.clock.now()
-    for name, step in zip(names, steps.split(", "), strict=False):
-        action, version = step.split()
-        await reconcile_only(fake, await fake.promote(f"payments-{version}", "integration", name=name, action=action))
-        assert (await fake.phase(name), fake.clock.now()) == ("Succeeded", second)
-    await fake.advance(minutes=1)
-    assert await shown_to_run(fake) == (running, running)

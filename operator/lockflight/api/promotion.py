@@ -324,9 +324,6 @@ class Execution(Schema):
     failure: Annotated[str, Field(max_length=512)] | None = Field(
         None, description="What failed, for notifications. Unlike the errors of Helm, it contains no values."
     )
-    sequence: int | None = Field(
-        None, description="Orders the application's promotions that started in this environment in the same second."
-    )
 
 
 MAX_REPEATED_HOOKS = 16

@@ -16,7 +16,7 @@ from lockflight.policy.terms.plan import Revision, short_digest
 from lockflight.policy.terms.progress import execution_start, start_order
 from lockflight.policy.terms.progress import has_left_changes as has_left_changes
 from lockflight.policy.terms.status_text import describe_components as describe_components
-from lockflight.policy.terms.versions import version_order
+from lockflight.policy.terms.versions import is_version, version_order
 
 _RECENT_RELEASES = 3
 
@@ -198,40 +198,48 @@ class TargetHistory:
         ]
         return max(times, default=None)
 
-    def applied_since(self, since: datetime) -> Iterator[Release | None]:
-        """The releases that were applied after that time, even partly; None for each that was deleted."""
+    def applied_since(self, since: datetime, arrived: str = "") -> Iterator[Release | None]:
+        """The releases that were applied after that time, even partly; None for each that was deleted.
+
+        ``arrived``, here and below, is the version that arrived at that time: see ``_is_after_arrival``.
+        """
         for release in self.releases.values():
-            if any(each.deployed_at > since for each in self.passages(release)):
+            times = (each.deployed_at for each in self.passages(release))
+            if any(_is_after_arrival(at, release.spec.version, since, arrived) for at in times):
                 yield release
         for promotion in self.promotions:
             # One that failed leaves no proof, and no revision if it got no further than an external step.
             is_unverified = promotion.spec.action is Action.DEPLOY and promotion.status.verified_at is None
-            if is_unverified and has_left_changes(promotion) and execution_start(promotion) > since:
+            if is_unverified and has_left_changes(promotion) and self._started_since(promotion, since, arrived):
                 yield self.releases.get(promotion.spec.release_ref.name)
 
-    def irreversible_since(self, since: datetime) -> Iterator[Promotion]:
+    def irreversible_since(self, since: datetime, arrived: str = "") -> Iterator[Promotion]:
         """The irreversible deployments after that time. A Release that was created again may say otherwise."""
         irreversible = (each for each in self.promotions if each.status.irreversible and has_left_changes(each))
-        return (each for each in irreversible if execution_start(each) > since)
+        return (each for each in irreversible if self._started_since(each, since, arrived))
+
+    def _started_since(self, promotion: Promotion, since: datetime, arrived: str) -> bool:
+        release = self.releases.get(promotion.spec.release_ref.name)
+        return _is_after_arrival(execution_start(promotion), release.spec.version if release else "", since, arrived)
 
     def irreversible_on_record(
-        self, revisions: Iterable[Revision], digests: Collection[str], since: datetime | None
+        self, revisions: Iterable[Revision], digests: Collection[str], since: datetime | None, arrived: str = ""
     ) -> Iterator[str]:
         """Irreversible releases, except ``digests``, of deleted promotions after ``revisions`` or ``since``."""
         later = self._digests_after(revisions) if digests else set()
         for each in self.recorded:
             digest = short_digest(each.release_digest)
-            is_later = digest in later or (since is not None and each.left_changes and each.started_at > since)
+            is_later = digest in later or _left_changes_since(each, since, arrived)
             if each.reversible is False and is_later and digest not in digests:
                 yield each.release
 
-    def unreadable_since(self, since: datetime | None, *, is_in_helm: bool) -> Iterator[str]:
+    def unreadable_since(self, since: datetime | None, *, is_in_helm: bool, arrived: str = "") -> Iterator[str]:
         """Why records cannot be read that may be all that is left of an irreversible deployment after that time.
 
         ``is_in_helm``: Helm's history reaches back that far, which answers for records that may be about anything.
         """
         for each in self.recorded:
-            is_later = since is not None and each.left_changes and each.started_at > since
+            is_later = _left_changes_since(each, since, arrived)
             has_release = short_digest(each.release_digest) in self.releases.by_digest
             if each.unreadable and is_later and not has_release and not (is_in_helm and each.application == UNKNOWN):
                 yield each.unreadable
@@ -249,6 +257,24 @@ class TargetHistory:
     def _digests_after(self, revisions: Iterable[Revision]) -> set[str]:
         numbers = {each.helm_release: each.revision for each in revisions}
         return {each.release_digest for each in self.revisions if each.revision > numbers.get(each.helm_release, 0)}
+
+
+def _left_changes_since(recorded: RecordedPromotion, since: datetime | None, arrived: str) -> bool:
+    if since is None or not recorded.left_changes:
+        return False
+    return _is_after_arrival(recorded.started_at, recorded.version, since, arrived)
+
+
+def _is_after_arrival(at: datetime, version: str, arrived_at: datetime, arrived: str) -> bool:
+    """Whether ``version`` came after the version ``arrived``.
+
+    Older operators started a queued promotion in the second in which the one before it ended (ADR 0389). Versions
+    rise, so within one second only a lower version counts as earlier.
+    """
+    if at != arrived_at or not arrived:
+        return at > arrived_at
+    is_lower = is_version(version) and version_order(version) < version_order(arrived)
+    return not is_lower
 
 
 def only_on_record(

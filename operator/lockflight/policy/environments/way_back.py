@@ -20,7 +20,7 @@ from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
 from lockflight.policy.terms.plan import Revision, short_digest
 from lockflight.policy.terms.progress import execution_start
-from lockflight.policy.terms.versions import version_order
+from lockflight.policy.terms.versions import is_version, version_order
 
 _LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
 
@@ -88,13 +88,16 @@ def way_back(
     earlier = [each for each in verified if each.promotion_uid not in (undoing or ())] or verified
     revisions = {top.helm_release: _newest(earlier, top.helm_release) for top in history.newest()}
     targets = [each for each in revisions.values() if each is not None]
-    digests = {each.release_digest for each in targets} if wanted is None else {wanted}
-    since = min(filter(None, map(history.last_arrival, digests)), default=None)
-    crossed = _crossed(history, targets, digests, since)
+    versions = {each.release_digest: each.version.replace("_", "+") for each in targets}
+    if to is not None:
+        versions = {wanted or "": to.spec.version}
+    digests = set(versions)
+    since, arrived = _first_arrival(history, versions)
+    crossed = _crossed(history, targets, digests, since, arrived)
     irreversible = [each.metadata.name for each in crossed if each and each.spec.irreversible()]
     if since is not None:
-        irreversible += _other_irreversible_releases(history, digests, since)
-    irreversible += history.irreversible_on_record(targets, digests, since)
+        irreversible += _other_irreversible_releases(history, digests, since, arrived)
+    irreversible += history.irreversible_on_record(targets, digests, since, arrived)
     is_direct = to is not None and _ran_before(history, to, undoing)
     release = to or history.releases.by_digest.get(
         max(sorted(digests), key=lambda digest: history.last_arrival(digest) or _LONG_AGO, default="")
@@ -107,8 +110,16 @@ def way_back(
         higher_than=_lower_version(history, to, is_direct=is_direct) if to is not None else None,
         lost=() if release is None or installed is None else _lost(release, revisions, installed),
         release=release,
-        unreadable=next(history.unreadable_since(since, is_in_helm=bool(targets)), None),
+        unreadable=next(history.unreadable_since(since, is_in_helm=bool(targets), arrived=arrived), None),
     )
+
+
+def _first_arrival(history: TargetHistory, versions: Mapping[str, str]) -> tuple[datetime | None, str]:
+    """The time and the version of the release that has been here longest. ``versions`` are by short digest."""
+    arrivals = [(at, version) for digest, version in versions.items() if (at := history.last_arrival(digest))]
+    first = min((at for at, _ in arrivals), default=None)
+    in_that_second = (version for at, version in arrivals if at == first)
+    return first, min(filter(is_version, in_that_second), key=version_order, default="")
 
 
 def _lost(to: Release, revisions: Mapping[str, Revision | None], installed: Collection[str]) -> tuple[str, ...]:
@@ -118,11 +129,13 @@ def _lost(to: Release, revisions: Mapping[str, Revision | None], installed: Coll
     return tuple(sorted(needed - kept))
 
 
-def _other_irreversible_releases(history: TargetHistory, digests: Collection[str], since: datetime) -> list[str]:
+def _other_irreversible_releases(
+    history: TargetHistory, digests: Collection[str], since: datetime, arrived: str
+) -> list[str]:
     """The releases, other than those with ``digests``, whose promotions have done something irreversible since."""
     return [
         each.spec.release_ref.name
-        for each in history.irreversible_since(since)
+        for each in history.irreversible_since(since, arrived)
         if short_digest(each.status.release_digest or "") not in digests
     ]
 
@@ -133,12 +146,16 @@ def _newest(revisions: Iterable[Revision], helm_release: str) -> Revision | None
 
 
 def _crossed(
-    history: TargetHistory, targets: Collection[Revision], digests: Collection[str], since: datetime | None
+    history: TargetHistory,
+    targets: Collection[Revision],
+    digests: Collection[str],
+    since: datetime | None,
+    arrived: str,
 ) -> list[Release | None]:
     """The other releases that were applied since ``digests`` last were; None for each that was deleted."""
     if not digests:
         return []
-    recorded = history.applied_since(since) if since is not None else ()
+    recorded = history.applied_since(since, arrived) if since is not None else ()
     others = (each for each in recorded if each is None or short_digest(each.status.digest or "") not in digests)
     return [*history.applied_after(targets, digests), *others]
 

@@ -1,10 +1,12 @@
 """Gate Version: the version is not lower than what runs here, and undoes no fix that production has."""
 
+from collections.abc import Sequence
 from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.common import Tier
 from lockflight.api.release import Release, ReleaseType
+from lockflight.api.release_record import RecordedPromotion
 from lockflight.api.services import Departure
 from lockflight.policy.changes.base_release import is_behind_production
 from lockflight.policy.changes.fixes.acceptance import undeclared_hotfix
@@ -92,8 +94,7 @@ def _downgrade(inputs: GateInput, highest: str, now: datetime) -> Verdict:
 def _below_last_version(inputs: GateInput, absence: Departure, now: datetime) -> Verdict | None:
     """The data of a service outlasts its absence, so it returns with no lower version than it has left with."""
     recorded = [each for each in inputs.snapshot.recorded_promotions if each.left_changes]
-    before = [each for each in recorded if each.started_at <= absence.left_at]
-    last = absence.version or max(((each.started_at, each.version) for each in before), default=(None, None))[1]
+    last = absence.version or _last_version([each for each in recorded if each.started_at <= absence.left_at])
     irreversible = {each.version for each in recorded if each.reversible is False}
     highest = max(filter(is_version, filter(None, (last, *irreversible))), key=version_order, default=None)
     version = inputs.release.spec.version
@@ -105,6 +106,13 @@ def _below_last_version(inputs: GateInput, absence: Departure, now: datetime) ->
         return _crosses_irreversible(inputs, highest, is_certain=True)
     left = describe_absence(absence.with_fields(version=last), inputs.effective.name)
     return denied(reasons.DOWNGRADE, f"{left}, and version {version} is lower: bring it back with {last} or higher")
+
+
+def _last_version(recorded: Sequence[RecordedPromotion]) -> str | None:
+    """The version that was started last. Of several in that second, the highest."""
+    second = max((each.started_at for each in recorded), default=None)
+    versions = (each.version for each in recorded if each.started_at == second)
+    return max(filter(is_version, versions), key=version_order, default=None)
 
 
 def _crosses_irreversible(inputs: GateInput, started: str, *, is_certain: bool) -> Verdict:

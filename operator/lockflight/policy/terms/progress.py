@@ -22,24 +22,13 @@ def promoted_application(promotion: Promotion) -> str:
     return promotion.status.application or (rows[0].helm_release.removesuffix(f"-{rows[0].name}") if rows else "")
 
 
-def start_order(promotion: Promotion) -> tuple[datetime, int, int, str]:
+def start_order(promotion: Promotion) -> tuple[datetime, int, str]:
     """Sort key: the order in which promotions started to change their target.
 
-    Times have whole seconds, so the sequence number decides within one. Older operators recorded none, and there
-    Helm's revisions decide.
+    Only older operators have started two in one second (ADR 0389). There, Helm's revisions decide.
     """
     numbers = (number for component in promotion.status.components for number in component.numbers)
-    return execution_start(promotion), _sequence(promotion), max(numbers, default=0), promotion.metadata.name
-
-
-def next_sequence(others: Iterable[Promotion]) -> int:
-    """The sequence number of a promotion that starts after ``others``."""
-    return max(map(_sequence, others), default=0) + 1
-
-
-def _sequence(promotion: Promotion) -> int:
-    execution = promotion.status.execution
-    return (execution.sequence or 0) if execution else 0
+    return execution_start(promotion), max(numbers, default=0), promotion.metadata.name
 
 
 def execution_order(promotion: Promotion) -> tuple[datetime, str]:

@@ -59,10 +59,11 @@ from lockflight.policy.environments.waves import begin_wave, describe_waves
 from lockflight.policy.gates import evaluate_all
 from lockflight.policy.gates.ticket import needs_reading
 from lockflight.policy.promotion.decision import Decision, Finish, Start, Wait, decide
+from lockflight.policy.promotion.spacing import with_spacing
 from lockflight.policy.provenance.judgment import deployed_artifacts
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.plan import Plan, PlanProblem
-from lockflight.policy.terms.progress import next_sequence, promoted_application
+from lockflight.policy.terms.progress import promoted_application
 from lockflight.policy.terms.verdicts import NamedVerdict, without_rechecks
 from lockflight.ports.charts import CacheError
 from lockflight.ports.errors import ConflictError, GoneError, NotLeaderError, PortError, RefusedError, UnreachableError
@@ -208,14 +209,18 @@ def _sole_writer(deps: Deps, promotion: Promotion, snapshot: Snapshot) -> Abstra
 def _evaluate(deps: Deps, snapshot: Snapshot) -> tuple[tuple[NamedVerdict, ...], Decision]:
     now = deps.clock.now()
     verdicts = evaluate_all(snapshot, now)
-    return without_rechecks(verdicts, now), decide(snapshot, verdicts, now)
+    return without_rechecks(verdicts, now), _decide(snapshot, verdicts, now)
+
+
+def _decide(snapshot: Snapshot, verdicts: tuple[NamedVerdict, ...], now: datetime) -> Decision:
+    return with_spacing(decide(snapshot, verdicts, now), snapshot, now)
 
 
 def _verdicts_if_it_starts(deps: Deps, snapshot: Snapshot) -> tuple[NamedVerdict, ...]:
     """Empty if it would wait or end. Deciding to wait includes a forecast, which would be thrown away."""
     now = deps.clock.now()
     verdicts = evaluate_all(snapshot, now)
-    starts = all(each.verdict.open for each in verdicts) and isinstance(decide(snapshot, verdicts, now), Start)
+    starts = all(each.verdict.open for each in verdicts) and isinstance(_decide(snapshot, verdicts, now), Start)
     return without_rechecks(verdicts, now) if starts else ()
 
 
@@ -396,15 +401,12 @@ async def _write_intent(
     )
     message = f"{verb} {promotion.spec.release_ref.name} {where} {plan.namespace}"
     generation = promotion.metadata.generation
-    if earlier := promotion.status.execution:
-        # After the first of several clusters, this is the same execution.
-        began, sequence = earlier.started_at, earlier.sequence
-    else:
-        began, sequence = now, next_sequence(snapshot.other_promotions)
+    # After the first of several clusters, this is the same execution.
+    began = promotion.status.execution.started_at if promotion.status.execution else now
     status = status.with_fields(
         observed_generation=generation,
         conditions=progress_conditions(status, None, reason, message, generation=generation, now=now),
-        execution=Execution(holder=deps.leadership.holder, fencing=fencing, started_at=began, sequence=sequence),
+        execution=Execution(holder=deps.leadership.holder, fencing=fencing, started_at=began),
         waves=begin_wave(snapshot.waves, cluster_of(plan.namespace), now),
         components=initial_components(snapshot, plan),
         steps=pending_steps(plan.steps) if promotion.spec.action is Action.DEPLOY else (),

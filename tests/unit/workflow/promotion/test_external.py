@@ -206,9 +206,9 @@ async def test_sign_offs_do_not_count_if_the_api_server_has_lost_what_they_are_a
     assert (signed.state.phase, f"{name} was deleted" in signed.state.waits_for) == (Phase.AWAITING_SIGN_OFF, True)
 
 
-def started(at, *revisions, phase=Phase.SUCCEEDED, sequence=None):
+def started(at, *revisions, phase=Phase.SUCCEEDED):
     rows = [ComponentStatus(name="a", helm_release="a", state="Deployed", revision=each) for each in revisions]
-    execution = Execution(holder="a", fencing=1, started_at=at, sequence=sequence) if at else None
+    execution = Execution(holder="a", fencing=1, started_at=at) if at else None
     status = PromotionStatus(phase=phase, execution=execution, components=rows)
     return Promotion.model_construct(metadata=Meta(name="a", namespace="a"), status=status)
 
@@ -219,7 +219,6 @@ def started(at, *revisions, phase=Phase.SUCCEEDED, sequence=None):
         pytest.param(started(NOW + SECOND), started(NOW, 5), True, id="started later"),
         pytest.param(started(NOW - SECOND, 9, phase=None), started(NOW, 5), False, id="started before"),
         pytest.param(started(NOW - SECOND, phase=Phase.DEPLOYING), started(NOW), True, id="still executes"),
-        pytest.param(started(NOW, sequence=2), started(NOW, 5, sequence=1), True, id="same second, later in sequence"),
         pytest.param(started(NOW, 1, 6), started(NOW, 5), True, id="same second, later revision"),
         pytest.param(started(NOW, 1), started(NOW), True, id="same second, only it has a revision"),
         pytest.param(started(NOW, 5), started(NOW, 5), False, id="same second and revision"),
