@@ -88,6 +88,21 @@ async def test_queued_promotions_start_a_second_apart_and_hold_up_no_other_targe
     assert delays == {"first": 0, "next": 1, "other": 0}
 
 
+@pytest.mark.parametrize(("action", "version"), [("Deploy", "1.1.0"), ("Remove", "1.0.0")])
+async def test_a_promotion_that_is_deleted_at_once_has_still_used_its_second(fake, action, version):
+    await fake.environment("integration", INTEGRATION)
+    await _releases(fake, "1.0.0", "1.1.0", "1.2.0")
+    await _promote(fake, "1.0.0")
+    await fake.advance(minutes=1)
+    second = fake.clock.now()
+    deleted = await _promote(fake, version, name="deleted", action=action)
+    await fake.process.process_key(Key("Environment", fake.stack, "integration"))
+    await fake.delete("Promotion", deleted)
+
+    assert await fake.phase(await _promote(fake, "1.2.0")) == "Succeeded"
+    assert fake.clock.now() == second + timedelta(seconds=1)
+
+
 async def test_a_rollback_keeps_its_place_while_it_waits_for_the_next_second(fake):
     await fake.environment("integration", INTEGRATION)
     await _releases(fake, "1.0.0", "1.1.0", "1.2.0")

@@ -7,6 +7,7 @@ from lockflight.api import reasons
 from lockflight.api.promotion import Phase
 from lockflight.policy.promotion.decision import Decision, Start, Wait
 from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.services import service_of
 
 
 def with_spacing(decision: Decision, s: Snapshot, now: datetime) -> Decision:
@@ -33,4 +34,5 @@ def _times_of_others(s: Snapshot) -> Iterator[datetime | None]:
     # A promotion may be deleted as soon as the environment shows its result.
     application, own_uid = s.release.spec.application, s.promotion.metadata.uid
     yield from (each.deployed_at for each in s.environment.targets_of(application) if each.promotion_uid != own_uid)
-    yield from (each.left_at for each in s.environment.status.departures or () if each.application == application)
+    if (absence := service_of(s.environment, s.release).absence) is not None:
+        yield absence.left_at
