@@ -136,6 +136,25 @@ def test_a_value_may_be_in_all_that_stays_out_of_the_artifact(tries_other):
     assert leak(chart, tries_other=tries_other) == ""
 
 
+@pytest.mark.parametrize("stored", ["{}", "user: app\npassword: {}"])
+@pytest.mark.parametrize("password", ["0b54d1698898526bca507161b79f", "Winter20261231", "pw1698898526x"])
+def test_a_secret_is_found_although_a_part_of_it_looks_like_a_time(password, stored):
+    def chart(value):
+        return [obj("Secret", stringData={"a": stored.format(value)}), obj("ConfigMap", data={"a": f"db:{value}@"})]
+
+    planned = chart("qwertyuiop")
+    assert "field data.a" in find_leak((chart(password), planned), None, StandIns(), DeployerType.FLUX)
+    assert "ConfigMap a" in find_copied_secret(chart(password)[1:], planned[1:], [encoded(stored.format(password))])
+
+
+@pytest.mark.parametrize("text", ["169889852{}", "backup2026123{}", "2026-12-31T10:00:00.12345678{}Z"])
+def test_a_time_may_be_in_a_secret_and_elsewhere(text):
+    def chart(value):
+        return [obj("Secret", stringData={"a": value}), obj("ConfigMap", data={"a": value})]
+
+    assert find_leak((chart(text.format(0)), chart(text.format(1))), None, StandIns(), DeployerType.FLUX) == ""
+
+
 @pytest.mark.parametrize(("kind", "is_refused"), [("RSA PRIVATE KEY", True), ("CERTIFICATE", False)])
 def test_of_what_a_chart_generates_for_a_secret_only_certificates_may_be_elsewhere(kind, is_refused):
     def chart():

@@ -193,7 +193,8 @@ def _shape(value: Any) -> object:
 
 def _generated_words(first: Objects, again: Objects) -> frozenset[str]:
     """The random parts of Secrets, apart from times and certificates."""
-    return frozenset(_secret_words(first) - _secret_words(again))
+    others = set(map(without_times, _secret_words(again)))
+    return frozenset(word for word in _secret_words(first) if without_times(word) not in others)
 
 
 def _secret_words(objects: Objects) -> set[str]:
@@ -207,9 +208,21 @@ def _secret_words(objects: Objects) -> set[str]:
 
 def _words(values: Iterable[str]) -> set[str]:
     """What to search for: each value of a Secret and its longer parts, apart from times and certificates."""
-    texts = (without_times(_PUBLIC.sub("", value)).strip() for value in values)
-    words = (word for text in texts for word in (text, *_WORD.findall(text)))
+    words = (word for value in values for word in _parts(_PUBLIC.sub("", value).strip()))
     return {word for word in words if len(word) >= _MIN_SECRET_LENGTH and not _PUBLIC.match(_decoded(word))}
+
+
+def _parts(text: str) -> Iterator[str]:
+    timeless = without_times(text)
+    yield from (timeless, *_WORD.findall(timeless))
+    if timeless == text:
+        return
+    # Digits in a password can look like a time, so it is searched for as it is written, too.
+    for part in (text, *_WORD.findall(text)):
+        rest = without_times(part)
+        is_only_time = not rest.strip("0")
+        if not is_only_time and rest in timeless:
+            yield part
 
 
 def _readings(text: str) -> Iterator[str]:
