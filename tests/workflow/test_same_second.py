@@ -36,6 +36,12 @@ def older_operator(monkeypatch):
     monkeypatch.setattr(reconcile, "with_spacing", lambda decision, *_: decision)
 
 
+@pytest.fixture(params=["current", "older"])
+def any_operator(request):
+    if request.param == "older":
+        request.getfixturevalue("older_operator")
+
+
 async def _records_after(steps: str, deleted: str, *, pause: int) -> dict[str, object]:
     world = FakeWorld()
     await world.environment("integration", INTEGRATION)
@@ -63,13 +69,42 @@ async def _records_after(steps: str, deleted: str, *, pause: int) -> dict[str, o
         ("Deploy 1.1.0, Rollback 1.0.0", ["1.0.0"]),
         ("Remove 1.0.0, Deploy 1.0.0", ["1.0.0"]),
         ("Remove 1.0.0, Deploy 1.0.0, Deploy 1.1.0", ["1.1.0"]),
-        ("Deploy 1.1.0, Remove 1.1.0, Deploy 1.1.0, Remove 1.1.0", []),
     ],
 )
+@pytest.mark.usefixtures("any_operator")
 async def test_the_last_promotion_decides_what_runs(steps, running, deleted):
     records = await _records_after(steps, deleted, pause=0)
     assert records["running"] == (running, running)
     assert records == await _records_after(steps, deleted, pause=5)
+
+
+@pytest.mark.parametrize(
+    ("any_operator", "deleted"),
+    [("current", ""), ("current", "d"), ("current", "c"), ("older", "")],
+    indirect=["any_operator"],
+)
+@pytest.mark.parametrize(
+    "steps", ["Deploy 1.1.0, Remove 1.1.0, Deploy 1.1.0, Remove 1.1.0", "Deploy 1.1.0, Rollback 1.0.0, Remove 1.0.0"]
+)
+async def test_a_service_that_is_removed_after_several_promotions_is_gone(any_operator, steps, deleted):
+    records = await _records_after(steps, deleted, pause=0)
+    assert records["running"] == ([], [])
+    assert records == await _records_after(steps, deleted, pause=5)
+
+
+async def test_a_release_keeps_the_time_of_its_return_when_the_rollback_is_deleted(fake):
+    await fake.environment("integration", INTEGRATION)
+    await _releases(fake, "1.0.0", "1.1.0")
+    for version, spec in (("1.0.0", {}), ("1.1.0", {}), ("1.0.0", {"name": "back", "action": "Rollback"})):
+        await _promote(fake, version, **spec)
+        await fake.advance(minutes=1)
+    back = await fake.status("Promotion", "back")
+
+    await fake.delete("Promotion", "back")
+    await fake.advance(minutes=1)
+
+    [passage] = (await fake.status("Release", "payments-1.0.0"))["environments"]
+    assert (passage["deployedAt"], passage["verifiedAt"]) == (back["deployedAt"], back["verifiedAt"])
 
 
 async def test_queued_promotions_start_a_second_apart_and_hold_up_no_other_target(fake):
@@ -117,6 +152,7 @@ async def test_a_rollback_keeps_its_place_while_it_waits_for_the_next_second(fak
     assert [version for version, _ in await fake.history("integration")] == ["1.0.0", "1.1.0", "1.0.0", "1.2.0"]
 
 
+@pytest.mark.usefixtures("any_operator")
 async def test_a_release_that_was_rolled_back_does_not_continue_to_the_next_cluster(fake):
     await regions(fake, INTEGRATION)
     await _releases(fake, "1.0.0", "1.1.0")
@@ -175,6 +211,7 @@ async def test_only_a_later_migration_stops_a_rollback_beyond_helms_history(fake
     assert await fake.running("integration") == {"app": runs}, await fake.succeeded_message(back)
 
 
+@pytest.mark.usefixtures("any_operator")
 async def test_a_change_records_a_rollback_under_another_change(fake):
     await fake.environment("production", PRODUCTION)
     await _releases(fake, "1.0.0", "1.1.0")

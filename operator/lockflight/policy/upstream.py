@@ -24,6 +24,7 @@ from lockflight.policy.terms.commands import promote_command
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.policy.terms.progress import failed_watch, start_order
 from lockflight.policy.terms.rights import AssumedRights
+from lockflight.policy.terms.same_second import without_counted
 from lockflight.policy.terms.verdicts import Verdict, denied, passed, waiting
 
 _REVOKED_RESULTS: Final = ("Failed", "Withdrawn")
@@ -351,8 +352,20 @@ def updated_passages(  # noqa: PLR0913
             row = _with_withdrawal(row, promotion, release, (needs or {}).get(name), persons)
             row = row and _with_watch(row, promotion)
         if row is not None:
-            result[name] = with_soak(row, running_periods(row, release, into_environment), environment)
+            row = _with_later_return(row, current.get(name))
+            uncounted = without_counted(into_environment, current.get(name))
+            result[name] = with_soak(row, running_periods(row, release, uncounted), environment)
     return tuple(row for _, row in sorted(result.items()))
+
+
+def _with_later_return(passage: Passage, stored: Passage | None) -> Passage:
+    """The passage with the times of a rollback to its release, which stay when that promotion is deleted."""
+    if stored is None or stored.verified_at is None or passage.verified_at is None:
+        return passage
+    has_returned = stored.verified_at > passage.verified_at and stored.promotion_uid == passage.promotion_uid
+    if not has_returned:
+        return passage
+    return passage.with_fields(deployed_at=stored.deployed_at, verified_at=stored.verified_at)
 
 
 def _is_same_environment(row: Passage, environment: Environment | None) -> bool:

@@ -25,6 +25,7 @@ from lockflight.policy.environments.way_back import (
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.policy.terms.progress import failed_watch, promoted_application, start_order
+from lockflight.policy.terms.same_second import in_start_order
 from lockflight.policy.terms.versions import version_order
 
 DEFAULT_BACK_OUT: Final = timedelta(hours=24)
@@ -75,19 +76,30 @@ def uses_with_setbacks(change: ChangeRequest, promotions: Sequence[Promotion]) -
 
 
 def first_rollback(
-    use: Use, release: Release, rollbacks: Iterable[Promotion], releases: Mapping[str, Release]
+    use: Use,
+    release: Release,
+    rollbacks: Iterable[Promotion],
+    releases: Mapping[str, Release],
+    deployment: Promotion | None = None,
 ) -> Promotion | None:
-    """The first of the ``rollbacks`` of a target that was started after ``use``, and goes back beyond its release."""
+    """The first of the ``rollbacks`` of a target that was started after ``use``, and goes back beyond its release.
+
+    ``deployment`` is the promotion of ``use``, if it still exists. It tells the order within one second.
+    """
     version = version_order(release.spec.version)
     started = [
         (execution.started_at, each)
         for each in rollbacks
         if (execution := each.status.execution) is not None
-        and execution.started_at > use.at
+        and (execution.started_at > use.at or (execution.started_at == use.at and _follows(each, deployment)))
         and (target := releases.get(each.spec.release_ref.name)) is not None
         and (version_order(target.spec.version) < version or _uninstalls(each, release))
     ]
     return min(started, key=lambda entry: entry[0])[1] if started else None
+
+
+def _follows(rollback: Promotion, deployment: Promotion | None) -> bool:
+    return deployment is not None and in_start_order((rollback, deployment))[-1] is rollback
 
 
 def _uninstalls(promotion: Promotion, release: Release) -> bool:

@@ -18,6 +18,7 @@ from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Phase, Promotion, WaveStatus
 from lockflight.api.release import Passage, Release, ReleaseType
 from lockflight.policy.terms.progress import PARTLY_REMOVED, execution_start, has_left_changes, promoted_application
+from lockflight.policy.terms.same_second import in_start_order
 from lockflight.policy.terms.versions import version_order
 
 _EVERYWHERE: Final = ""
@@ -281,7 +282,7 @@ class Fates:
         uids = {use.promotion_uid for use in change.status.used_by}
         used = (self._by_uid[uid] for uid in uids if uid in self._by_uid)
         own = (each for each in used if not self._reverts_own_change(each))
-        return tuple(filter(None, map(self.of_promotion, sorted(own, key=_order))))
+        return tuple(filter(None, map(self.of_promotion, sorted(in_start_order(own), key=_order))))
 
     def _target(self, promotion: Promotion) -> tuple[str, str, str]:
         stack = promotion.metadata.namespace
@@ -297,7 +298,8 @@ class Fates:
         tier = environment.spec.tier if environment is not None else None
         replay = _Replay(stack, self._releases, self._orphans.get((stack, name, application), {}), tier)
         replaced_at = self._replaced_by_deleted(stack, name, promotions)
-        for step in sorted((step for each in promotions for step in _steps(each)), key=lambda step: step.order):
+        steps = (step for each in in_start_order(promotions) for step in _steps(each))
+        for step in sorted(steps, key=lambda step: step.order):
             replay.apply(step, replaced_at)
         if environment is not None:
             replay.compare_with(environment, application)
@@ -398,12 +400,11 @@ def _is_same(one: Promotion | None, other: Promotion) -> bool:
     return one is not None and one.metadata.name == other.metadata.name
 
 
-def _order(promotion: Promotion, wave: WaveStatus | None = None) -> tuple[datetime, datetime, int]:
-    """When a promotion began, or began in one cluster. Within one second, its end and Helm's revisions decide."""
+def _order(promotion: Promotion, wave: WaveStatus | None = None) -> tuple[datetime, datetime]:
+    """When a promotion began, or began in one cluster, and when it ended."""
     status = promotion.status
     started_at = (wave.started_at if wave else None) or (status.execution.started_at if status.execution else _NEVER)
-    components = (wave.components if wave else ()) or status.components
-    return started_at, status.finished_at or _NEVER, max((each.revision for each in components), default=0)
+    return started_at, status.finished_at or _NEVER
 
 
 @dataclass(frozen=True, slots=True)
@@ -412,7 +413,7 @@ class _Step:
 
     promotion: Promotion
     cluster: str
-    order: tuple[datetime, datetime, int]
+    order: tuple[datetime, datetime]
     done_at: datetime | None = None
     """When it had deployed or removed everything there, unless it took that back."""
     is_backed_out: bool = False
@@ -584,17 +585,22 @@ class _Replay:
             since = stay.places[cluster].at
             if any(stay.release in _releases_of(each) for each in shown):
                 stay.is_partial |= any(each.state == PARTLY_REMOVED for each in shown)
-            elif later := next((each for each in shown if each.deployed_at > since), None):
+            elif later := next((each for each in shown if self._came_after(each, since)), None):
                 self._end_by_deleted(stay, cluster, later.release, later.deployed_at)
             elif is_unknown or _is_lost(stay.promotion, environment, cluster):
                 self._end([(stay, cluster)], _Place(State.UNKNOWN, since))
         for target in targets:
             self._add_if_missing(target, cluster_of(target.namespace) if environment.clusters else _EVERYWHERE)
 
+    def _came_after(self, target: TargetStatus, at: datetime) -> bool:
+        """Whether the target was deployed after ``at``. If its promotion is gone, that was the last of its second."""
+        is_orphaned = target.promotion not in self._by_promotion
+        return target.deployed_at > at or (is_orphaned and target.deployed_at == at)
+
     def _add_if_missing(self, target: TargetStatus, cluster: str) -> None:
         """Add what the environment shows where no promotion has left anything, unless it was removed since."""
         places = (place for stay in self.stays for place in stay.places.values())
-        was_removed = any(_has_removed(place, target) and place.at >= target.deployed_at for place in places)
+        was_removed = any(_has_removed(place, target) and not self._came_after(target, place.at) for place in places)
         if self._in(cluster) or was_removed:
             return
         for release in _releases_of(target):

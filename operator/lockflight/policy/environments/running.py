@@ -13,8 +13,9 @@ from lockflight.api.running import MAX_RUNNING, RunningComponent
 from lockflight.policy.snapshot import ApplicationReleases, Snapshot, TargetPromotions
 from lockflight.policy.terms.helm_history import is_complete, revisions_since_complete, running_revisions
 from lockflight.policy.terms.plan import Revision, short_digest
-from lockflight.policy.terms.progress import execution_start, start_order
+from lockflight.policy.terms.progress import execution_start
 from lockflight.policy.terms.progress import has_left_changes as has_left_changes
+from lockflight.policy.terms.same_second import in_start_order
 from lockflight.policy.terms.status_text import describe_components as describe_components
 from lockflight.policy.terms.versions import is_version, version_order
 
@@ -145,7 +146,7 @@ class TargetHistory:
 
     def last_change(self) -> Promotion | None:
         """The promotion that changed the target last, and was not backed out; None if that one was deleted."""
-        last = max(filter(has_left_changes, self.promotions), key=start_order, default=None)
+        last = next(filter(has_left_changes, reversed(in_start_order(self.promotions))), None)
         if last is None or self.shown is None or last.metadata.uid == self.shown.promotion_uid:
             return last
         return last if execution_start(last) >= self.shown.deployed_at else None

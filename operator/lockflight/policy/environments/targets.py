@@ -19,8 +19,9 @@ from lockflight.policy.terms.plan import DIGEST_VERSION, HelmStatus, Revision, s
 from lockflight.policy.terms.progress import PARTLY_REMOVED as PARTLY_REMOVED
 from lockflight.policy.terms.progress import RunningPeriod as RunningPeriod
 from lockflight.policy.terms.progress import execution_order as execution_order
-from lockflight.policy.terms.progress import execution_start, has_left_changes, start_order
+from lockflight.policy.terms.progress import execution_start, has_left_changes
 from lockflight.policy.terms.progress import promoted_application as promoted_application
+from lockflight.policy.terms.same_second import in_start_order, ran_within
 
 # A revision is Lockflight's own if its number was recorded in a status before Helm started. Labels prove nothing:
 # `helm upgrade` copies them to the next revision, whoever runs it, and a chart can contain a Secret that looks alike.
@@ -53,7 +54,7 @@ def revision_ledger(promotions: Iterable[Promotion], targets: Iterable[TargetSta
     contents: dict[tuple[str, int], str] = {}
     uids, unrecorded = set(), set()
     # The latest last: numbers are used again after a cluster was restored from a backup.
-    in_order = sorted(tracked_promotions(promotions), key=start_order)
+    in_order = in_start_order(tracked_promotions(promotions))
     for promotion in in_order:
         uids.add(promotion.metadata.uid)
         execution = promotion.status.execution
@@ -167,14 +168,19 @@ def target_statuses(
     undone = {p.metadata.uid for p in promotions if p.spec.action is not Action.REMOVE and _was_rolled_back(p)}
     result = {row.application: row for row in rows if row.promotion_uid not in undone}
     by_uid = {p.metadata.uid: p for p in promotions}
-    for promotion in sorted(promotions, key=start_order):
+    names = {p.metadata.name for p in promotions}
+    orphaned = {row.application: row.deployed_at for row in rows if row.promotion not in names}
+    for promotion in in_start_order(promotions):
+        application = promoted_application(promotion)
+        if application in orphaned and ran_within(promotion, orphaned[application]):
+            # Had it come after the deleted promotion of that second, the status would show it.
+            continue
         if promotion.spec.action is Action.REMOVE:
             _apply_removal(result, promotion)
             continue
         row = None if promotion.metadata.uid in undone else _target_status(promotion, releases)
         if row is not None and _replaces(row, result.get(row.application)):
             result[row.application] = row
-        application = promoted_application(promotion)
         if promotion.status.left and (row := _after_failure(result.get(application), promotion, by_uid, releases)):
             result[application] = row
         elif _has_left_nothing(promotion, result.get(application)):
@@ -422,7 +428,7 @@ def baselines(
 
 def unfinished_replacements(promotions: Iterable[Promotion]) -> Mapping[str, tuple[str, ...]]:
     """By Helm release, the objects that the last promotion began to replace, if it neither finished nor rolled back."""
-    in_order = sorted(promotions, key=start_order)
+    in_order = in_start_order(promotions)
     last = {c.helm_release: c for p in in_order for c in p.status.components if c.numbers or c.replaced}
     return {name: c.replaced for name, c in last.items() if c.replaced and c.state not in ("Deployed", "RolledBack")}
 
@@ -468,7 +474,7 @@ def _without_outdated(promotions: Sequence[Promotion], shown: TargetStatus | Non
 def _last_promoted_revisions(promotions: Iterable[Promotion]) -> Mapping[str, int]:
     """The revision of each Helm release that the latest promotion made, if Helm had recorded it."""
     latest: dict[str, int] = {}
-    for promotion in sorted(promotions, key=start_order):
+    for promotion in in_start_order(promotions):
         for row in promotion.status.components:
             if promotion.spec.action is Action.REMOVE:
                 # Helm starts again with revision 1.
@@ -523,7 +529,7 @@ def running_periods(row: Passage, release: Release, promotions: Sequence[Promoti
     if since is None and any(execution_start(promotion) == counted_until for promotion in promotions):
         # The one that replaced it may still back out.
         since = counted_until
-    for promotion in sorted(promotions, key=start_order):
+    for promotion in in_start_order(promotions):
         start = execution_start(promotion)
         if promotion.spec.left_in or (counted_until is not None and start < counted_until):
             continue

@@ -23,6 +23,7 @@ from lockflight.policy.environments.revisions import helm_lock_message, newest_r
 from lockflight.policy.snapshot import GateInput, Snapshot, TargetPromotions, needs_release_and_environment
 from lockflight.policy.terms.plan import HelmStatus, Revision
 from lockflight.policy.terms.progress import clusters_with_release, execution_start, start_order
+from lockflight.policy.terms.same_second import revision_found
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, format_utc, passed, waiting
 
 
@@ -173,11 +174,21 @@ def _is_urgent(s: Snapshot, route: Route) -> bool:
 
 def _later_deployment(s: Snapshot) -> Promotion | None:
     """Return a promotion that changed the environment while this one was between two clusters."""
-    own = s.promotion.status.execution
-    if own is None or not s.promotion.status.waves:
+    status = s.promotion.status
+    if status.execution is None or not status.waves:
         return None
-    begun = [p for p in s.other_promotions if p.status.execution and p.status.execution.started_at > own.started_at]
+    cluster = status.waves[0].cluster
+    own = _rollout_order(s.promotion, cluster)
+    begun = [p for p in s.other_promotions if p.status.execution and _rollout_order(p, cluster) > own]
     return max(begun, key=start_order, default=None)
+
+
+def _rollout_order(promotion: Promotion, cluster: str) -> tuple[datetime, int]:
+    """When it started. Within one second (ADR 0389), the revision that it found in ``cluster`` decides."""
+    status = promotion.status
+    there = (wave for wave in status.waves if wave.cluster == cluster)
+    found = (revision_found(promotion, each) for wave in there for each in wave.components or status.components)
+    return execution_start(promotion), max(found, default=0)
 
 
 def _deployment_since_failed_watch(s: Snapshot) -> Promotion | None:

@@ -194,7 +194,7 @@ def with_later_rollbacks(deps: Deps, change: ChangeRequest, releases: Mapping[st
         ]
         # The version of a release never changes.
         with deps.store.without_tracking():
-            first = first_rollback(use, release, rollbacks, deps.store.siblings(stack, application))
+            first = first_rollback(use, release, rollbacks, deps.store.siblings(stack, application), promotion)
         return use.with_fields(rolled_back_by=first.metadata.name) if first and first.metadata.uid not in own else use
 
     uses = (_with_replacement(deps, marked(use), releases.get(use.environment)) for use in change.status.used_by)

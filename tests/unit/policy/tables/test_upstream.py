@@ -394,6 +394,15 @@ def test_a_watch_period_that_fails_between_clusters_spoils_the_proof(before, wat
     assert (row.unhealthy, row.verified_at) == (unhealthy, before and before.verified_at)
 
 
+def test_a_rollback_does_not_clear_a_watch_period_that_failed_between_clusters():
+    failed = again(Phase.FAILED, deployed=None, verified=None)
+    unhealthy = with_status(failed, watch=watch(), waves=(wave("a", deployed_at=ago(8)),))
+    promotions = in_uat(at=48), unhealthy, in_uat("back", 2, action="Rollback")
+    stored = proof(*promotions)
+    assert (stored.unhealthy, stored.deployed_at) == ("errors", ago(2))
+    assert proof(*promotions, before=stored) == stored
+
+
 def test_a_proof_keeps_the_proven_commits_and_what_its_route_did():
     facts = ({"commit": "a"}, {"commit": "b", "problem": "unsigned"}, {})
     artifacts = tuple(CheckedArtifact.model_construct(**each) for each in facts)
