@@ -140,7 +140,12 @@ class ClusterWorld(World):
         phases = self._phases()
         if not planned or not resolved or any(phase is None or phase.executing for phase in phases):
             return inf
-        return _PAUSE if all(phase is not None and phase.final for phase in phases) else 5
+        if not all(phase is not None and phase.final for phase in phases):
+            return 5
+        # A change is reconciled with a delay (DEBOUNCE_START), which can outlast a quick deployment and the pause.
+        uses = (use for change in changes for use in change["status"].get("usedBy", ()))
+        is_behind = phases == {Phase.SUCCEEDED} and not all(use.get("finished") for use in uses)
+        return inf if is_behind else _PAUSE
 
     def _phases(self) -> set[Phase | None]:
         phases = [promotion.get("status", {}).get("phase") for promotion in self._there.objects("promotions")]
