@@ -105,7 +105,7 @@ K = TypeVar("K", bound=Hashable)
 _FIRST_RETRY = timedelta(seconds=1)
 _LAST_RETRY = timedelta(minutes=5)
 # The wall clock can be changed. Short sleeps notice that within this time.
-_LONGEST_SLEEP = timedelta(seconds=30)
+_MAX_SLEEP = timedelta(seconds=30)
 # Replaced wake-ups stay in the heap until they are the majority.
 _SPARE_ENTRIES = 64
 
@@ -262,7 +262,7 @@ class WorkQueue(Generic[K]):
         if not self._heap:
             await self._changed.wait()
             return
-        rest = min(self._heap[0][0] - self._clock.now(), _LONGEST_SLEEP)
+        rest = min(self._heap[0][0] - self._clock.now(), _MAX_SLEEP)
         sleeping = asyncio.ensure_future(self._clock.sleep(rest))
         changed = asyncio.ensure_future(self._changed.wait())
         try:

@@ -18,7 +18,7 @@ from lockflight.ports.operator import Clock, Severity
 _QUEUED = 10_000
 """A promotion causes about four events, and a thousand promotions can be approved at once."""
 _REMEMBERED = 4_096
-_LONGEST_MESSAGE = 1_024
+_MAX_MESSAGE_LENGTH = 1_024
 _PAUSE_WHILE_BUSY = timedelta(seconds=1)
 _COMPONENT = "lockflight"
 _log = structlog.get_logger(__name__)
@@ -96,7 +96,7 @@ class EventPoster:
             "name": obj.metadata.name,
             "uid": server_uid(obj.metadata),
         }
-        text = message if len(message) <= _LONGEST_MESSAGE else f"{message[: _LONGEST_MESSAGE - 1]}…"
+        text = message if len(message) <= _MAX_MESSAGE_LENGTH else f"{message[: _MAX_MESSAGE_LENGTH - 1]}…"
         timestamp = now.strftime("%Y-%m-%dT%H:%M:%SZ")
         return {
             "apiVersion": "v1",

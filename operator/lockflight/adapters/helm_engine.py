@@ -183,7 +183,7 @@ class HelmCommands:
 
 _START_SECONDS: Final = 60.0
 """The engine starts in 0.1 s. This is for machines on which everything else starts at the same time."""
-_LONGEST_LINE: Final = 64 * 1_048_576
+_MAX_LINE_BYTES: Final = 64 * 1_048_576
 _FIRST_ERRORS: Final = 65_536
 _GRACE: Final = 20.0
 _PROTOCOL: Final = 3
@@ -333,7 +333,7 @@ class HelmEngine:
                 env=dict(self._env),
                 cwd=self._folder,
                 start_new_session=True,
-                limit=_LONGEST_LINE,
+                limit=_MAX_LINE_BYTES,
             )
         except OSError as problem:
             raise EngineError(str(problem)) from problem

@@ -27,7 +27,7 @@ from lockflight.ports.helm import Recorded, RenderError
 # Up to 18 digits without leading zeros: Helm uses 64-bit numbers and writes them only in this form.
 _SECRET = re.compile(r"^sh\.helm\.release\.v1\.(?P<name>.+)\.v(?P<revision>[1-9][0-9]{0,17})$")
 _TIME = re.compile(r"[0-9]{1,11}")
-_LARGEST_RECORD = 64 * 1_048_576
+_MAX_RECORD_BYTES = 64 * 1_048_576
 _ABANDONED = "Lockflight: the action that created this revision ended before it was complete"
 _PARTLY_REMOVED = "Lockflight: its removal failed, and may have deleted objects"
 _NOT_REMOVED = "Lockflight: its removal ended at a hook, and deleted nothing"
@@ -288,16 +288,16 @@ def _seconds(text: str | None) -> int:
 
 def _unpacked_size(text: str) -> int:
     """The size of a stored release according to its gzip trailer. Raises ValueError."""
-    return min(int.from_bytes(base64.b64decode(base64.b64decode(text))[-4:], "little"), _LARGEST_RECORD)
+    return min(int.from_bytes(base64.b64decode(base64.b64decode(text))[-4:], "little"), _MAX_RECORD_BYTES)
 
 
 def _unpacked(text: str) -> dict[str, Any]:
     """Decodes a release from Helm's storage: base64 (API), base64 (Helm), gzip, JSON. Raises ValueError and similar
     errors."""
     unpacking = zlib.decompressobj(wbits=31)
-    data = unpacking.decompress(base64.b64decode(base64.b64decode(text)), _LARGEST_RECORD)
+    data = unpacking.decompress(base64.b64decode(base64.b64decode(text)), _MAX_RECORD_BYTES)
     if unpacking.unconsumed_tail:
-        msg = f"it is larger than {_LARGEST_RECORD // 1_048_576} MiB when unpacked"
+        msg = f"it is larger than {_MAX_RECORD_BYTES // 1_048_576} MiB when unpacked"
         raise ValueError(msg)
     release = read_json(data)
     if not isinstance(release, dict):

@@ -26,7 +26,7 @@ _KEPT: Final = timedelta(minutes=1)
 """How long an answer counts for other releases that are created at the same time."""
 _AVOIDED: Final = timedelta(seconds=30)
 """How long a registry is not asked again after it did not answer."""
-_LONGEST_NAME: Final = 400
+_MAX_NAME_LENGTH: Final = 400
 _DIGEST: Final = re.compile(r"sha256:[0-9a-f]{64}")
 _ASK_AGAIN_WITH_GET: Final = (HTTPStatus.NOT_FOUND, HTTPStatus.METHOD_NOT_ALLOWED, HTTPStatus.FORBIDDEN)
 """Nexus answers HEAD with 404 for an image that GET makes it fetch. And only a body shows the page of a proxy."""
@@ -65,8 +65,8 @@ class ImageRegistries:
     async def resolve(self, image: str) -> str:
         """The image by digest, and from its registry's mirror if there is one. Raises ImageError."""
         name = parse_image(image)
-        if name is None or len(image) > _LONGEST_NAME:
-            msg = f"{image[:_LONGEST_NAME]} is not the name of an image: correct it in the chart's values"
+        if name is None or len(image) > _MAX_NAME_LENGTH:
+            msg = f"{image[:_MAX_NAME_LENGTH]} is not the name of an image: correct it in the chart's values"
             raise ImageError(msg)
         mirror = self._mirrors.get(name.registry)
         reference = image

@@ -17,7 +17,7 @@ from lockflight.cli.objects import list_all, note_missing_operator
 from lockflight.cli.options import root_option
 from lockflight.policy.access.tokens import read_token
 
-_LONGEST_NAME = 40
+_MAX_NAME_LENGTH = 40
 _VALID_FOR = click.option(
     "--valid-for",
     default="90d",
@@ -92,8 +92,8 @@ def initialize(app: App, *, name: str, valid_for: str, service_account: str, roo
     Install the chart lockflight-target there first. Then pipe the output to the hub:
     lockflight --context prod-eu clusters init prod-eu | kubectl --context hub apply -f -
     """
-    if len(name) > _LONGEST_NAME:
-        msg = f"the name of a Cluster has at most {_LONGEST_NAME} characters"
+    if len(name) > _MAX_NAME_LENGTH:
+        msg = f"the name of a Cluster has at most {_MAX_NAME_LENGTH} characters"
         raise click.UsageError(msg)
     token = _new_token(app, root, service_account, valid_for, "install the chart lockflight-target first")
     server, authority = app.api.address()

@@ -27,7 +27,7 @@ from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.baselines import baseline_for_tier
 from lockflight.policy.terms.digests import canonical_digest
 
-_LARGEST = 262_144
+_MAX_BYTES = 262_144
 """Maximum size in bytes, as in the operator."""
 
 
@@ -98,7 +98,7 @@ def _read_source(app: App, ref: ValuesSource, name: str) -> Mapping[str, Any]:
         if content is None:
             msg = f"it has no key {ref.key}"
             raise CliError(msg)
-        return parse(content, name, _LARGEST, secret=ref.kind == "Secret")
+        return parse(content, name, _MAX_BYTES, secret=ref.kind == "Secret")
     except SourceError as problem:
         raise CliError(problem.problem.message) from None
     except binascii.Error:

@@ -21,7 +21,7 @@ from lockflight.policy.terms.progress import clusters_with_release, failed_watch
 
 WINDOWS: Final = {"30d": timedelta(days=30), "90d": timedelta(days=90)}
 """For how long back the figures are computed."""
-_MOST: Final = 0.9
+_SLOW_QUANTILE: Final = 0.9
 
 
 class End(Enum):
@@ -347,7 +347,7 @@ def combined_figures(
         deployments=count,
         failure_ratio=sum(each.failed for each in recent) / count if count else None,
         lead_time=median_duration(leads),
-        slow_lead_time=leads[ceil(len(leads) * _MOST) - 1] if leads else None,
+        slow_lead_time=leads[ceil(len(leads) * _SLOW_QUANTILE) - 1] if leads else None,
         recovery_time=median_duration([each.took for each in recovered]),
         rework_ratio=per_deployment(sum(each.hotfix or each.emergency for each in recent) + emergency_rollbacks, count),
         rollbacks=len(went_back),

@@ -19,7 +19,7 @@ from lockflight.web.person import Person, Rights
 
 VALID_FOR: Final = timedelta(days=365)
 _SHORTEST_KEY: Final = 32
-_LONGEST: Final = 1_800
+_MAX_TOKEN_LENGTH: Final = 1_800
 """Longer addresses are cut off by some calendar programs."""
 _MAX_BYTES: Final = 65_536
 _SIGNATURE: Final = 32
@@ -66,7 +66,7 @@ class CalendarLinks:
         packed = zlib.compress(content, 9)
         signature = self._sign(packed)
         token = urlsafe_b64encode(signature + packed).decode().rstrip("=")
-        if len(token) > _LONGEST:
+        if len(token) > _MAX_TOKEN_LENGTH:
             msg = "You are in too many groups for an address that calendar programs accept. Download the file instead."
             raise ValueError(msg)
         return Link(token, signature.hex()[:12], until)
@@ -74,7 +74,7 @@ class CalendarLinks:
     def find(self, token: str) -> Subscription | None:
         """What the link gives access to; None if it was changed, revoked, or has ended."""
         try:
-            raw = urlsafe_b64decode(token[: _LONGEST + 1] + "=" * (-len(token) % 4))
+            raw = urlsafe_b64decode(token[: _MAX_TOKEN_LENGTH + 1] + "=" * (-len(token) % 4))
         except (binascii.Error, ValueError):
             return None
         signature, packed = raw[:_SIGNATURE], raw[_SIGNATURE:]

@@ -33,7 +33,7 @@ _TRY_AGAIN: Final = 5.0
 _HEAD_START: Final = 2.0
 """Seconds for which the many objects wait for the first page, which a browser asks for at once."""
 
-_LONGEST_START: Final = 60.0
+_MAX_START_SECONDS: Final = 60.0
 """Seconds after which garbage is collected again, even if not everything was read."""
 
 _MAX_REQUESTS: Final = 24
@@ -90,7 +90,7 @@ class Reading:
 
     async def _pause_garbage_collection(self) -> None:
         with _without_garbage_collection():
-            await self._objects.wait_until_complete(_LONGEST_START)
+            await self._objects.wait_until_complete(_MAX_START_SECONDS)
 
     async def _list(self, kind: Kind) -> Versions:
         """Where to continue. Namespaces that may not be read are missing. Raises PortError."""
@@ -134,7 +134,7 @@ class Reading:
                 await self._sleep(_TRY_AGAIN)
         if self._in_namespace.watches is not None:
             # Hundreds of new connections would delay the first page.
-            await self._objects.wait_until_complete(_LONGEST_START)
+            await self._objects.wait_until_complete(_MAX_START_SECONDS)
         # Without any right, this says which one is missing, and waits for it.
         start_versions = versions or {None: ""}
         await asyncio.gather(*(self._follow(kind, namespace, version) for namespace, version in start_versions.items()))

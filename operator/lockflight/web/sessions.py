@@ -17,7 +17,7 @@ IDLE: Final = timedelta(minutes=30)
 """After this time without a request, too."""
 EARLY: Final = timedelta(minutes=1)
 """How long before its end a token is renewed."""
-_MOST: Final = 10_000
+_MAX_SESSIONS: Final = 10_000
 _RETRY: Final = timedelta(seconds=5)
 _MAX_RETRY: Final = timedelta(minutes=5)
 
@@ -65,7 +65,7 @@ class Sessions:
     def begin(self, person: Person, tokens: Tokens) -> str:
         """Remember a login under a new name."""
         self._forget_old()
-        if len(self._sessions) >= _MOST:
+        if len(self._sessions) >= _MAX_SESSIONS:
             oldest = min(self._sessions, key=lambda name: self._sessions[name].seen)
             del self._sessions[oldest]
         name = secrets.token_urlsafe(32)

@@ -21,7 +21,7 @@ from lockflight.policy.access.rbac import RbacSubject, binding_subjects
 RBAC: Final = "rbac.authorization.k8s.io"
 CHANGE_ANNOTATION: Final = f"{GROUP}/change"
 """On a temporary RoleBinding: the emergency change that grants the access."""
-_LONGEST: Final = 200
+_MAX_CHANGE_NAME_LENGTH: Final = 200
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +44,7 @@ class Grant:
     @property
     def name(self) -> str:
         """The name of the RoleBinding."""
-        return f"{self.role}-{self.change[:_LONGEST].rstrip('-.')}" if self.change else self.role
+        return f"{self.role}-{self.change[:_MAX_CHANGE_NAME_LENGTH].rstrip('-.')}" if self.change else self.role
 
     @property
     def binding(self) -> str:

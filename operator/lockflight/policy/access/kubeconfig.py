@@ -15,7 +15,7 @@ from lockflight.policy.access.tokens import token_time
 if TYPE_CHECKING:
     from cryptography.x509 import Certificate
 
-_LARGEST: Final = 131_072
+_MAX_LENGTH: Final = 131_072
 _CLUSTER: Final = frozenset({"server", "certificate-authority-data"})
 _USER: Final = frozenset({"token", "client-certificate-data", "client-key-data"})
 _IGNORED: Final = frozenset({"extensions", "disable-compression"})
@@ -57,8 +57,8 @@ class ClusterAccess:
 
 def read_kubeconfig(text: bytes) -> ClusterAccess:
     """Address and credentials of the current context. Raises KubeconfigError."""
-    if len(text) > _LARGEST:
-        msg = f"it is larger than {_LARGEST // 1024} KiB"
+    if len(text) > _MAX_LENGTH:
+        msg = f"it is larger than {_MAX_LENGTH // 1024} KiB"
         raise KubeconfigError(msg)
     try:
         config = yaml.safe_load(text)

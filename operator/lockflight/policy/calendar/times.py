@@ -201,7 +201,7 @@ def regions_with_more_holidays(country: str, year: int) -> tuple[str, ...]:
 BusinessDay = Callable[[date], bool]
 """Whether people work on that day."""
 
-_LONGEST: Final = 400
+_MAX_IDLE_DAYS: Final = 400
 """More days without a business day between them are a calendar without any."""
 
 
@@ -232,7 +232,7 @@ def add_business_days(day: date, count: int, is_business_day: BusinessDay) -> da
             remaining, idle = remaining - 1, 0
         else:
             idle += 1
-            if idle > _LONGEST:
+            if idle > _MAX_IDLE_DAYS:
                 msg = f"spec.holidays leave no business day around {day}: leave some out"
                 raise InvalidTime(msg)
         result += step

@@ -191,7 +191,7 @@ def _window_recurrence(calendar: ReleaseCalendar, window: ChangeWindow) -> Recur
 _DAY: Final = timedelta(days=1)
 _CACHE: OrderedDict[tuple[int, int], tuple[ReleaseCalendar, tuple[FreezeWindow, ...]]] = OrderedDict()
 """By id of the calendar, which is kept so that its id is not given to another, and year."""
-_MOST: Final = 256
+_MAX_CACHED: Final = 256
 
 
 def critical_freezes(calendar: ReleaseCalendar, now: datetime) -> tuple[FreezeWindow, ...]:
@@ -210,7 +210,7 @@ def critical_freezes(calendar: ReleaseCalendar, now: datetime) -> tuple[FreezeWi
             freeze_for_critical_date(calendar, critical, day) for critical, day in critical_dates(calendar, years)
         )
         cached = _CACHE[key] = calendar, freezes
-        while len(_CACHE) > _MOST:
+        while len(_CACHE) > _MAX_CACHED:
             _CACHE.popitem(last=False)
     return cached[1]
 

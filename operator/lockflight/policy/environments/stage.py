@@ -13,7 +13,7 @@ from lockflight.policy.approvals.evidence import required_evidence as asked_for
 from lockflight.policy.artifacts.rules import describe_rule
 from lockflight.policy.snapshot import EffectiveEnvironment
 
-_MOST: Final = 64
+_MAX_INPUTS: Final = 64
 _MAX_TEXT: Final = 256
 _OPERATOR: Final = "the operator"
 _TEAM: Final = "the delivery team"
@@ -23,7 +23,7 @@ def entry_requirements(environment: EffectiveEnvironment) -> tuple[Item, ...]:
     """What a release needs before it can be deployed, in the order of the gates."""
     if environment.spec.retired:
         return ()
-    return tuple(_inputs(environment))[:_MOST]
+    return tuple(_inputs(environment))[:_MAX_INPUTS]
 
 
 def exit_requirements(environment: EffectiveEnvironment) -> tuple[Item, ...]:

@@ -449,7 +449,7 @@ def _merge(fields: dict[str, Any], key: str, branch: Mapping[str, Any]) -> None:
 _PULL: Final = frozenset({"ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull"})
 _CREATE: Final = frozenset({"CreateContainerConfigError", "CreateContainerError", "RunContainerError"})
 _STARTING: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
-_LONGEST: Final = 600
+_MAX_TEXT_LENGTH: Final = 600
 _STOCK_PHRASES: Final = re.compile(
     r"\b(?:(?:readiness|liveness|startup) probe (?:failed|errored)|HTTP probe failed with statuscode: \d{3}"
     r"|connection refused|deadline exceeded|timed out|exceeded quota|failed quota|violates PodSecurity"
@@ -560,4 +560,4 @@ def _exit(ended: Mapping[str, Any] | None) -> str:
 def one_line(text: object) -> str:
     """What Kubernetes says, short enough for a status."""
     text_words = " ".join(str(text or "").split())
-    return text_words if len(text_words) <= _LONGEST else f"{text_words[: _LONGEST - 1]}…"
+    return text_words if len(text_words) <= _MAX_TEXT_LENGTH else f"{text_words[: _MAX_TEXT_LENGTH - 1]}…"

@@ -350,7 +350,7 @@ def _equal(before: Any, now: Any, _: str) -> bool:
 # Drift: differences between a target and what was last promoted, without the API server's defaults.
 
 
-_MOST: Final = 8
+_MAX_LISTED: Final = 8
 
 
 @dataclass(frozen=True, slots=True)
@@ -449,8 +449,8 @@ def drift_status(differences: Sequence[Difference]) -> tuple[DriftObject, ...]:
         field = DriftField(path=each.path[:512], what=each.what[:256], manager=each.manager[:128] or None)
         objects.setdefault(each.ref, []).append(field)
     return tuple(
-        DriftObject(kind=ref.kind[:63], name=ref.qualified_name[:253], fields=tuple(fields[:_MOST]))
-        for ref, fields in list(objects.items())[:_MOST]
+        DriftObject(kind=ref.kind[:63], name=ref.qualified_name[:253], fields=tuple(fields[:_MAX_LISTED]))
+        for ref, fields in list(objects.items())[:_MAX_LISTED]
     )
 
 

@@ -17,7 +17,7 @@ from lockflight.policy.notifications.message import Item, Message, link
 
 _OPEN_END: Final = timedelta(days=366)
 """How long a freeze without end is in the calendar."""
-_LARGEST_CARD: Final = 25_000
+_MAX_CARD_BYTES: Final = 25_000
 _MAX_BLOCKS_SIZE: Final = 12_000
 _URL: Final = re.compile(r"(https?://[a-z0-9](?:[-A-Za-z0-9._~:/?#=&%+]*[A-Za-z0-9/])?)")
 _SLACK_ESCAPES: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;"})
@@ -129,7 +129,7 @@ def teams(message: Message, base: str) -> Post:
     Teams refuses cards of more than 28 KB, so the details are left out if there are too many.
     """
     post = _card(message, base, details=True)
-    return post if len(post.body) <= _LARGEST_CARD else _card(message, base, details=False)
+    return post if len(post.body) <= _MAX_CARD_BYTES else _card(message, base, details=False)
 
 
 def _card(message: Message, base: str, *, details: bool) -> Post:

@@ -31,7 +31,7 @@ _TIME_IN_WORDS: Final = re.compile(
     rf"|\d{{1,2}}[ -]{_MONTH}[ -]\d{{2,4}}(?: {_CLOCK})?)(?!\w)"
 )
 _DAY_FIRST: Final = re.compile(rf"[0-3](?<![/.\w-][0-3])\d([/.-])\d\d\1(?:20)\d\d(?:,? {_CLOCK})?(?![/\w]|\.\w)")
-_LONGEST: Final = 2_000_000
+_MAX_TEXT_LENGTH: Final = 2_000_000
 """Longer texts are only equal or not, because splitting them takes much memory. The API server refuses them anyway."""
 _SEPARATORS: Final = re.compile(r"([^A-Za-z0-9+/=]+)")
 _ENCODED: Final = re.compile(r"[A-Za-z0-9+/=\r\n]*")
@@ -49,7 +49,7 @@ def is_same_text(planned: str, again: str, applied: str, revision: int, *, hashe
     """
     if applied in (planned, again):
         return True
-    if max(map(len, (planned, again, applied))) > _LONGEST:
+    if max(map(len, (planned, again, applied))) > _MAX_TEXT_LENGTH:
         return False
     texts = [_without_time(text) for text in _without_generated(planned, again, applied)]
     if hashes:

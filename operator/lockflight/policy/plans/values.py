@@ -101,7 +101,7 @@ def missing_overlay(release: Release, environment: str) -> PlanProblem | None:
 
 
 _MAX_NODES = 100_000
-_LARGEST_EXACT = 2**53
+_MAX_EXACT_INTEGER = 2**53
 _TOO_LARGE = f"has more than {_MAX_NODES} values or is nested deeper than {MOST_VALUES_LEVELS}: check its YAML anchors"
 
 
@@ -146,4 +146,4 @@ def parse_values(text: str | bytes, source: str, limit: int, *, secret: bool = T
 
 def _has_huge_number(value: Any) -> bool:
     """Whether a long number without quotes, such as a PIN, was rounded."""
-    return any(not isinstance(scalar, str) and abs(scalar) >= _LARGEST_EXACT for scalar in scalars(value))
+    return any(not isinstance(scalar, str) and abs(scalar) >= _MAX_EXACT_INTEGER for scalar in scalars(value))

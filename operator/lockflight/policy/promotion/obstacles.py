@@ -27,7 +27,7 @@ from lockflight.policy.terms.rights import Rights
 from lockflight.policy.terms.undone_text import describe_blocking
 from lockflight.policy.terms.verdicts import Verdict, passed, waiting
 
-_LONGEST = 1024
+_MAX_MESSAGE_LENGTH = 1024
 _CHART_FAULTS: Final = (reasons.RENDER_FAILED, reasons.HELM_STORAGE_SECRET)
 """What no permission from the platform team can resolve."""
 
@@ -79,7 +79,7 @@ def find_obstacles(
         problems += _permanent_problems(s, now)
         problems += _evidence_that_does_not_count(release, effective_environments[name], rights, now)
         for problem in problems:
-            obstacles.setdefault(problem._replace(message=problem.message[:_LONGEST]), []).append(name)
+            obstacles.setdefault(problem._replace(message=problem.message[:_MAX_MESSAGE_LENGTH]), []).append(name)
     return tuple(
         Obstacle(environments=tuple(names), gate=problem.gate, message=problem.message, waits=problem.waits or None)
         for problem, names in obstacles.items()
@@ -126,7 +126,7 @@ def hotfix_obstacles(
                 undone = judge_losses(
                     [loss], release.metadata.name, EffectiveEnvironment(name, environment.spec, ()), {}
                 )
-                message = describe_blocking(release, undone, None)[:_LONGEST]
+                message = describe_blocking(release, undone, None)[:_MAX_MESSAGE_LENGTH]
                 yield Obstacle(environments=(name,), gate=reasons.VERSION, message=message)
 
 
@@ -136,7 +136,7 @@ def provenance_obstacles(s: Snapshot, now: datetime) -> tuple[Obstacle, ...]:
     is_denied = verdict.outcome is Outcome.DENIED
     if not is_denied and verdict.reason not in (reasons.NO_MATCHING_RULE, reasons.SIGNER_NOT_TRUSTED):
         return ()
-    environments, message = (s.promotion.spec.environment_ref.name,), verdict.message[:_LONGEST]
+    environments, message = (s.promotion.spec.environment_ref.name,), verdict.message[:_MAX_MESSAGE_LENGTH]
     return (Obstacle(environments=environments, gate=reasons.PROVENANCE, message=message, waits=not is_denied or None),)
 
 

@@ -134,7 +134,7 @@ def to_pointer(segments: Iterable[str | int]) -> str:
     return "".join("/" + str(segment).replace("~", "~0").replace("/", "~1") for segment in segments)
 
 
-_LONGEST_PATH: Final = 512
+_MAX_PATH_LENGTH: Final = 512
 
 
 def shorten_path(path: str) -> str:
@@ -142,10 +142,10 @@ def shorten_path(path: str) -> str:
 
     Thousands of fields below a long key would otherwise fill the memory with copies of it.
     """
-    if len(path) <= _LONGEST_PATH:
+    if len(path) <= _MAX_PATH_LENGTH:
         return path
     digest = hashlib.blake2b(path.encode("utf-8", "surrogatepass"), digest_size=16).hexdigest()
-    return f"{path[: _LONGEST_PATH - len(digest) - 1]}…{digest}"
+    return f"{path[: _MAX_PATH_LENGTH - len(digest) - 1]}…{digest}"
 
 
 def child_path(path: str, key: str) -> str:

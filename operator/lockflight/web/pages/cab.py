@@ -38,7 +38,7 @@ from lockflight.web.waiting import rule_link
 
 _AT_ONCE: Final = 6
 """Decisions that are sent at the same time."""
-_MOST: Final = 200
+_MAX_DECISIONS: Final = 200
 """Decisions in one form."""
 _WEEKS: Final = timedelta(weeks=6)
 
@@ -305,6 +305,6 @@ def _ticked(form: MultiDictProxy[Any]) -> list[Ticked]:
         selected.append(Ticked(namespace, name, decisions.given(form, digest, generation)))
     if not selected:
         raise web.HTTPBadRequest(text="No change was ticked: go back, and tick those that you decide on.")
-    if len(selected) > _MOST:
-        raise web.HTTPBadRequest(text=f"More than {_MOST} changes were ticked: decide on fewer at once.")
+    if len(selected) > _MAX_DECISIONS:
+        raise web.HTTPBadRequest(text=f"More than {_MAX_DECISIONS} changes were ticked: decide on fewer at once.")
     return selected

@@ -28,7 +28,7 @@ from tests.simulation.judge.process.facts import (
 TIMES = ("train", "lead time", "window", "schedule", "soak", "year-end freeze")
 """The obstacles that time removes."""
 _DEBTS_DUE = timedelta(hours=192)
-_LONGEST_DEPLOYMENT = timedelta(minutes=30)
+_MAX_DEPLOYMENT_TIME = timedelta(minutes=30)
 
 
 class Obstacle(NamedTuple):
@@ -542,7 +542,7 @@ class Case:
             elif self.release.application in spec["applications"]:
                 yield self._stop_of_service("freeze", f"{name} is in force")
         start, end = self.facts.calendar.year_end(self.now - timedelta(minutes=1))
-        has_begun = self.reading.has_passed(start - _LONGEST_DEPLOYMENT if self.is_strict else start)
+        has_begun = self.reading.has_passed(start - _MAX_DEPLOYMENT_TIME if self.is_strict else start)
         if not self.is_production or not has_begun or self.reading.has_come(end):
             return
         approvers = (
