@@ -110,14 +110,14 @@ class Agent:
             try:
                 await self._connect()
                 log.warning("the hub has closed the connection")
-            except (KeyError, TypeError, ValueError) as problem:
-                log.warning("the hub sent something invalid", problem=repr(problem))
-            except (aiohttp.ClientError, OSError, TimeoutError) as problem:
-                if getattr(problem, "status", None) == HTTPStatus.MISDIRECTED_REQUEST:
+            except (KeyError, TypeError, ValueError) as error:
+                log.warning("the hub sent something invalid", problem=repr(error))
+            except (aiohttp.ClientError, OSError, TimeoutError) as error:
+                if getattr(error, "status", None) == HTTPStatus.MISDIRECTED_REQUEST:
                     log.debug("the operator that answered is not the leader")
                     await asyncio.sleep(_PAUSE_AFTER_STANDBY)
                     continue
-                log.warning("cannot connect to the hub", hub=self._settings.hub_url, problem=self._explain(problem))
+                log.warning("cannot connect to the hub", hub=self._settings.hub_url, problem=self._explain(error))
             await asyncio.sleep(_PAUSE)
 
     def _explain(self, error: Exception) -> str:
@@ -190,8 +190,8 @@ class Agent:
                 await socket.send_bytes(pack_message(first))
                 async for chunk in answer.content.iter_chunked(LARGEST_ANSWER // 2):
                     await socket.send_bytes(pack_message({"id": number, "kind": "data"}, chunk))
-        except (aiohttp.ClientError, OSError, TimeoutError, ValueError) as problem:
-            log.warning("a request to the API server of this cluster failed", problem=str(problem) or "no answer")
+        except (aiohttp.ClientError, OSError, TimeoutError, ValueError) as error:
+            log.warning("a request to the API server of this cluster failed", problem=str(error) or "no answer")
             end = "lost"
         with suppress(ConnectionError):
             await socket.send_bytes(pack_message({"id": number, "kind": end}))
@@ -219,14 +219,14 @@ def main() -> int:
     """Run until stopped. Exit codes: 0 after a signal, 1 without credentials, 2 for invalid settings."""
     try:
         settings = AgentSettings()
-    except ValidationError as problem:
-        print(f"invalid settings (LOCKFLIGHT_AGENT_…): {explain(problem)}", file=sys.stderr)
+    except ValidationError as error:
+        print(f"invalid settings (LOCKFLIGHT_AGENT_…): {explain(error)}", file=sys.stderr)
         return 2
     configure_logging(settings.log_level)
     try:
         asyncio.run(_run(settings))
-    except PortError as problem:
-        log.error("cannot start", problem=str(problem))
+    except PortError as error:
+        log.error("cannot start", problem=str(error))
         return 1
     return 0
 

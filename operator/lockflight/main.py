@@ -37,8 +37,8 @@ def main(judged_by: Clock | None = None) -> int:
     """
     try:
         settings = Settings()
-    except ValidationError as problem:
-        print(f"invalid settings (LOCKFLIGHT_…): {explain(problem)}", file=sys.stderr)
+    except ValidationError as error:
+        print(f"invalid settings (LOCKFLIGHT_…): {explain(error)}", file=sys.stderr)
         return 2
     configure_logging(settings.log_level)
     # With the default of 700 new objects, parsing a single answer of the API server causes several collections.
@@ -46,8 +46,8 @@ def main(judged_by: Clock | None = None) -> int:
     configure_allocator()
     try:
         return asyncio.run(_run(settings, judged_by))
-    except (PortError, OSError, ValueError) as problem:
-        log.error("cannot start", problem=str(problem))
+    except (PortError, OSError, ValueError) as error:
+        log.error("cannot start", problem=str(error))
         return 1
 
 
@@ -108,8 +108,8 @@ async def _complete_audit_records(operator: bootstrap.Operator) -> None:
     while True:
         try:
             await operator.complete_audit_records()
-        except PortError as problem:
-            log.warning("the audit trail cannot be read; trying again", problem=str(problem))
+        except PortError as error:
+            log.warning("the audit trail cannot be read; trying again", problem=str(error))
             await operator.clock.sleep(_AUDIT_RETRY)
         else:
             return

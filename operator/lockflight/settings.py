@@ -211,9 +211,9 @@ class Settings(BaseSettings):
     def _guard(cls, value: str) -> str:
         try:
             Guard.model_validate_json(value).writers_map()
-        except KeyError as problem:
-            msg = f"unknown platform: {problem}"
-            raise ValueError(msg) from problem
+        except KeyError as error:
+            msg = f"unknown platform: {error}"
+            raise ValueError(msg) from error
         return value
 
     @field_validator("secrets_key_file")

@@ -282,8 +282,8 @@ class WorkQueue(Generic[K]):
         _CURRENT.set(key)
         try:
             again_at = await self._work(key)
-        except Exception as problem:  # noqa: BLE001 - one key's defect is no other key's
-            self._retry(key, problem)
+        except Exception as error:  # noqa: BLE001 - one key's defect is no other key's
+            self._retry(key, error)
         else:
             self._failures.pop(key, None)
             if again_at is not None:

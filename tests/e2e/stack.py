@@ -343,8 +343,8 @@ class Stack:
 
         try:
             eventually(holds, what, seconds)
-        except AssertionError as problem:
-            msg = f"stack {self.name}: {problem}; there is {json.dumps(last)}"
+        except AssertionError as error:
+            msg = f"stack {self.name}: {error}; there is {json.dumps(last)}"
             raise AssertionError(msg) from None
         return last
 
@@ -362,8 +362,8 @@ class Stack:
         try:
             kinds = ("lfenv", "lfrel", "lfpromo", "lfchg", "lffw", "lfcal", "lfstd")
             objects = [(kind, obj) for kind in kinds for obj in self.objects(kind)]
-        except (OSError, HTTPError, RequestRefusedError) as problem:
-            return f"not readable: {problem}"
+        except (OSError, HTTPError, RequestRefusedError) as error:
+            return f"not readable: {error}"
         rows = [f"{kind} {obj['metadata']['name']}: {json.dumps(obj.get('status', {}))}" for kind, obj in objects]
         return "\n".join(rows) or "none"
 

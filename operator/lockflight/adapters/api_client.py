@@ -318,9 +318,9 @@ class KubeClient:
             self._raise_if_failed(status, answered, text, "GET /version")
             try:
                 return str(parse_answer(text)["gitVersion"]), parsedate_to_datetime(answered["Date"])
-            except (KeyError, ValueError) as problem:
+            except (KeyError, ValueError) as error:
                 msg = f"{self._server} does not answer like a Kubernetes API server"
-                raise UnreachableError(msg) from problem
+                raise UnreachableError(msg) from error
 
     async def text(
         self, path: str, query: Mapping[str, str], *, limit: int, seconds: float, impersonate: str | None = None
@@ -349,11 +349,11 @@ class KubeClient:
             finally:
                 # Closed instead of reused, because otherwise the rest of the response would be read.
                 answer.response.close()
-        except TimeoutError as problem:
+        except TimeoutError as error:
             msg = f"{self._server} did not answer GET {path} within {seconds:g} s"
-            raise UnreachableError(msg) from problem
-        except (aiohttp.ClientError, OSError) as problem:
-            raise self._cannot_connect(problem) from problem
+            raise UnreachableError(msg) from error
+        except (aiohttp.ClientError, OSError) as error:
+            raise self._cannot_connect(error) from error
         self._raise_if_failed(answer.status, answer.response.headers, bytes(received), f"GET {path}")
         return bytes(received[:limit])
 
@@ -388,8 +388,8 @@ class KubeClient:
                 answer.response.close()
         except TimeoutError:
             return
-        except (aiohttp.ClientError, OSError) as problem:
-            raise self._cannot_connect(problem) from problem
+        except (aiohttp.ClientError, OSError) as error:
+            raise self._cannot_connect(error) from error
 
     def _cannot_connect(self, error: Exception) -> UnreachableError:
         configuration = self._api.configuration
@@ -454,11 +454,11 @@ class KubeClient:
                 verb, url, sent, payload, _request_timeout=aiohttp.ClientTimeout(total=seconds)
             )
             text = await self._read(response.response)
-        except TimeoutError as problem:
+        except TimeoutError as error:
             msg = f"{self._server} did not answer {method} {target} within {seconds:g} s"
-            raise UnreachableError(msg) from problem
-        except (aiohttp.ClientError, OSError) as problem:
-            raise self._cannot_connect(problem) from problem
+            raise UnreachableError(msg) from error
+        except (aiohttp.ClientError, OSError) as error:
+            raise self._cannot_connect(error) from error
         yield response.status, response.headers, text
 
     async def _read(self, response: aiohttp.ClientResponse) -> bytes:
@@ -572,9 +572,9 @@ def parse_answer(text: bytes) -> dict[str, Any]:
     """The object in an answer of the API server. Raises UnreachableError if that is not JSON."""
     try:
         obj = read_json(text)
-    except ValueError as problem:
+    except ValueError as error:
         msg = "the response of the API server is not JSON"
-        raise UnreachableError(msg) from problem
+        raise UnreachableError(msg) from error
     return obj if isinstance(obj, dict) else {}
 
 

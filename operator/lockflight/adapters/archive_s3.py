@@ -200,9 +200,9 @@ class S3Archive:
             explanation = network.explain(error, self._endpoint) or f"{type(error).__name__}: check {self._settings}"
             msg = f"the archive {self._where} does not answer: {explanation}"
             raise UnreachableError(msg) from None
-        except ValueError as problem:
-            msg = f"the archive {self._where}: {problem}"
-            raise PortError(msg) from problem
+        except ValueError as error:
+            msg = f"the archive {self._where}: {error}"
+            raise PortError(msg) from error
 
     async def _log_in(self) -> None:
         if self._keys is None:
@@ -239,8 +239,8 @@ class S3Archive:
     def _read(self, name: str) -> bytes | None:
         try:
             answer = self._client.get_object(self._bucket, self._prefix + name)
-        except S3Error as problem:
-            if problem.code == "NoSuchKey":
+        except S3Error as error:
+            if error.code == "NoSuchKey":
                 return None
             raise
         try:

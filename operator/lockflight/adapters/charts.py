@@ -101,10 +101,10 @@ def load(path: Path) -> tuple[bytes, ChartNote]:
     try:
         data = path.read_bytes()
         note = ChartNote(**json.loads(path.with_suffix(".json").read_text()))
-    except (OSError, ValueError, TypeError) as problem:
+    except (OSError, ValueError, TypeError) as error:
         raise ChartError(
             reasons.CHART_UNREADABLE, f"the cached chart {path.name} cannot be read", final=False
-        ) from problem
+        ) from error
     if sha256(data) != note.archive:
         msg = f"the cached chart {path.name} was changed on disk and is pulled again"
         raise ChartError(reasons.DIGEST_MISMATCH, msg, final=False)

@@ -153,9 +153,9 @@ class Connections:
         """The address under which the cluster's agent has made it available. Raises UnreachableError."""
         try:
             return await self._tunnels.access(name)
-        except UnreachableError as problem:
+        except UnreachableError as error:
             if name in self._open:
-                self._note_loss(self._open[name], str(problem))
+                self._note_loss(self._open[name], str(error))
             raise
 
     async def disconnect(self, name: str) -> None:
@@ -206,11 +206,11 @@ class Connections:
         try:
             async with asyncio.timeout(_ANSWERS_WITHIN):
                 yield
-        except TimeoutError as problem:
+        except TimeoutError as error:
             self._note_loss(connection, f"it did not answer within {_ANSWERS_WITHIN:g} s")
-            raise UnreachableError(connection.problem) from problem
-        except PortError as problem:
-            self._note_loss(connection, str(problem))
+            raise UnreachableError(connection.problem) from error
+        except PortError as error:
+            self._note_loss(connection, str(error))
             raise
 
     def _note_loss(self, connection: Connection, problem: str) -> None:

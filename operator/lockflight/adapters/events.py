@@ -120,8 +120,8 @@ class EventPoster:
             try:
                 path = path_of("api", "v1", "namespaces", namespace, "events")
                 await self._client.write("POST", path, event)
-            except PortError as problem:
-                _log.warning("event not posted", reason=event["reason"], problem=str(problem))
+            except PortError as error:
+                _log.warning("event not posted", reason=event["reason"], problem=str(error))
             finally:
                 self._queue.task_done()
                 self._full = self._full and not self._queue.empty()

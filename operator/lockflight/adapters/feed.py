@@ -81,8 +81,8 @@ async def follow(
             failures = 0
         except RefusedError:
             raise
-        except PortError as problem:
-            log.warning("watch interrupted", kind=kind.name, namespace=namespace, problem=str(problem))
+        except PortError as error:
+            log.warning("watch interrupted", kind=kind.name, namespace=namespace, problem=str(error))
             await asyncio.sleep(_PAUSES[min(failures, len(_PAUSES) - 1)])
             failures += 1
             # The server may have forgotten this version.
@@ -92,8 +92,8 @@ async def follow(
                 version = await list_into(client, kind, namespace, receiver, limits)
             except RefusedError:
                 raise
-            except PortError as problem:
-                log.warning("list failed", kind=kind.name, namespace=namespace, problem=str(problem))
+            except PortError as error:
+                log.warning("list failed", kind=kind.name, namespace=namespace, problem=str(error))
                 await asyncio.sleep(_PAUSES[min(failures, len(_PAUSES) - 1)])
                 failures += 1
 

@@ -220,8 +220,8 @@ class _Process:
         if approve is not None:
             try:
                 refused = await asyncio.to_thread(approve, objects)
-            except Exception as problem:  # noqa: BLE001  whatever cannot be compared is not applied
-                refused = f"it cannot be compared with the plan ({type(problem).__name__})"
+            except Exception as error:  # noqa: BLE001  whatever cannot be compared is not applied
+                refused = f"it cannot be compared with the plan ({type(error).__name__})"
         if not self.ended:
             self.send({"id": number, "answers": True, "refused": refused or ""})
 
@@ -335,8 +335,8 @@ class HelmEngine:
                 start_new_session=True,
                 limit=_MAX_LINE_BYTES,
             )
-        except OSError as problem:
-            raise EngineError(str(problem)) from problem
+        except OSError as error:
+            raise EngineError(str(error)) from error
         engine = _Process(process)
         errors = asyncio.create_task(_read_errors(engine))
         assert process.stdout is not None  # noqa: S101  a pipe was asked for
@@ -350,8 +350,8 @@ class HelmEngine:
             if hello.startswith(b"{"):
                 msg = "it belongs to another version of Lockflight"
                 raise EngineError(msg)
-            error = engine.errors.decode(errors="replace").partition("Error: ")[2].partition("\n")[0]
-            raise EngineError(error or f"it ended with code {process.returncode} before it was ready")
+            cause = engine.errors.decode(errors="replace").partition("Error: ")[2].partition("\n")[0]
+            raise EngineError(cause or f"it ended with code {process.returncode} before it was ready")
         engine.readers = (errors, asyncio.create_task(_read_answers(engine, errors)))
         self._process = engine
 

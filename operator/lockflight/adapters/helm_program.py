@@ -215,8 +215,8 @@ def split(*texts: str) -> Rendered:
     budget = Budget()
     try:
         objects = [obj for text in texts for obj in read_manifest(text, budget)]
-    except ManifestError as problem:
-        msg = f"the chart renders to something that cannot be applied: {problem}"
+    except ManifestError as error:
+        msg = f"the chart renders to something that cannot be applied: {error}"
         raise RenderError(msg) from None
     tests = [_is_test(obj) for obj in objects]
     return Rendered(

@@ -210,9 +210,9 @@ class HelmStorage:
             secret["data"]["release"] = await asyncio.to_thread(
                 _with_status, text, status, description, is_intact=is_intact
             )
-        except (KeyError, TypeError, ValueError, zlib.error) as problem:
-            msg = f"revision {revision} of {helm_release} in {namespace} cannot be read as a Helm release: {problem}"
-            raise UnreachableError(msg) from problem
+        except (KeyError, TypeError, ValueError, zlib.error) as error:
+            msg = f"revision {revision} of {helm_release} in {namespace} cannot be read as a Helm release: {error}"
+            raise UnreachableError(msg) from error
         secret["metadata"]["labels"] |= {
             "status": status.value,
             "modifiedAt": str(int(datetime.now(UTC).timestamp())),

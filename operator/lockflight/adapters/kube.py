@@ -338,9 +338,9 @@ class KubeCluster:
             return None
         try:
             return base64.b64decode(encoded, validate=True)
-        except binascii.Error as problem:
+        except binascii.Error as error:
             msg = f"{kind} {namespace}/{name} key {key} is not base64"
-            raise UnreachableError(msg) from problem
+            raise UnreachableError(msg) from error
 
     async def run_job(self, namespace: str, name: str, template: Mapping[str, Any], timeout: timedelta) -> None:
         """Create a Job as the deployer unless one with this name exists. The API server also enforces ``timeout``."""

@@ -107,8 +107,8 @@ class Election:
                 async with self._renewal_is_in_time():
                     if await self._take():
                         return
-            except (PortError, TimeoutError) as problem:
-                _log.warning("cannot read or write the leader Lease; trying again", problem=str(problem) or "no answer")
+            except (PortError, TimeoutError) as error:
+                _log.warning("cannot read or write the leader Lease; trying again", problem=str(error) or "no answer")
             await self._clock.sleep(self._pause)
 
     async def keep(self) -> None:
@@ -139,8 +139,8 @@ class Election:
                         return
         except GoneError:
             return
-        except (PortError, TimeoutError) as problem:
-            _log.warning("cannot release the leader Lease; it will expire", problem=str(problem))
+        except (PortError, TimeoutError) as error:
+            _log.warning("cannot release the leader Lease; it will expire", problem=str(error))
 
     async def _take(self) -> bool:
         try:
@@ -208,8 +208,8 @@ class Election:
                 for _ in range(_WRITES):
                     if self.term is None or await self._renewed(self.term):
                         return
-        except (PortError, TimeoutError) as problem:
-            _log.warning("cannot renew the leader Lease; trying again", problem=str(problem) or "no answer")
+        except (PortError, TimeoutError) as error:
+            _log.warning("cannot renew the leader Lease; trying again", problem=str(error) or "no answer")
         finally:
             self._under_way -= 1
 
@@ -327,9 +327,9 @@ class LeaseLeader:
         number = self._has_valid_term()
         try:
             spec = (await self._client.get(self._path))["spec"]
-        except GoneError as problem:
+        except GoneError as error:
             msg = "the leader Lease was deleted"
-            raise NotLeaderError(msg) from problem
+            raise NotLeaderError(msg) from error
         if spec.get("holderIdentity") != self._identity or spec.get("leaseTransitions") != number:
             msg = f"the leader is {spec.get('holderIdentity') or 'nobody'}, not {self._identity}"
             raise NotLeaderError(msg)

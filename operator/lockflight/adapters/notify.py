@@ -56,10 +56,10 @@ class Messenger:
             ):
                 status, retry_after = answer.status, answer.headers.get("Retry-After")
                 answer_text = await _start_of(answer.content) if post.reads_answer and status < 300 else b""
-        except AddressError as problem:
-            raise RefusedError(str(problem)) from None
-        except (aiohttp.ClientError, TimeoutError, OSError, ValueError) as problem:
-            msg = network.explain(problem, url) or f"{address.host} did not answer: {type(problem).__name__}"
+        except AddressError as error:
+            raise RefusedError(str(error)) from None
+        except (aiohttp.ClientError, TimeoutError, OSError, ValueError) as error:
+            msg = network.explain(error, url) or f"{address.host} did not answer: {type(error).__name__}"
             raise UnreachableError(msg) from None
         if 200 <= status < 300:
             return answer_text
@@ -80,24 +80,22 @@ class Messenger:
         )
         try:
             refused = await _hand_over(address, mail, login)
-        except AddressError as problem:
-            raise RefusedError(str(problem)) from None
-        except smtplib.SMTPResponseException as problem:
+        except AddressError as error:
+            raise RefusedError(str(error)) from None
+        except smtplib.SMTPResponseException as error:
             # The text of the response may quote the recipients.
-            msg = f"mail server {address.host} returned {problem.smtp_code}"
-            if isinstance(problem, smtplib.SMTPAuthenticationError):
+            msg = f"mail server {address.host} returned {error.smtp_code}"
+            if isinstance(error, smtplib.SMTPAuthenticationError):
                 msg += f" for the login: {_CHECK_TOKEN if login.is_token else _CHECK_PASSWORD}"
                 self._tokens = {key: entry for key, entry in self._tokens.items() if key != password}
-            raise (RefusedError if problem.smtp_code >= 500 else UnreachableError)(msg) from None
-        except smtplib.SMTPRecipientsRefused as problem:
-            codes = ", ".join(sorted({str(code) for code, _ in problem.recipients.values()}))
-            msg = (
-                f"mail server {address.host} refused {len(problem.recipients)} recipients ({codes}): check to.email.to"
-            )
+            raise (RefusedError if error.smtp_code >= 500 else UnreachableError)(msg) from None
+        except smtplib.SMTPRecipientsRefused as error:
+            codes = ", ".join(sorted({str(code) for code, _ in error.recipients.values()}))
+            msg = f"mail server {address.host} refused {len(error.recipients)} recipients ({codes}): check to.email.to"
             raise RefusedError(msg) from None
-        except (smtplib.SMTPException, OSError, ValueError) as problem:
-            explanation = network.explain(problem, f"{address.scheme}://{address.host}")
-            msg = explanation or f"mail server {address.host} did not answer: {type(problem).__name__}"
+        except (smtplib.SMTPException, OSError, ValueError) as error:
+            explanation = network.explain(error, f"{address.scheme}://{address.host}")
+            msg = explanation or f"mail server {address.host} did not answer: {type(error).__name__}"
             raise UnreachableError(msg) from None
         if refused:
             msg = f"mail server {address.host} refused some recipients"

@@ -158,8 +158,8 @@ def main() -> None:
     try:
         manifests = with_images(sys.stdin.buffer.read().decode(), plan["images"])
         difference = _find_difference(plan, manifests)
-    except ManifestError as problem:
-        sys.exit(str(problem))
+    except ManifestError as error:
+        sys.exit(str(error))
     if difference is not None:
         # Helm does not show what a post-renderer says.
         file.with_suffix(_REFUSED).write_text(difference)

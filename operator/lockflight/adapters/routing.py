@@ -281,7 +281,7 @@ class AnyHelm:
         if cluster and result.outcome is HelmOutcome.FAILED:
             try:
                 await self._others.check_after_failure(cluster)
-            except PortError as problem:
-                msg = f"cluster {cluster} could not be reached while Helm was running there: {problem}"
-                raise UnreachableError(msg) from problem
+            except PortError as error:
+                msg = f"cluster {cluster} could not be reached while Helm was running there: {error}"
+                raise UnreachableError(msg) from error
         return result

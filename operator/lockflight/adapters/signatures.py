@@ -128,9 +128,9 @@ class CheckpointKey:
         """A file has an Ed25519 private key in PEM without a password. Raises ValueError if it has not, and OSError."""
         try:
             loaded = load_pem_private_key(key.read_bytes(), password=None) if isinstance(key, Path) else key
-        except (ValueError, TypeError) as problem:
+        except (ValueError, TypeError) as error:
             msg = f"{key} is not a private key in PEM without a password"
-            raise ValueError(msg) from problem
+            raise ValueError(msg) from error
         if not isinstance(loaded, Ed25519PrivateKey):
             msg = f"{key} is not an Ed25519 key: create one with openssl genpkey -algorithm ed25519"
             raise ValueError(msg)
@@ -176,10 +176,10 @@ class SignedWebhook:
                 session.post(self._url, data=data, headers=headers, allow_redirects=False) as answer,
             ):
                 status, content_type = answer.status, answer.content_type
-        except (aiohttp.ClientError, TimeoutError, OSError, ValueError) as problem:
-            cause = network.explain(problem, self._url) or type(problem).__name__
+        except (aiohttp.ClientError, TimeoutError, OSError, ValueError) as error:
+            cause = network.explain(error, self._url) or type(error).__name__
             msg = f"the receiver of checkpoints did not answer: {cause}"
-            raise UnreachableError(msg) from problem
+            raise UnreachableError(msg) from error
         if not 200 <= status < 300:
             msg = f"the receiver of checkpoints returned status {status}"
             if page := network.explain_answer(self._url, status, content_type):

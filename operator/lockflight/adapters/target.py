@@ -221,8 +221,8 @@ class PodLogs:
         """Empty if there is no pod; the reason if the log cannot be read. Never raises PortError."""
         try:
             pods = await self.pods(namespace, job)
-        except PortError as problem:
-            return _unreadable_log(problem)
+        except PortError as error:
+            return _unreadable_log(error)
         newest = max(pods, key=lambda pod: str(pod["metadata"].get("creationTimestamp", "")), default=None)
         return await self.of_pod(namespace, newest) if newest is not None else ""
 
@@ -242,8 +242,8 @@ class PodLogs:
         for name in names:
             try:
                 text = await self.tail(namespace, str(pod["metadata"]["name"]), name)
-            except PortError as problem:
-                text = _unreadable_log(problem)
+            except PortError as error:
+                text = _unreadable_log(error)
             parts.append(f"== {name}\n{text}" if len(names) > 1 else text)
         return "\n".join(parts)
 

@@ -201,8 +201,8 @@ class Tunnels:
                     answer = agent.waiting.get(head.get("id", 0))
                     if answer is not None:
                         await answer.add(head, body)
-        except (ValueError, TypeError) as problem:
-            log.warning("the agent of a cluster sent something invalid", cluster=cluster, problem=str(problem))
+        except (ValueError, TypeError) as error:
+            log.warning("the agent of a cluster sent something invalid", cluster=cluster, problem=str(error))
         finally:
             checks.cancel()
             if self._agents.get(cluster) is agent:
@@ -221,8 +221,8 @@ class Tunnels:
         try:
             if token and await self._may_connect(token, cluster):
                 return None
-        except PortError as problem:
-            log.warning("cannot check whether an agent may connect", cluster=cluster, problem=str(problem))
+        except PortError as error:
+            log.warning("cannot check whether an agent may connect", cluster=cluster, problem=str(error))
             return web.Response(status=503, text="the hub cannot check the token now\n")
         finally:
             self._checks -= 1
@@ -279,8 +279,8 @@ class Tunnels:
                     case "head" if response is None:
                         try:
                             response = _response(head)
-                        except (KeyError, ValueError, TypeError, AttributeError) as problem:
-                            log.warning("a cluster sent an invalid answer", cluster=cluster, problem=str(problem))
+                        except (KeyError, ValueError, TypeError, AttributeError) as error:
+                            log.warning("a cluster sent an invalid answer", cluster=cluster, problem=str(error))
                             break
                         await response.prepare(request)
                     case "data" if response is not None:

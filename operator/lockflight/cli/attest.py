@@ -105,8 +105,8 @@ def entry(options: EvidenceOptions, signed: Attestation | None = None) -> tuple[
     }
     try:
         evidence = EvidenceWord.model_validate({key: value for key, value in fields.items() if value is not None})
-    except ValidationError as problem:
-        raise click.UsageError(first_problem(problem)) from problem
+    except ValidationError as error:
+        raise click.UsageError(first_problem(error)) from error
     dumped = evidence.dump()
     dumped.pop("groups")
     return dumped, read.remark if read else None

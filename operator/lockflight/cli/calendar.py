@@ -129,9 +129,9 @@ def _month(text: str | None, today: date) -> date:
         return today.replace(day=1)
     try:
         return read_day(f"{text}-01")
-    except ValueError as problem:
+    except ValueError as error:
         msg = f"{text!r} is not a month: write one such as 2026-12"
-        raise click.UsageError(msg) from problem
+        raise click.UsageError(msg) from error
 
 
 def _write(file: str, text: str) -> None:
@@ -149,9 +149,9 @@ def _write(file: str, text: str) -> None:
         os.umask(umask)
         Path(temporary.name).chmod(0o666 & ~umask)
         Path(temporary.name).replace(path)
-    except OSError as problem:
-        msg = f"{file} cannot be written: {problem.strerror}"
-        raise CliError(msg) from problem
+    except OSError as error:
+        msg = f"{file} cannot be written: {error.strerror}"
+        raise CliError(msg) from error
 
 
 def _show_month(app: App, schedule: Schedule, zone: ZoneInfo, first: date, after: date) -> None:

@@ -278,8 +278,8 @@ def create(
             external_refs=tuple(ExternalRef.model_validate(_external(text)) for text in external),
             ticket=ticket,
         )
-    except ValidationError as problem:
-        raise click.UsageError(first_problem(problem)) from problem
+    except ValidationError as error:
+        raise click.UsageError(first_problem(error)) from error
     check_fit(app, spec, name)
     created = make(app, ChangeRequest, name, spec.dump(), prefix="chg-")
     output.show_object(app, created, CHANGE_REQUEST.plural, "created")

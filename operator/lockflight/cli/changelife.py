@@ -225,8 +225,8 @@ def incident_of(incident: str, severity: str, opened_at: str | None, now: str) -
     try:
         fields = {"id": incident, "severity": severity, "openedAt": opened_at or now}
         return Incident.model_validate(fields).dump()
-    except ValidationError as problem:
-        raise click.UsageError(first_problem(problem)) from problem
+    except ValidationError as error:
+        raise click.UsageError(first_problem(error)) from error
 
 
 def incident_options(command: Callable[..., None]) -> Callable[..., None]:

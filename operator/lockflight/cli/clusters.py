@@ -136,13 +136,13 @@ def _new_token(app: App, namespace: str, service_account: str, valid_for: str, a
     """A token of a service account. Raises NotFoundError with ``advice`` if that does not exist."""
     try:
         lifetime = parse_duration(valid_for)
-    except ValueError as problem:
-        raise click.UsageError(f"--valid-for: {problem}") from problem
+    except ValueError as error:
+        raise click.UsageError(f"--valid-for: {error}") from error
     try:
         text = app.api.token(namespace, service_account, int(lifetime.total_seconds()))
-    except NotFoundError as problem:
+    except NotFoundError as error:
         msg = f"service account {service_account} does not exist in {namespace}: {advice}"
-        raise NotFoundError(msg) from problem
+        raise NotFoundError(msg) from error
     token = read_token(text)
     if token is not None:
         shortened = token.lifetime < lifetime

@@ -213,9 +213,9 @@ class LazyGroup(Group):
             return None
         try:
             command = getattr(importlib.import_module(entry.module), entry.attribute)
-        except ModuleNotFoundError as problem:
-            msg = f"`{cmd_name}` needs the Python package {problem.name}: pip install {problem.name}"
-            raise CliError(msg) from problem
+        except ModuleNotFoundError as error:
+            msg = f"`{cmd_name}` needs the Python package {error.name}: pip install {error.name}"
+            raise CliError(msg) from error
         if not isinstance(command, click.Command):
             msg = f"{entry.module}.{entry.attribute} is not a command"
             raise TypeError(msg)

@@ -511,8 +511,8 @@ def delegate_to(
                 "reason": reason,
             }
         )
-    except ValidationError as problem:
-        raise click.UsageError(first_problem(problem)) from problem
+    except ValidationError as error:
+        raise click.UsageError(first_problem(error)) from error
     created = create(app, Delegation, name, spec.dump(), prefix="delegation-")
     output.show_object(app, created, DELEGATION.plural, f"{deputy} decides for {person} as {', '.join(roles)}")
 

@@ -103,8 +103,8 @@ def now(
     start = app.now().astimezone(zone)
     try:
         override = _override(overrides, emergencies)
-    except ValidationError as problem:
-        raise click.UsageError(first_problem(problem)) from problem
+    except ValidationError as error:
+        raise click.UsageError(first_problem(error)) from error
     spec = freeze_spec(
         reason,
         zone_name,
@@ -196,9 +196,9 @@ def _zone(name: str | None, *, needed: bool) -> tuple[ZoneInfo, str]:
         zone_name = "UTC"
     try:
         return ZoneInfo(zone_name), zone_name
-    except (ZoneInfoNotFoundError, ValueError, OSError) as problem:
+    except (ZoneInfoNotFoundError, ValueError, OSError) as error:
         msg = f"--time-zone {zone_name!r} is not an IANA time zone: write one such as Europe/Berlin"
-        raise click.UsageError(msg) from problem
+        raise click.UsageError(msg) from error
 
 
 def _override(overrides: Sequence[str], emergencies: Sequence[str]) -> Override | None:

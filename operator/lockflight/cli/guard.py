@@ -240,9 +240,9 @@ def open_(
         raise click.UsageError(msg)
     try:
         end = app.now() + parse_duration(length or (_FOR_ACTIVITY if change else "1h"))
-    except ValueError as problem:
+    except ValueError as error:
         msg = f"--for {length!r}: write a duration such as 30m or 2h"
-        raise click.UsageError(msg) from problem
+        raise click.UsageError(msg) from error
     if change is not None:
         with _in_this_cluster(app, target):
             namespace = app.api.read_namespace(target)
@@ -361,9 +361,9 @@ def write_policies(folder: Path, values: IO[bytes] | None, root: str) -> None:
     try:
         guard = Guard.model_validate(settings.get("guard") or {})
         policies = dict(static_files(guard, root, f"system:serviceaccount:{root}:{account}", identities))
-    except (ValidationError, KeyError, ValueError) as problem:
-        msg = f"the value guard is invalid: {problem}"
-        raise click.ClickException(msg) from problem
+    except (ValidationError, KeyError, ValueError) as error:
+        msg = f"the value guard is invalid: {error}"
+        raise click.ClickException(msg) from error
     for name, text in policies.items():
         path = folder / name
         path.parent.mkdir(parents=True, exist_ok=True)

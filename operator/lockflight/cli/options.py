@@ -191,8 +191,8 @@ class DurationType(click.ParamType[timedelta]):
             return value
         try:
             return parse_duration(str(value))
-        except ValueError as problem:
-            self.fail(str(problem), param, ctx)
+        except ValueError as error:
+            self.fail(str(error), param, ctx)
 
 
 DURATION = DurationType()

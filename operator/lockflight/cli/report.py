@@ -298,8 +298,8 @@ def _last(app: App, calendar: ReleaseCalendar, count: int) -> Sequence[TrainStat
     """The last ``count`` trains whose production period has started, with the names that they had. Raises CliError."""
     try:
         return past_trains(calendar, app.now())[-count:]
-    except InvalidTime as problem:
-        raise CliError(str(problem)) from problem
+    except InvalidTime as error:
+        raise CliError(str(error)) from error
 
 
 def _data(

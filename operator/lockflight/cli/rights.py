@@ -320,8 +320,8 @@ def _in_root(app: App, root: str) -> tuple[Subject, ...]:
         root_roles, bindings = (
             app.api.items(f"{_RBAC}/namespaces/{root}/{plural}") for plural in ("roles", "rolebindings")
         )
-    except CliError as problem:
-        output.note(f"! cannot check who may put audit records on legal hold: {problem}")
+    except CliError as error:
+        output.note(f"! cannot check who may put audit records on legal hold: {error}")
         return ()
     roles = {
         ("Role", role["metadata"]["name"]): role

@@ -67,11 +67,11 @@ def ui(app: App, *, port: int, no_browser: bool) -> None:
                     opened=opened,
                 )
             )
-    except PortError as problem:
-        raise CliError(str(problem)) from problem
-    except OSError as problem:
-        msg = f"port {port} cannot be used: {problem.strerror}"
-        raise CliError(msg) from problem
+    except PortError as error:
+        raise CliError(str(error)) from error
+    except OSError as error:
+        msg = f"port {port} cannot be used: {error.strerror}"
+        raise CliError(msg) from error
 
 
 def _import_parts_only() -> None:

@@ -60,8 +60,8 @@ def values_of(app: App, release: Release, environment: Environment, root: str) -
             secrets.add(name)
         try:
             external.append((name, _read_source(app, ref, name)))
-        except CliError as problem:
-            unread.append(f"{name}: {problem.message}")
+        except CliError as error:
+            unread.append(f"{name}: {error.message}")
     components = {
         part.name: explain_values(release, part, effective, environment.spec, external) for part in release.spec.parts()
     }
@@ -99,8 +99,8 @@ def _read_source(app: App, ref: ValuesSource, name: str) -> Mapping[str, Any]:
             msg = f"it has no key {ref.key}"
             raise CliError(msg)
         return parse(content, name, _MAX_BYTES, secret=ref.kind == "Secret")
-    except SourceError as problem:
-        raise CliError(problem.problem.message) from None
+    except SourceError as error:
+        raise CliError(error.problem.message) from None
     except binascii.Error:
         msg = f"key {ref.key} is not base64"
         raise CliError(msg) from None

@@ -85,9 +85,9 @@ class Api:
             connection.request(method, path, None if body is None else json.dumps(body), headers)
             response = connection.getresponse()
             content: dict[str, Any] = json.loads(response.read())
-        except (OSError, http.client.HTTPException) as problem:
-            msg = f"the API server did not answer {method} {path} ({problem}): run the command again"
-            raise DevClusterError(msg) from problem
+        except (OSError, http.client.HTTPException) as error:
+            msg = f"the API server did not answer {method} {path} ({error}): run the command again"
+            raise DevClusterError(msg) from error
         finally:
             connection.close()
         if response.status >= 300:

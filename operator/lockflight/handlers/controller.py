@@ -350,8 +350,8 @@ async def reconcile(deps: Deps, key: Key) -> datetime | None:
             return deps.clock.now() + timedelta(seconds=0.05 + random.random() * 0.2)  # noqa: S311
         except GoneError:
             return None
-        except PortError as problem:
-            log.warning("reconciliation failed and will be retried", key=str(key), problem=str(problem))
+        except PortError as error:
+            log.warning("reconciliation failed and will be retried", key=str(key), problem=str(error))
             return deps.clock.now() + deps.options.plan_retry
         except Exception as error:
             await internal_errors.mark(deps, key, error)
@@ -404,8 +404,8 @@ async def _read_again(deps: Deps, key: Key) -> None:
     """Update an object in the store after a conflict, without waiting for the watch."""
     try:
         current = await deps.hub.get(key.kind, key.namespace, key.name)
-    except (PortError, ValueError) as problem:
-        log.warning("could not re-read the object after a conflict", key=str(key), problem=str(problem))
+    except (PortError, ValueError) as error:
+        log.warning("could not re-read the object after a conflict", key=str(key), problem=str(error))
         return
     if current is not None:
         deps.store.put(current)

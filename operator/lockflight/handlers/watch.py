@@ -101,8 +101,8 @@ class Intake:
         try:
             # Items in a list have no kind and apiVersion of their own.
             obj = BY_NAME[kind].model.model_validate({"apiVersion": API_VERSION, "kind": kind, **raw})
-        except ValidationError as problem:
-            self._broken(key, raw, explain(problem), problem)
+        except ValidationError as error:
+            self._broken(key, raw, explain(error), error)
             return
         self._others.pop(key, None)
         self._store.put(obj)
@@ -223,8 +223,8 @@ class Resync:
         for kind in WATCHED:
             try:
                 missed = [key for key in await self._outdated_keys(kind) if await self._refresh(kind, key)]
-            except PortError as problem:
-                log.warning("could not compare the store with the API server", kind=kind.kind, problem=str(problem))
+            except PortError as error:
+                log.warning("could not compare the store with the API server", kind=kind.kind, problem=str(error))
                 continue
             for key in missed:
                 log.warning("the watch missed a change; the store was corrected", key=str(key))
@@ -236,8 +236,8 @@ class Resync:
         try:
             async for raw in self._listing.objects(kind):
                 self._intake.on_update(kind.kind, raw)
-        except PortError as problem:
-            log.warning("could not list; trying again", kind=kind.kind, problem=str(problem))
+        except PortError as error:
+            log.warning("could not list; trying again", kind=kind.kind, problem=str(error))
             return False
         self.mark_current(kind.kind)
         return True

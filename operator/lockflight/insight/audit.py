@@ -251,11 +251,11 @@ def _manifest(files: Mapping[str, bytes]) -> dict[str, Any]:
             for end in ("after", "head"):
                 int(chain[end]["sequence"]), str(chain[end]["hash"])
         [(str(row["name"]), str(row["sha256"])) for row in parsed["files"]]
-    except (ValueError, KeyError, TypeError) as problem:
-        if isinstance(problem, InvalidPack):
+    except (ValueError, KeyError, TypeError) as error:
+        if isinstance(error, InvalidPack):
             raise
-        msg = f"{MANIFEST} cannot be read: {problem}"
-        raise InvalidPack(msg) from problem
+        msg = f"{MANIFEST} cannot be read: {error}"
+        raise InvalidPack(msg) from error
     manifest: dict[str, Any] = parsed
     return manifest
 
@@ -264,9 +264,9 @@ def _records(name: str, content: bytes) -> Iterator[AuditRecord]:
     for number, line in enumerate(content.splitlines(), 1):
         try:
             yield AuditRecord.model_validate(json.loads(line))
-        except ValueError as problem:
-            msg = f"{name}, line {number}, is not an audit record: {str(problem).splitlines()[0]}"
-            raise InvalidPack(msg) from problem
+        except ValueError as error:
+            msg = f"{name}, line {number}, is not an audit record: {str(error).splitlines()[0]}"
+            raise InvalidPack(msg) from error
 
 
 def _place(stack: str, records: Sequence[AuditRecord]) -> dict[str, Any]:

@@ -79,9 +79,9 @@ class Settings(BaseSettings):
     def _known(cls, name: str) -> str:
         try:
             ZoneInfo(name)
-        except (ValueError, OSError, KeyError) as problem:
+        except (ValueError, OSError, KeyError) as error:
             msg = f"{name!r} is not an IANA time zone: write one such as Europe/Berlin"
-            raise ValueError(msg) from problem
+            raise ValueError(msg) from error
         return name
 
 
@@ -89,15 +89,15 @@ def main() -> int:
     """Run until stopped. Exit codes: 0 after a signal, 1 after a failure, 2 for invalid settings."""
     try:
         settings = Settings()
-    except ValidationError as problem:
-        error = problem.errors()[0]
-        print(f"invalid settings: LOCKFLIGHT_WEB_{str(error['loc'][0]).upper()}: {error['msg']}", file=sys.stderr)
+    except ValidationError as error:
+        first = error.errors()[0]
+        print(f"invalid settings: LOCKFLIGHT_WEB_{str(first['loc'][0]).upper()}: {first['msg']}", file=sys.stderr)
         return 2
     configure_logging(settings.log_level)
     try:
         return asyncio.run(_run(settings))
-    except (PortError, OSError, ValueError) as problem:
-        log.error("cannot continue", problem=str(problem))
+    except (PortError, OSError, ValueError) as error:
+        log.error("cannot continue", problem=str(error))
         return 1
 
 

@@ -92,10 +92,10 @@ class Objects:
             obj = kind.model.model_validate(
                 {"apiVersion": API_VERSION, "kind": kind.name, **overview(kind, manifest)}, extra="ignore"
             )
-        except ValidationError as problem:
+        except ValidationError as error:
             log.warning("skipped an object", kind=kind.name, namespace=meta["namespace"], name=meta["name"],
-                        problem=problem.errors()[0]["msg"])  # fmt: skip
-            self._put_unreadable(kind, meta["namespace"], meta["name"], problem)
+                        problem=error.errors()[0]["msg"])  # fmt: skip
+            self._put_unreadable(kind, meta["namespace"], meta["name"], error)
             return
         self.unreadable.pop((kind.name, meta["namespace"], meta["name"]), None)
         if kind.model in (Release, Promotion, ChangeRequest):

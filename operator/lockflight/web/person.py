@@ -287,11 +287,11 @@ def _parsed(model: type[T], content: Mapping[str, Any]) -> T:
         raise RefusedError(msg)
     try:
         return model.model_validate({"apiVersion": API_VERSION, "kind": model.__name__, **content}, extra="ignore")
-    except ValidationError as problem:
+    except ValidationError as error:
         namespace = content.get("metadata", {}).get("namespace", "?")
-        what_to_do = advice(model.__name__, namespace, name, problem, "this web server")
+        what_to_do = advice(model.__name__, namespace, name, error, "this web server")
         msg = f"{model.__name__} {name} cannot be read: {what_to_do}"
-        raise RefusedError(msg) from problem
+        raise RefusedError(msg) from error
 
 
 __all__ = ["Person", "PortError", "Right", "Rights"]

@@ -104,8 +104,8 @@ class Reading:
                         self._client, kind, namespace, self._objects, self._in_namespace
                     )
                     self.rights.add(Right("list", kind.plural, namespace))
-                except RefusedError as problem:
-                    log.info("not shown", kind=kind.name, namespace=namespace, problem=str(problem))
+                except RefusedError as error:
+                    log.info("not shown", kind=kind.name, namespace=namespace, problem=str(error))
 
         try:
             versions[None] = await list_into(self._client, kind, None, self._objects, self._in_cluster)
@@ -129,8 +129,8 @@ class Reading:
         while versions is None:
             try:
                 versions = await self._list(kind)
-            except PortError as problem:
-                log.warning("list failed", kind=kind.name, problem=str(problem))
+            except PortError as error:
+                log.warning("list failed", kind=kind.name, problem=str(error))
                 await self._sleep(_TRY_AGAIN)
         if self._in_namespace.watches is not None:
             # Hundreds of new connections would delay the first page.
@@ -147,13 +147,13 @@ class Reading:
                 version = version or await list_into(self._client, kind, namespace, self._objects, limits)
                 self._objects.missing.pop((kind.name, namespace), None)
                 await follow(self._client, kind, namespace, self._objects, version, limits)
-            except RefusedError as problem:
-                log.warning("not shown anymore", kind=kind.name, namespace=namespace, problem=str(problem))
+            except RefusedError as error:
+                log.warning("not shown anymore", kind=kind.name, namespace=namespace, problem=str(error))
                 self.rights.discard(Right("list", kind.plural, namespace or ""))
                 self._objects.lose(kind, namespace)
                 await self._wait_for_right(kind, namespace)
-            except PortError as problem:
-                log.warning("list failed", kind=kind.name, namespace=namespace, problem=str(problem))
+            except PortError as error:
+                log.warning("list failed", kind=kind.name, namespace=namespace, problem=str(error))
                 await self._sleep(_TRY_AGAIN)
             version = ""
 

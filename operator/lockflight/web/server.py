@@ -85,24 +85,24 @@ async def _answer(request: web.Request, handler: Handler, site: Site, entrance: 
         entrance.forget(request)
         return _problem(request, site, 401, "Please log in again", "Your login has ended. Nothing was sent.",
                         f"{site.base}/")  # fmt: skip
-    except GoneError as problem:
-        return _problem(request, site, 404, "Not found", str(problem))
-    except RefusedError as problem:
-        if _FORBIDDEN in str(problem) and _VISIT in request:
+    except GoneError as error:
+        return _problem(request, site, 404, "Not found", str(error))
+    except RefusedError as error:
+        if _FORBIDDEN in str(error) and _VISIT in request:
             message = "You do not have the right to do this. If you need it, ask the platform team."
             return request[_VISIT].page(
-                "refusal.html", status=403, title="Not permitted", message=message, detail=str(problem)
+                "refusal.html", status=403, title="Not permitted", message=message, detail=str(error)
             )
-        return _problem(request, site, 403, "Not permitted", str(problem))
-    except PortError as problem:
-        return _problem(request, site, 503, "The cluster does not answer", f"{problem}. {_again(request)}")
-    except web.HTTPException as problem:
-        if problem.status < 400:
-            problem.headers.update(protection.HEADERS)
+        return _problem(request, site, 403, "Not permitted", str(error))
+    except PortError as error:
+        return _problem(request, site, 503, "The cluster does not answer", f"{error}. {_again(request)}")
+    except web.HTTPException as error:
+        if error.status < 400:
+            error.headers.update(protection.HEADERS)
             raise
         titles = {403: "Not permitted", 404: "Not found", 413: "Too much at once", 503: "Not ready yet"}
-        return _problem(request, site, problem.status, titles.get(problem.status, "This did not work"),
-                        problem.text or problem.reason)  # fmt: skip
+        return _problem(request, site, error.status, titles.get(error.status, "This did not work"),
+                        error.text or error.reason)  # fmt: skip
     except Exception:
         log.exception("a page failed", path=request.path)
         return _problem(request, site, 500, "This page failed", f"The web server's log says why. {_again(request)}")

@@ -47,8 +47,8 @@ async def reconcile(deps: Deps, cluster: Cluster) -> datetime | None:
         access = access or await deps.clusters.agent(name)
         await deps.clusters.connect(name, access)
         contact = await deps.clusters.contact(name, cluster.status.uid)
-    except PortError as problem:
-        await _report(deps, cluster, None, _unreachable(cluster, problem, credentials, deps.clock.now()), credentials)
+    except PortError as error:
+        await _report(deps, cluster, None, _unreachable(cluster, error, credentials, deps.clock.now()), credentials)
         return _next_attempt(cluster, deps.clock.now(), _INTERVAL)
     # A cluster that was replaced, or belongs to another hub, is left alone.
     if credentials is not None and not contact.holder and cluster.status.uid in (None, contact.uid):
@@ -122,8 +122,8 @@ async def _read_access(deps: Deps, cluster: Cluster, ref: KubeconfigRef) -> Clus
         return _not_ready(cluster, reasons.KUBECONFIG_MISSING, message, now)
     try:
         return read_kubeconfig(text)
-    except KubeconfigError as problem:
-        message = f"the kubeconfig in Secret {ref.name} cannot be used: {problem}"
+    except KubeconfigError as error:
+        message = f"the kubeconfig in Secret {ref.name} cannot be used: {error}"
         return _not_ready(cluster, reasons.KUBECONFIG_INVALID, message, now)
 
 

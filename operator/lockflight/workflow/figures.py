@@ -212,7 +212,7 @@ async def keep_computing(figures: Figures) -> None:
     while True:
         try:
             await figures.round()
-        except Exception as problem:
-            log.error("unexpected error while computing metrics", exc_info=problem)
+        except Exception as error:
+            log.error("unexpected error while computing metrics", exc_info=error)
             figures.deps.metrics.count("reconcile_errors_total", kind="Metrics")
         await figures.deps.clock.sleep(INTERVAL)

@@ -541,9 +541,9 @@ async def _create_automatic_promotions(
         }
         try:
             created = await deps.hub.create(manifest)
-        except PortError as problem:
+        except PortError as error:
             deps.events.emit(
-                release, Severity.WARNING, reasons.AUTO_PROMOTION_REFUSED, f"{promotion.environment}: {problem}"
+                release, Severity.WARNING, reasons.AUTO_PROMOTION_REFUSED, f"{promotion.environment}: {error}"
             )
             retry_at = deps.clock.now() + deps.options.plan_retry
             continue
@@ -611,8 +611,8 @@ async def _create_draft(deps: Deps, release: Release, assessment: Assessment, ef
     }
     try:
         created = await deps.hub.create(manifest)
-    except PortError as problem:
-        deps.events.emit(release, Severity.WARNING, reasons.DRAFT_REFUSED, f"a change for {environment}: {problem}")
+    except PortError as error:
+        deps.events.emit(release, Severity.WARNING, reasons.DRAFT_REFUSED, f"a change for {environment}: {error}")
         return False
     if created is not None:
         deps.store.put(created)

@@ -156,9 +156,9 @@ def _current_state(freeze: FreezeWindow, now: datetime) -> _FreezeState:
         waits = f"; will be lifted ({lift.reason}) once spec.override is approved: see status.howToApprove"
     try:
         nearest = freeze_occurrences(freeze).around(now)
-    except InvalidTime as problem:
+    except InvalidTime as error:
         return _FreezeState(
-            FreezePhase.INVALID, no_spans, f"{problem}; the freeze applies to everything it selects until this is fixed"
+            FreezePhase.INVALID, no_spans, f"{error}; the freeze applies to everything it selects until this is fixed"
         )
     if nearest.current is not None:
         return _FreezeState(
@@ -315,10 +315,10 @@ async def reconcile_calendar(deps: Deps, calendar: ReleaseCalendar) -> datetime 
         calendar_status = calendar_status.with_fields(**periods, frozen_trains=frozen)
         ready, reason = True, reasons.VALID
         next_check = min((t for t in (next_check, next_period_change) if t is not None), default=None)
-    except InvalidTime as problem:
+    except InvalidTime as error:
         calendar_status, ready, reason = ReleaseCalendarStatus(), False, reasons.CALENDAR_INVALID
         calendar_status = calendar_status.with_fields(past_trains=calendar.status.past_trains)
-        message = f"{problem}; no release train departs until this is fixed"
+        message = f"{error}; no release train departs until this is fixed"
     hotfixes = deps.store.by_index(Release, Index.HOTFIXES_OF_CALENDAR, None, calendar_key(calendar))
     calendar_status = calendar_status.with_fields(hotfixes=count_hotfixes(calendar, hotfixes))
     ready_condition = condition(reasons.READY, ready, reason, message, generation=generation, now=now)

@@ -95,8 +95,8 @@ class Bench:
         try:
             with urllib.request.urlopen(f"http://127.0.0.1:{operator.port}/{path}", timeout=30) as answer:
                 return str(answer.read().decode())
-        except HTTPError as problem:
-            return problem.read().decode()
+        except HTTPError as error:
+            return error.read().decode()
         except OSError:
             return None
 

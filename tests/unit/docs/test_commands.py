@@ -95,8 +95,8 @@ def problem_of(text: str) -> str | None:
     except click.BadOptionUsage:
         # Its value is a text in quotes, which the search leaves out.
         return None
-    except click.UsageError as problem:
-        return problem.format_message()
+    except click.UsageError as error:
+        return error.format_message()
     return None
 
 
@@ -116,8 +116,8 @@ def parse(words: list[str], command: click.Command = cli) -> None:
     while True:
         try:
             context = command.make_context(words[0], list(words[1:]), parent=context)
-        except click.BadParameter as problem:
-            if isinstance(problem, click.MissingParameter):
+        except click.BadParameter as error:
+            if isinstance(error, click.MissingParameter):
                 raise
             # A file that is not here, a time that is left out: the option is one that there is.
             return

@@ -59,8 +59,8 @@ def test_tracebacks_are_part_of_their_line() -> None:
     configure_logging("info", stream)
     try:
         raise ValueError("defect")
-    except ValueError as problem:
-        structlog.get_logger().error("a reconcile failed", exc_info=problem)
+    except ValueError as error:
+        structlog.get_logger().error("a reconcile failed", exc_info=error)
     (line,) = lines(stream)
     assert "ValueError: defect" in str(line["exception"])
 

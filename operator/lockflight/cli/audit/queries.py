@@ -244,8 +244,8 @@ def overview(
     """
     try:
         zone = load_time_zone(zone_name, "--time-zone")
-    except InvalidTime as problem:
-        raise click.UsageError(str(problem)) from problem
+    except InvalidTime as error:
+        raise click.UsageError(str(error)) from error
     begin, finish = quarter_or_days(app, quarter, start, end, zone)
     report = audit_report(app, root, view.Scope(begin, finish, chosen_tier(tier)), archive)
     period = quarter or period_text(begin, finish, zone)

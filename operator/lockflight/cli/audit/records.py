@@ -92,5 +92,5 @@ def _opened(location: str, endpoint: str, region: str, keys: Path | None) -> Arc
             raise CliError(msg) from error
     try:
         return open_archive(location, endpoint=endpoint, region=region, credentials=keys, personal_login=True)
-    except ValueError as problem:
-        raise CliError(str(problem)) from problem
+    except ValueError as error:
+        raise CliError(str(error)) from error

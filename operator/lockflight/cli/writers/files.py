@@ -25,9 +25,9 @@ def content(document: Document, kind: str, time: datetime, font: Path | None = N
     if kind == "pdf":
         try:
             from lockflight.writers import pdf
-        except ModuleNotFoundError as problem:
-            msg = f"PDF needs the Python package {problem.name}: pip install fpdf2"
-            raise CliError(msg) from problem
+        except ModuleNotFoundError as error:
+            msg = f"PDF needs the Python package {error.name}: pip install fpdf2"
+            raise CliError(msg) from error
         try:
             return pdf.write(document, time, font)
         except pdf.FontError as error:
@@ -147,9 +147,9 @@ def deliver(
         return
     try:
         target.write_bytes(written)
-    except OSError as problem:
-        msg = f"{target} cannot be written: {problem.strerror or problem}"
-        raise CliError(msg) from problem
+    except OSError as error:
+        msg = f"{target} cannot be written: {error.strerror or error}"
+        raise CliError(msg) from error
     output.note(f"{target}: {document.title}")
 
 

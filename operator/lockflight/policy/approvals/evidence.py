@@ -74,8 +74,8 @@ def signature_objection(signature: Signature | None, release: Release, kind: str
         return f"signed a payload of type {signature.payload_type[:64]}, not {PAYLOAD_TYPE}"
     try:
         statement = _parse_statement(signature.payload)
-    except ValueError as problem:
-        return f"signed something other than a test result: {problem}"
+    except ValueError as error:
+        return f"signed something other than a test result: {error}"
     return _statement_objection(statement, release, kind) or _signer_objection(signature, kind, now)
 
 
@@ -123,13 +123,13 @@ def _parse_statement(payload: bytes) -> _Statement:
             msg = "it is not a JSON object"
             raise ValueError(msg)
         return _Statement.model_validate(statement)
-    except ValidationError as problem:
-        first = problem.errors(include_url=False, include_input=False)[0]
+    except ValidationError as error:
+        first = error.errors(include_url=False, include_input=False)[0]
         msg = f"{'.'.join(map(str, first['loc']))}: {first['msg']}"
-        raise ValueError(msg) from problem
-    except (ValueError, RecursionError) as problem:
+        raise ValueError(msg) from error
+    except (ValueError, RecursionError) as error:
         msg = "it is not a JSON object"
-        raise ValueError(msg) from problem
+        raise ValueError(msg) from error
 
 
 # Evidence of one type, from the release's spec and status.

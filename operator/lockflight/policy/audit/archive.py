@@ -173,9 +173,9 @@ def read_record(name: str, content: bytes) -> AuditRecord:
     """Parse an archived record. Raises ValueError naming the object."""
     try:
         return AuditRecord.model_validate(json.loads(content))
-    except ValueError as problem:
-        msg = f"{name} is not an audit record: {str(problem).splitlines()[0]}"
-        raise ValueError(msg) from problem
+    except ValueError as error:
+        msg = f"{name} is not an audit record: {str(error).splitlines()[0]}"
+        raise ValueError(msg) from error
 
 
 def verify_next(before: Head, spec: AuditRecordSpec) -> Head:
@@ -204,9 +204,9 @@ def link_of(spec: AuditRecordSpec) -> ArchiveLink | None:
             LegalHold(**(facts.get("hold") or {})),
             spec.instant if facts.get("keptLateDecisions") else None,
         )
-    except (KeyError, TypeError) as problem:
+    except (KeyError, TypeError) as error:
         msg = f"{record_name(spec.stack, spec.sequence)} does not say up to where the chain is archived"
-        raise ValueError(msg) from problem
+        raise ValueError(msg) from error
 
 
 def legal_hold_of(spec: AuditRecordSpec) -> LegalHold | None:

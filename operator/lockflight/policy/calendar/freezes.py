@@ -124,8 +124,8 @@ def _freeze_status(freezes: Sequence[FreezeWindow], target: Target, now: datetim
             continue
         try:
             nearest = freeze_occurrences(freeze).around(now)
-        except InvalidTime as problem:
-            broken.append(InvalidFreeze(freeze, str(problem)))
+        except InvalidTime as error:
+            broken.append(InvalidFreeze(freeze, str(error)))
             continue
         if nearest.current is not None:
             active.append(ActiveFreeze(freeze, nearest.current))

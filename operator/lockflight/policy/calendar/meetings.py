@@ -90,8 +90,8 @@ def _recurrence(calendar: ReleaseCalendar, rule: CabMeeting) -> Recurrence:
     start = f"{calendar.spec.first_day}T{rule.at}:00"
     try:
         return recurrence(rule.rrule, start, calendar.spec.time_zone, MEETING_LENGTH, f"spec.cab.meetings[{rule.name}]")
-    except InvalidTime as problem:
-        raise InvalidTime(str(problem)) from problem
+    except InvalidTime as error:
+        raise InvalidTime(str(error)) from error
 
 
 def _meeting(calendar_trains: Trains, rule: CabMeeting, start: datetime) -> Meeting:

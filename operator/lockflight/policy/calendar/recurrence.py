@@ -154,6 +154,6 @@ def _recurrence(rrule: str, start: str, time_zone: str, duration: timedelta, fie
         if next(result.between(datetime.min.replace(tzinfo=UTC), datetime.max.replace(tzinfo=UTC)), None) is None:
             msg = f"{field}.rrule {rrule} matches no day from {start} to {horizon(first)}: write one that does"
             return InvalidTime(msg)
-    except InvalidTime as problem:
-        return problem
+    except InvalidTime as error:
+        return error
     return result

@@ -87,8 +87,8 @@ def build_schedule(
             warnings += [describe_frozen_train(row, calendar) for row in frozen if row.production < until]
             all_entries += _of_critical_dates(calendar, since, until)
             all_entries += _of_windows(calendar, since, until)
-        except InvalidTime as problem:
-            problems.append(f"calendar {calendar_key(calendar)}: {problem}")
+        except InvalidTime as error:
+            problems.append(f"calendar {calendar_key(calendar)}: {error}")
     for freeze in freezes:
         try:
             approved, *edits = versions_in_force([freeze])
@@ -98,8 +98,8 @@ def build_schedule(
                 for edit in edits
                 for entry in _of_freeze(edit, since, until)
             )
-        except ValueError as problem:
-            problems.append(f"freeze {freeze.metadata.namespace}/{freeze.metadata.name}: {problem}")
+        except ValueError as error:
+            problems.append(f"freeze {freeze.metadata.namespace}/{freeze.metadata.name}: {error}")
     for change in changes:
         all_entries += _of_change(change)
     entries_by_uid = {entry.uid: entry for entry in all_entries if entry.within(since, until)}

@@ -25,9 +25,9 @@ def load_time_zone(name: str, field: str = "spec.timeZone") -> ZoneInfo:
         if name in _MACHINE_SPECIFIC:
             raise ZoneInfoNotFoundError(name)
         return ZoneInfo(name)
-    except (ZoneInfoNotFoundError, ValueError, OSError) as problem:
+    except (ZoneInfoNotFoundError, ValueError, OSError) as error:
         msg = f"{field} {name!r} is not an IANA time zone: write one such as Europe/Berlin"
-        raise InvalidTime(msg) from problem
+        raise InvalidTime(msg) from error
 
 
 def parse_wall_time(text: str, field: str = "the time") -> datetime:
@@ -36,9 +36,9 @@ def parse_wall_time(text: str, field: str = "the time") -> datetime:
         wall_time = datetime.fromisoformat(text)
         if wall_time.tzinfo is not None:
             raise ValueError(text)
-    except ValueError as problem:
+    except ValueError as error:
         msg = f"{field} {text!r} is not a date and time: write one such as 2026-12-18T18:00:00"
-        raise InvalidTime(msg) from problem
+        raise InvalidTime(msg) from error
     return wall_time
 
 
@@ -46,9 +46,9 @@ def parse_date(text: str, field: str) -> date:
     """A calendar date. Raises InvalidTime for one that does not exist."""
     try:
         return date.fromisoformat(text)
-    except ValueError as problem:
+    except ValueError as error:
         msg = f"{field} {text!r} is not a date: write one such as 2026-11-02"
-        raise InvalidTime(msg) from problem
+        raise InvalidTime(msg) from error
 
 
 YEARS: Final = range(1000, 3000)

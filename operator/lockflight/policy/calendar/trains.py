@@ -304,8 +304,8 @@ def _trains(
         if sprint is not None:
             parse_date(sprint.start, "spec.sprint.start")
         return Trains(sprint, train, load_time_zone(time_zone), days.is_business_day, moved)
-    except InvalidTime as problem:
-        raise InvalidTime(str(problem)) from problem
+    except InvalidTime as error:
+        raise InvalidTime(str(error)) from error
 
 
 def business_days(calendar: ReleaseCalendar) -> Holidays:

@@ -180,9 +180,9 @@ def _window_recurrence(calendar: ReleaseCalendar, window: ChangeWindow) -> Recur
     start = f"{spec.first_day}T00:00:00"
     try:
         return recurrence(window.rrule, start, spec.time_zone, parse_duration(window.duration), field)
-    except InvalidTime as problem:
-        msg = f"calendar {calendar.metadata.namespace}/{calendar.metadata.name}: {problem}"
-        raise InvalidTime(msg) from problem
+    except InvalidTime as error:
+        msg = f"calendar {calendar.metadata.namespace}/{calendar.metadata.name}: {error}"
+        raise InvalidTime(msg) from error
 
 
 # Freezes around critical dates

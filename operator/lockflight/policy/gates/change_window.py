@@ -31,8 +31,8 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         return ended
     try:
         return _evaluate(inputs, change, now)
-    except InvalidTime as problem:
-        return waiting(reasons.WINDOW_INVALID, f"{problem}; until this is corrected, the change window stays closed")
+    except InvalidTime as error:
+        return waiting(reasons.WINDOW_INVALID, f"{error}; until this is corrected, the change window stays closed")
 
 
 def _required(inputs: GateInput) -> bool:

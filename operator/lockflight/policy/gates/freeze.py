@@ -40,9 +40,9 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     target = target_in(inputs.effective, inputs.release)
     try:
         freezes = freezes_for_promotion(s, target, now)
-    except InvalidTime as problem:
+    except InvalidTime as error:
         return waiting(
-            reasons.FREEZE_INVALID, f"critical dates of the calendar: {problem}; until this is corrected, they apply"
+            reasons.FREEZE_INVALID, f"critical dates of the calendar: {error}; until this is corrected, they apply"
         )
     active = [occurrence for occurrence in freezes.active if not freeze_permits(s, occurrence.freeze, now)]
     invalid = [b for b in freezes.invalid if not freeze_permits(s, b.freeze, now)]

@@ -89,9 +89,9 @@ def _split(url: str, key: str) -> tuple[SplitResult, int | None]:
     try:
         parts = urlsplit(url.strip())
         return parts, parts.port
-    except ValueError as problem:
+    except ValueError as error:
         msg = f"key {key} does not contain a valid address"
-        raise AddressError(msg) from problem
+        raise AddressError(msg) from error
 
 
 def _matches(host: str, pattern: str) -> bool:

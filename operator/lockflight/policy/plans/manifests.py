@@ -25,9 +25,9 @@ def read_manifest(text: str, budget: Budget | None = None) -> tuple[Mapping[str,
                 if len(objects) > MOST_OBJECTS:
                     msg = f"it has more than {MOST_OBJECTS:,} objects: split the chart"
                     raise ManifestError(msg)
-    except YamlError as problem:
-        location = f" (line {problem.line} of the output)" if problem.line else ""
-        msg = f"it is not valid YAML for Kubernetes{location}: {problem.problem}"
+    except YamlError as error:
+        location = f" (line {error.line} of the output)" if error.line else ""
+        msg = f"it is not valid YAML for Kubernetes{location}: {error.problem}"
         raise ManifestError(msg) from None
     return tuple(objects)
 

@@ -72,8 +72,8 @@ def component_plan(  # noqa: PLR0913
         # A chart that renders differently each time is bound by its chart, its values, and the names of its objects.
         stable = without_times([*public, leaked] if leaked else public)
         manifest = canonical_digest(["unstable", *names] if unstable else stable)
-    except ValueError as problem:
-        return PlanProblem(reasons.NOT_CANONICAL, f"component {name}: {problem}", final=True)
+    except ValueError as error:
+        return PlanProblem(reasons.NOT_CANONICAL, f"component {name}: {error}", final=True)
     return PlannedComponent(
         name=name,
         helm_release=helm_release,

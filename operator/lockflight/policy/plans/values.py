@@ -127,11 +127,11 @@ def parse_values(text: str | bytes, source: str, limit: int, *, secret: bool = T
     except NotAMappingError:
         msg = f"{source} is not a YAML mapping: write Helm values as key: value"
         raise ValuesSourceError(reasons.VALUES_UNREADABLE, msg) from None
-    except YamlError as problem:
-        if problem.limit:
+    except YamlError as error:
+        if error.limit:
             raise ValuesSourceError(reasons.VALUES_TOO_LARGE, f"{source} {_TOO_LARGE}") from None
-        line = f", line {problem.line}" if problem.line else ""
-        advice = problem if isinstance(problem, InvisibleCauseError) else "write Helm values"
+        line = f", line {error.line}" if error.line else ""
+        advice = error if isinstance(error, InvisibleCauseError) else "write Helm values"
         raise ValuesSourceError(reasons.VALUES_UNREADABLE, f"{source} is not YAML{line}: {advice}") from None
     if is_nested_deeper(values, MOST_VALUES_LEVELS):
         raise ValuesSourceError(reasons.VALUES_TOO_LARGE, f"{source} {_TOO_LARGE}")

@@ -107,9 +107,9 @@ def read_document(
     """The only document in ``text``, which begins after ``line`` other lines. Raises YamlError."""
     try:
         return _Reader(budget or Budget(), line, keys, any_tag=any_tag).read(text)
-    except yaml.YAMLError as problem:
-        position = getattr(problem, "problem_mark", None)
-        message = getattr(problem, "problem", None) or getattr(problem, "reason", None) or "it is not YAML"
+    except yaml.YAMLError as error:
+        position = getattr(error, "problem_mark", None)
+        message = getattr(error, "problem", None) or getattr(error, "reason", None) or "it is not YAML"
         line_number = line + position.line + 1 if position else None
         if "nesting depth" in str(message):
             raise YamlError(_TOO_DEEP, line_number, limit=True) from None

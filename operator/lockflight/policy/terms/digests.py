@@ -21,14 +21,14 @@ def canonical_digest(value: Any, *, strict: bool = False) -> str:
     """
     try:
         return "sha256:" + hashlib.sha256(canonical_json(value)).hexdigest()
-    except ValueError as problem:
-        if isinstance(problem, rfc8785.IntegerDomainError) and not strict:
+    except ValueError as error:
+        if isinstance(error, rfc8785.IntegerDomainError) and not strict:
             # RFC 8785 has no integers beyond 2^53, but CRDs do: maximum: 9223372036854775807. No JSON begins like this.
             exact = json.dumps(value, sort_keys=True, separators=(",", ":"), allow_nan=False)
             return "sha256:" + hashlib.sha256(f"exact:{exact}".encode()).hexdigest()
-        location, cause = _invalid_field(value) or ("", problem)
+        location, cause = _invalid_field(value) or ("", error)
         msg = f"{location or 'the value'} cannot be written as canonical JSON: {cause}"
-        raise ValueError(msg) from problem
+        raise ValueError(msg) from error
 
 
 def canonical_json(value: Any) -> bytes:
@@ -65,8 +65,8 @@ def _invalid_field(value: Any, path: str = "") -> tuple[str, ValueError] | None:
         return inner
     try:
         rfc8785.dumps(value)
-    except ValueError as problem:
-        return path, problem
+    except ValueError as error:
+        return path, error
     return None
 
 

@@ -195,10 +195,10 @@ async def decide(visit: Visit) -> web.Response:
         async with at_once:
             try:
                 await decisions.send(visit, CHANGE_REQUEST, each.namespace, each.name, "approvals", each.given)
-            except RefusedError as problem:
-                return Result(each, decisions.plain(problem))
-            except PortError as problem:
-                return Result(each, f"not sent: {problem}")
+            except RefusedError as error:
+                return Result(each, decisions.plain(error))
+            except PortError as error:
+                return Result(each, f"not sent: {error}")
         return Result(each)
 
     results = await asyncio.gather(*(send(each) for each in ticked))
@@ -240,8 +240,8 @@ def _day(visit: Visit) -> date:
     text = visit.request.query.get("day")
     try:
         return read_day(text) if text else visit.now.astimezone(visit.zone).date()
-    except ValueError as problem:
-        raise web.HTTPBadRequest(text=f"{text} is not a date: write one such as 2026-12-01.") from problem
+    except ValueError as error:
+        raise web.HTTPBadRequest(text=f"{text} is not a date: write one such as 2026-12-01.") from error
 
 
 async def _stacks(visit: Visit) -> list[str]:

@@ -99,8 +99,8 @@ async def subscribe(visit: Visit) -> web.Response:
     selected = [name for name in all_stacks if name in form.getall("stack", [])]
     try:
         link = links.create(visit.person, selected)
-    except ValueError as problem:
-        raise web.HTTPBadRequest(text=str(problem)) from problem
+    except ValueError as error:
+        raise web.HTTPBadRequest(text=str(error)) from error
     address = f"https://{visit.request.host}{visit.link('calendar.ics', link=link.token)}"
     return visit.page("calendar_link.html", title="Subscribe", address=address, made=link, stacks=selected)
 
@@ -246,8 +246,8 @@ def _month(text: str | None, today: date) -> date:
         return today.replace(day=1)
     try:
         return read_day(f"{text}-01")
-    except ValueError as problem:
-        raise web.HTTPBadRequest(text=f"{text} is not a month: write one such as 2026-12.") from problem
+    except ValueError as error:
+        raise web.HTTPBadRequest(text=f"{text} is not a month: write one such as 2026-12.") from error
 
 
 def _date(text: str | None) -> date | None:
@@ -255,5 +255,5 @@ def _date(text: str | None) -> date | None:
         return None
     try:
         return read_day(text)
-    except ValueError as problem:
-        raise web.HTTPBadRequest(text=f"{text} is not a date: write one such as 2026-12-01.") from problem
+    except ValueError as error:
+        raise web.HTTPBadRequest(text=f"{text} is not a date: write one such as 2026-12-01.") from error

@@ -341,8 +341,8 @@ class CheckpointPoster:
             ):
                 return
             await self.post.post(checkpoint_content(heads, self.deps.options.root_namespace, now))
-        except PortError as problem:
-            log.error("could not post a checkpoint of the audit trail", problem=str(problem))
+        except PortError as error:
+            log.error("could not post a checkpoint of the audit trail", problem=str(error))
             self.deps.metrics.gauge("audit_checkpoint_failing", 1)
             return
         self._posted, self._posted_at = heads, now
@@ -393,9 +393,9 @@ class Pruner:
             meta = obj.metadata
             try:
                 await self.deps.hub.remove(obj.kind, stack, meta.name, server_uid(meta))
-            except PortError as problem:
+            except PortError as error:
                 description = f"{obj.kind} {stack}/{meta.name}"
-                log.warning("could not delete a finished object", object=description, problem=str(problem))
+                log.warning("could not delete a finished object", object=description, problem=str(error))
                 continue
             count += 1
         if count:
@@ -408,8 +408,8 @@ async def keep_archiving(archiver: Archiver, interval: timedelta) -> None:
     while True:
         try:
             await archiver.round()
-        except PortError as problem:
-            log.warning("could not read the audit trail; trying again", problem=str(problem))
+        except PortError as error:
+            log.warning("could not read the audit trail; trying again", problem=str(error))
         await archiver.deps.clock.sleep(interval)
 
 
@@ -425,6 +425,6 @@ async def keep_pruning(pruner: Pruner) -> None:
     while True:
         try:
             await pruner.round()
-        except PortError as problem:
-            log.warning("could not read the audit trail; trying again", problem=str(problem))
+        except PortError as error:
+            log.warning("could not read the audit trail; trying again", problem=str(error))
         await pruner.deps.clock.sleep(PRUNE_INTERVAL)

@@ -280,8 +280,8 @@ class AuditTrail:
             content = await self._archive.get(called)
             try:
                 return read_record(called, content) if content is not None else None
-            except ValueError as problem:
-                raise UnreachableError(str(problem)) from problem
+            except ValueError as error:
+                raise UnreachableError(str(error)) from error
         return record
 
     async def release_records(self, stack: str) -> ReleaseRecords:
@@ -315,12 +315,12 @@ class AuditTrail:
         while self._archive is not None:
             try:
                 later_records = await self._archive.names(stack_folder(stack), record_path(stack, chain.head.sequence))
-            except PortError as problem:
+            except PortError as error:
                 if chain.head.sequence:
                     # A conflict is found later, when the next record is archived.
                     return
-                msg = f"cannot start an audit trail for {stack}, because the archive may already have one: {problem}"
-                raise UnreachableError(msg) from problem
+                msg = f"cannot start an audit trail for {stack}, because the archive may already have one: {error}"
+                raise UnreachableError(msg) from error
             if not later_records:
                 break
             following_ = await self._record(record_name(stack, chain.head.sequence + 1))
@@ -396,9 +396,9 @@ class AuditTrail:
     async def _record(self, name: str) -> AuditRecord | None:
         try:
             obj = await self._hub.get("AuditRecord", self._root, name)
-        except ValueError as problem:
-            msg = f"the audit trail cannot continue, because audit record {name} is unreadable: {problem}"
-            raise UnreachableError(msg) from problem
+        except ValueError as error:
+            msg = f"the audit trail cannot continue, because audit record {name} is unreadable: {error}"
+            raise UnreachableError(msg) from error
         return obj if isinstance(obj, AuditRecord) else None
 
 

@@ -278,8 +278,8 @@ async def _assess_target(  # noqa: PLR0913
             planned = revisions
         else:
             planned = plan_removal(deps, release, environment, effective, revisions, removal, ignored_promotions)
-    except PortError as problem:
-        return PlanProblem(reasons.CANNOT_EVALUATE, str(problem))
+    except PortError as error:
+        return PlanProblem(reasons.CANNOT_EVALUATE, str(error))
     if isinstance(planned, Planned) and not environment.cluster:
         planned = await with_kept_digest(deps, planned, release, effective, stored)
     if isinstance(planned, PlanProblem):
@@ -432,8 +432,8 @@ async def read_revisions(
             fresh=False,
             adopted=deps.store.siblings(release.metadata.namespace, release.spec.application).adopted_helm_releases,
         )
-    except PortError as problem:
-        return PlanProblem(reasons.HELM_STORAGE_UNREADABLE, f"Helm's storage in {namespace}: {problem}")
+    except PortError as error:
+        return PlanProblem(reasons.HELM_STORAGE_UNREADABLE, f"Helm's storage in {namespace}: {error}")
     return own_revisions(deps, release, environment, namespace, revisions)
 
 

@@ -151,8 +151,8 @@ async def _compare(deps: Deps, cluster: str) -> AdmissionStatus:
     try:
         admission = deps.clusters.admission(cluster)
         account, registered = await asyncio.gather(admission.account(), deps.shared_reads.of(admission.registered)())
-    except PortError as problem:
-        return AdmissionStatus(unknown=(f"the policies of cluster {cluster} could not be compared: {problem}",))
+    except PortError as error:
+        return AdmissionStatus(unknown=(f"the policies of cluster {cluster} could not be compared: {error}",))
     shipped = policy_digests(deps.options.target_policies(account), stamps=registered.stamps)
     comparison = compare_policies(shipped, registered.objects)
     for policies in deps.options.earlier_target_policies(account) if comparison.differences else ():
@@ -173,8 +173,8 @@ async def _probe(deps: Deps, address: str) -> AdmissionStatus:
     forgery = Forgery(policy=GUARD, kind="ConfigMap", namespace=namespace, body=body, user=PROBE)
     try:
         policies = await deps.clusters.admission(cluster_of(address)).refused_by(forgery)
-    except PortError as problem:
-        return AdmissionStatus(unknown=(f"{forged_object} did not reach policy {GUARD}: {problem}",))
+    except PortError as error:
+        return AdmissionStatus(unknown=(f"{forged_object} did not reach policy {GUARD}: {error}",))
     if GUARD in policies:
         return AdmissionStatus()
     outcome = f"refused by {', '.join(policies)} only" if policies else "let through"

@@ -122,8 +122,8 @@ async def _read_data_class_labels(
         required_access = f"{deployer_user(target)} get and list on {kinds}"
         message = f"{refusal}: grant {required_access} (deployer.extraRules of the chart lockflight-stack)"
         return PlanProblem(reasons.CANNOT_EVALUATE, message)
-    except PortError as problem:
-        return PlanProblem(reasons.CANNOT_EVALUATE, str(problem))
+    except PortError as error:
+        return PlanProblem(reasons.CANNOT_EVALUATE, str(error))
     return {ref: labels[DATA_CLASS_LABEL] for ref, labels in rows.items() if DATA_CLASS_LABEL in labels}
 
 
@@ -611,11 +611,11 @@ async def _read_revisions(
         revisions = await live_objects.read_revisions(
             deps, stack, environment, target, application, fresh=fresh, adopted=names
         )
-    except PortError as problem:
+    except PortError as error:
         # Its Cluster object notices an outage only at the next contact.
-        is_lost = isinstance(problem, UnreachableError) and cluster_of(target)
+        is_lost = isinstance(error, UnreachableError) and cluster_of(target)
         reason = reasons.CLUSTER_NOT_READY if is_lost else reasons.HELM_STORAGE_UNREADABLE
-        return PlanProblem(reason, f"Helm's storage in {target}: {problem}")
+        return PlanProblem(reason, f"Helm's storage in {target}: {error}")
     return own_revisions(deps, release, environment, target, revisions)
 
 
@@ -657,8 +657,8 @@ async def _make_plan(
             secrets=allowed,
             kept_images=kept_images,
         )
-    except PortError as problem:
-        return PlanProblem(reasons.CANNOT_EVALUATE, str(problem))
+    except PortError as error:
+        return PlanProblem(reasons.CANNOT_EVALUATE, str(error))
 
 
 def uses_secrets(effective: EffectiveEnvironment) -> bool:

@@ -223,8 +223,8 @@ async def read_access_ladder(
         return None
     try:
         return await _build_ladder(deps, stack, application, target, effective, fresh=fresh)
-    except PortError as problem:
-        return PlanProblem(reasons.CANNOT_EVALUATE, str(problem))
+    except PortError as error:
+        return PlanProblem(reasons.CANNOT_EVALUATE, str(error))
 
 
 async def read_access_holders(

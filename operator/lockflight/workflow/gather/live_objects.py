@@ -185,10 +185,10 @@ async def compare_target(  # noqa: PLR0913
             if labels is not None:
                 labels |= {ref: obj.get("metadata", {}).get("labels") or {} for ref, obj in objects.items()}
             pins = await compare_pins(deps, environment, effective, namespace, revisions)
-    except _UnreadableError as problem:
-        return PlanProblem(reasons.HELM_STORAGE_UNREADABLE, str(problem))
-    except PortError as problem:
-        return PlanProblem(reasons.CANNOT_EVALUATE, str(problem))
+    except _UnreadableError as error:
+        return PlanProblem(reasons.HELM_STORAGE_UNREADABLE, str(error))
+    except PortError as error:
+        return PlanProblem(reasons.CANNOT_EVALUATE, str(error))
     differences = [*missing, *chain(*(fields for _, fields in comparisons), *pins.values())]
     to_roll_back = tuple(
         (comparison.promoted.helm_release, comparison.promoted.revision)

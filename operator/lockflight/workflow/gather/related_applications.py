@@ -176,8 +176,8 @@ async def _read_neighbor(
         neighbor = find_neighbor(
             target_name, await _read_revisions(deps, stack, environment_name, name, target, fresh=fresh)
         )
-    except PortError as problem:
-        return replace(find_neighbor(target_name, ()), problem=f"Helm's storage in {target}: {problem}")
+    except PortError as error:
+        return replace(find_neighbor(target_name, ()), problem=f"Helm's storage in {target}: {error}")
     return _with_joint_tests(deps, s, neighbor)
 
 

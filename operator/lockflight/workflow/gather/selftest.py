@@ -295,9 +295,9 @@ async def _compare(deps: Deps, *, fresh: bool = False) -> None:
             if last_comparison is None or results.some_in_files or registered.objects is not results.registered:
                 results.comparison = await _compare_with_shipped(deps, account, registered)
                 results.generation += 1
-        except PortError as problem:
+        except PortError as error:
             results.compared_at, results.registered = None, None
-            results.unknown = f"the policies could not be compared: {problem}"
+            results.unknown = f"the policies could not be compared: {error}"
             return
         results.compared_at, results.unknown, results.registered = now, "", registered.objects
         if results.comparison is not None and results.comparison.differences and results.comparison != last_comparison:
@@ -372,8 +372,8 @@ async def _run_probe(deps: Deps, forgery: Forgery) -> AdmissionStatus:
     description = f"a forged {forgery.kind} in {forgery.namespace}"
     try:
         policies = await deps.admission.refused_by(forgery)
-    except PortError as problem:
-        return AdmissionStatus(unknown=(f"{description} did not reach policy {forgery.policy}: {problem}",))
+    except PortError as error:
+        return AdmissionStatus(unknown=(f"{description} did not reach policy {forgery.policy}: {error}",))
     if forgery.policy in policies:
         return AdmissionStatus()
     outcome = f"refused by {', '.join(policies)} only" if policies else "let through"
@@ -427,8 +427,8 @@ async def _record_problems(deps: Deps) -> None:
     for (chain, text), since in results.since.items():
         try:
             await deps.audit.seal(chain, tampering_entry(root, chain, text, since))
-        except PortError as problem:
-            log.warning("could not record policy tampering in the audit trail", problem=str(problem))
+        except PortError as error:
+            log.warning("could not record policy tampering in the audit trail", problem=str(error))
 
 
 def _update_metrics(deps: Deps) -> None:

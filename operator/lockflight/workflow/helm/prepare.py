@@ -181,9 +181,9 @@ async def reclaim_fields(
         except ConflictError:
             # Somebody changed the object meanwhile: read it again.
             continue
-        except (RefusedError, GoneError) as problem:
+        except (RefusedError, GoneError) as error:
             # The comparison after the apply reports fields that are still there.
-            log.warning("could not take over fields", release=helm_release, namespace=namespace, problem=str(problem))
+            log.warning("could not take over fields", release=helm_release, namespace=namespace, problem=str(error))
         return
 
 

@@ -350,12 +350,12 @@ async def seal_intent(run: Run, gathered: Gathered, removes: Sequence[str]) -> N
             await trail.seal_change(run.deps, s.bulk_change or s.change)
         for each in (*joined_entries(s), entry):
             await run.deps.audit.seal(run.promotion.metadata.namespace, each)
-    except PortError as problem:
-        message = f"nothing is applied, because the audit trail cannot be written: {problem}"
+    except PortError as error:
+        message = f"nothing is applied, because the audit trail cannot be written: {error}"
         if not (run.status.waits_for or "").startswith(CANNOT_CONTINUE):
             run.deps.events.emit(run.promotion, Severity.WARNING, reasons.AUDIT_RECORD_MISSING, message)
         # Whatever the cause is, the promotion waits until it is fixed.
-        raise UnreachableError(message) from problem
+        raise UnreachableError(message) from error
     waits_for = run.status.waits_for or ""
     if (
         waits_for != run.deployer

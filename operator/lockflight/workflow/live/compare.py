@@ -207,8 +207,8 @@ async def compare_targets(deps: Deps) -> None:
 async def _compare_safely(deps: Deps, environment: Environment) -> None:
     try:
         await _compare_with_retries(deps, environment)
-    except PortError as problem:
-        log.warning("could not compare an environment", name=environment.metadata.name, problem=str(problem))
+    except PortError as error:
+        log.warning("could not compare an environment", name=environment.metadata.name, problem=str(error))
 
 
 @dataclass(frozen=True, slots=True)
@@ -326,9 +326,9 @@ async def _compare_targets(deps: Deps, environment: Environment, compared: _Comp
         try:
             with idle.recording(row):
                 found = await _compare_target(deps, environment.in_cluster_of(row), effective, row, stamp)
-        except PortError as problem:
+        except PortError as error:
             # Compare the others, and look for drift with what Helm's storage still has.
-            log.warning("could not compare a target", name=row.application, problem=str(problem))
+            log.warning("could not compare a target", name=row.application, problem=str(error))
             continue
         if work_stamp(deps, environment, row) == stamp:
             compared[row.namespace, row.application, stamp] = found

@@ -157,9 +157,9 @@ async def _find_drift(
 ) -> Drift | PlanProblem:
     try:
         revisions = await live_objects.read_application_revisions(deps, environment, row.application, row.release)
-    except PortError as problem:
+    except PortError as error:
         return PlanProblem(
-            reasons.HELM_STORAGE_UNREADABLE, f"could not read Helm's storage in {row.namespace}: {problem}"
+            reasons.HELM_STORAGE_UNREADABLE, f"could not read Helm's storage in {row.namespace}: {error}"
         )
     return await live_objects.compare_target(deps, environment, effective, row.application, revisions, live)
 

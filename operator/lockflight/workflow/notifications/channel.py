@@ -69,8 +69,8 @@ async def open_channel(deps: Deps, notifier: Notifier) -> OpenChannel:
         raise ChannelError(reasons.SECRET_MISSING, message)
     try:
         address = parse_address(url, MAIL if receiver.email else HTTP, deps.options.notification_hosts)
-    except AddressError as problem:
-        raise ChannelError(reasons.ADDRESS_REFUSED, f"Secret {receiver.secret}: {problem}") from problem
+    except AddressError as error:
+        raise ChannelError(reasons.ADDRESS_REFUSED, f"Secret {receiver.secret}: {error}") from error
     keys = ("from", "username", "password") if receiver.email else ("token", "signingKey")
     optional = keys if receiver.email or receiver.webhook or receiver.cloud_events else ("token",) if by_api else ()
     secrets = {key: value for key in optional if (value := await _secret(deps, notifier, key)) is not None}
@@ -105,14 +105,14 @@ async def _secret(deps: Deps, notifier: Notifier, key: str) -> str | None:
     try:
         value = await deps.hub.config("Secret", namespace, name, key)
         return value.decode().strip() if value is not None else None
-    except RefusedError as problem:
+    except RefusedError as error:
         setting = "notifications.secretNames of the operator's chart"
         if namespace != deps.options.root_namespace:
             setting = f"the chart lockflight-stack for {namespace}, which grants that"
         message = f"the operator may not read Secret {name} in {namespace}: use {setting}"
-        raise ChannelError(reasons.SECRET_MISSING, message) from problem
-    except UnicodeDecodeError as problem:
-        raise ChannelError(reasons.SECRET_MISSING, f"key {key} of Secret {name} is not text") from problem
+        raise ChannelError(reasons.SECRET_MISSING, message) from error
+    except UnicodeDecodeError as error:
+        raise ChannelError(reasons.SECRET_MISSING, f"key {key} of Secret {name} is not text") from error
 
 
 async def deliver(deps: Deps, notifier: Notifier, message: Message, notify: Notify) -> str | None:
@@ -135,9 +135,9 @@ async def deliver(deps: Deps, notifier: Notifier, message: Message, notify: Noti
             # Somebody may have deleted the message with which the thread began.
         try:
             return await _post_to_slack(notify, channel, receiver.slack.channel, message, base, None)
-        except ValueError as problem:
-            msg = f"Slack refused the message: {problem}"
-            raise RefusedError(msg) from problem
+        except ValueError as error:
+            msg = f"Slack refused the message: {error}"
+            raise RefusedError(msg) from error
     if receiver.cloud_events is not None:
         posts = payloads.cloud_events(message, base)
     else:
@@ -183,10 +183,10 @@ async def _state(deps: Deps, notifier: Notifier, now: datetime) -> tuple[bool, s
         if spec.digest is not None:
             last_digest_time(spec.digest, now)
         channel = await open_channel(deps, notifier)
-    except InvalidTime as problem:
-        return False, reasons.TIME_ZONE_UNKNOWN, str(problem)
-    except ChannelError as problem:
-        return False, problem.reason, str(problem)
+    except InvalidTime as error:
+        return False, reasons.TIME_ZONE_UNKNOWN, str(error)
+    except ChannelError as error:
+        return False, error.reason, str(error)
     if failure is not None:
         since = f"since {format_utc(failure.since)}; news is kept for a day"
         return False, reasons.DELIVERY_FAILING, f"{failure.message}, {since}"

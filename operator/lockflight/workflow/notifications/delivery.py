@@ -137,8 +137,8 @@ class Delivery:
                 announcements = requests.beginning(self.deps, stack, decisions)
                 notices = requests.notices(self.deps, stack)
                 by_stack[stack] = [*decisions, *notices, *announcements, *requests.reviews(self.deps, stack)]
-            except Exception as problem:
-                log.error("unexpected error while collecting requests", stack=stack, exc_info=problem)
+            except Exception as error:
+                log.error("unexpected error while collecting requests", stack=stack, exc_info=error)
                 self.deps.metrics.count("reconcile_errors_total", kind=Notifier.__name__)
         now = self.deps.clock.now()
         ids = {item.id for items in by_stack.values() for item in items}
@@ -152,11 +152,11 @@ class Delivery:
         except InvalidTime:
             # Its condition Ready says so.
             return
-        except PortError as problem:
+        except PortError as error:
             log.warning("could not read or save what was reported", notifier=meta.name, stack=meta.namespace,
-                        problem=str(problem))  # fmt: skip
-        except Exception as problem:
-            log.error("unexpected error in a notifier", notifier=meta.name, stack=meta.namespace, exc_info=problem)
+                        problem=str(error))  # fmt: skip
+        except Exception as error:
+            log.error("unexpected error in a notifier", notifier=meta.name, stack=meta.namespace, exc_info=error)
             self.deps.metrics.count("reconcile_errors_total", kind=notifier.kind)
 
     async def _report(self, notifier: Notifier, requested: Mapping[str, list[Item]], spans: Mapping[str, Span]) -> None:
@@ -202,19 +202,19 @@ class Delivery:
             refused = error.refused
             text = f"{error}: {', '.join(refused)}"
             self.deps.events.emit(notifier, Severity.WARNING, reasons.RECIPIENTS_REFUSED, text)
-        except (ChannelError, PortError) as problem:
-            if isinstance(problem, BusyError):
-                pause = problem.retry_after
+        except (ChannelError, PortError) as error:
+            if isinstance(error, BusyError):
+                pause = error.retry_after
             log.warning("a notification was not delivered", notifier=notifier.metadata.name,
-                        stack=notifier.metadata.namespace, problem=str(problem))  # fmt: skip
+                        stack=notifier.metadata.namespace, problem=str(error))  # fmt: skip
             self.deps.metrics.count("notifications_total", channel=channel, result="failed")
-            return after_failure(state, str(problem), pause, self.deps.clock.now())
-        except Exception as problem:
+            return after_failure(state, str(error), pause, self.deps.clock.now())
+        except Exception as error:
             # The message may have been delivered: without a pause, it would be repeated in every round.
             log.error("unexpected error while sending", notifier=notifier.metadata.name,
-                      stack=notifier.metadata.namespace, exc_info=problem)  # fmt: skip
+                      stack=notifier.metadata.namespace, exc_info=error)  # fmt: skip
             self.deps.metrics.count("reconcile_errors_total", kind=notifier.kind)
-            text = f"unexpected error ({type(problem).__name__}): see the operator's log"
+            text = f"unexpected error ({type(error).__name__}): see the operator's log"
             return after_failure(state, text, None, self.deps.clock.now())
         self.deps.metrics.count("notifications_total", channel=channel, result="delivered")
         recipients = tuple(RefusedRecipient(address=address, code=code) for address, code in refused.items())
@@ -403,8 +403,8 @@ async def keep_delivering(delivery: Delivery) -> None:
     while True:
         try:
             await delivery.round()
-        except PortError as problem:
-            log.warning("could not read the audit trail; trying again", problem=str(problem))
-        except Exception as problem:
-            log.error("unexpected error while sending notifications", exc_info=problem)
+        except PortError as error:
+            log.warning("could not read the audit trail; trying again", problem=str(error))
+        except Exception as error:
+            log.error("unexpected error while sending notifications", exc_info=error)
         await delivery.deps.clock.sleep(INTERVAL)

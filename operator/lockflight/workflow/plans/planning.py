@@ -87,10 +87,10 @@ async def plan_for(  # noqa: PLR0913
         return await _make_plan(deps, stack, release, environment, effective, target, secrets=secrets, kept=kept)
     except (_ProblemError, ValuesSourceError) as stop:
         return stop.problem
-    except ChartError as problem:
-        return PlanProblem(problem.reason, str(problem), final=problem.final)
-    except RenderError as problem:
-        return PlanProblem(reasons.RENDER_FAILED, str(problem))
+    except ChartError as error:
+        return PlanProblem(error.reason, str(error), final=error.final)
+    except RenderError as error:
+        return PlanProblem(reasons.RENDER_FAILED, str(error))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

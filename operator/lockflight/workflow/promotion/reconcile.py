@@ -194,8 +194,8 @@ async def _show_queued(deps: Deps, snapshot: Snapshot, verdicts: tuple[NamedVerd
     message = "all gates are open, but too many other deployments are running: this one starts when one of them ends"
     try:
         await _keep_waiting(deps, snapshot, verdicts, Wait(Phase.WAITING, reasons.DEPLOYMENT_QUEUED, message))
-    except PortError as problem:
-        log.info("could not show that the promotion is queued", problem=str(problem))
+    except PortError as error:
+        log.info("could not show that the promotion is queued", problem=str(error))
 
 
 def _sole_writer(deps: Deps, promotion: Promotion, snapshot: Snapshot) -> AbstractAsyncContextManager[None]:

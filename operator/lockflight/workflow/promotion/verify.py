@@ -105,8 +105,8 @@ async def _run_check(run: PlannedRun, check: Verification, attempt: int) -> tupl
     except (UnreachableError, NotLeaderError):
         # Not the fault of the release: the execution is resumed.
         raise
-    except PortError as problem:
-        return False, f"Job {name} could not be run by {deployer_user(run.namespace)}: {problem}", ""
+    except PortError as error:
+        return False, f"Job {name} could not be run by {deployer_user(run.namespace)}: {error}", ""
     return succeeded(job), job.message, job.log
 
 

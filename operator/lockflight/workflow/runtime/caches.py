@@ -187,8 +187,8 @@ class RevisionCache:
             parts = await asyncio.gather(
                 *(self.footprint(helm, store, namespace, deployed[name], digest_key) for name in sorted(deployed))
             )
-        except PortError as problem:
-            return PlanProblem(reasons.HELM_STORAGE_UNREADABLE, f"Helm's storage in {namespace}: {problem}")
+        except PortError as error:
+            return PlanProblem(reasons.HELM_STORAGE_UNREADABLE, f"Helm's storage in {namespace}: {error}")
         unread = [name for name, part in zip(sorted(deployed), parts, strict=True) if part is None]
         if unread:
             message = f"the deployed revision of {', '.join(unread)} in {namespace} is not readable as a Helm release"
