@@ -21,11 +21,17 @@ async def _releases(world: FakeWorld, *versions: str, migration: str = "") -> No
 
 
 async def _promote(world: FakeWorld, version: str, environment: str = "integration", **spec: object) -> str:
-    """Reconcile only this promotion. The clock stands still, unless it waits for the next second."""
+    """Reconcile only this promotion. The clock stands still, unless it waits for the next second.
+
+    The environment is reconciled only if a removal waits for it.
+    """
     promotion = await world.promote(f"payments-{version}", environment, **spec)
     await reconcile_only(world, promotion)
     if "starts in a second" in await world.succeeded_message(promotion):
         world.clock.advance(timedelta(seconds=1))
+        await reconcile_only(world, promotion)
+    if "does not list the last deployment" in await world.succeeded_message(promotion):
+        await world.process.process_key(Key("Environment", world.stack, environment))
         await reconcile_only(world, promotion)
     return promotion
 

@@ -1,27 +1,48 @@
-"""Keeps the promotions of one target in different seconds, so that their recorded times give their order (ADR 0389)."""
+"""Keeps the promotions of one target far enough apart that each is recorded, in order (ADRs 0388 and 0389)."""
 
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
 from lockflight.api import reasons
-from lockflight.api.promotion import Phase
+from lockflight.api.promotion import Action, Phase
+from lockflight.policy.changes.back_out import is_covered
+from lockflight.policy.environments.waves import environment_targets
 from lockflight.policy.promotion.decision import Decision, Start, Wait
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.services import service_of
 
 
 def with_spacing(decision: Decision, s: Snapshot, now: datetime) -> Decision:
-    """The decision, except that a start waits for the next second if another promotion has used this one."""
+    """The decision, except that a start waits for the next second if it follows another promotion too closely."""
     if not isinstance(decision, Start):
         return decision
     second = now.replace(microsecond=0)
     next_second = second + timedelta(seconds=1)
     # A later time comes from another leader's clock, and must not hold anything up.
     is_used = any(second <= time < next_second for time in filter(None, _times_of_others(s)))
-    if not is_used:
+    if is_used:
+        cause = "another promotion has just changed this target: this one starts in a second"
+    elif _removes_unlisted_deployment(s) and not is_covered(s, now):
+        name = s.promotion.spec.environment_ref.name
+        cause = (
+            f"environment {name} does not list the last deployment yet, and would forget it: if this takes more than "
+            f"a minute, run kubectl -n {s.stack} describe lfenv {name}, and check the operator's log"
+        )
+    else:
         return decision
-    message = "all gates are open, but another promotion has just changed this target: this one starts in a second"
-    return Wait(Phase.WAITING, reasons.DEPLOYMENT_QUEUED, message, next_second)
+    return Wait(Phase.WAITING, reasons.DEPLOYMENT_QUEUED, f"all gates are open, but {cause}", next_second)
+
+
+def _removes_unlisted_deployment(s: Snapshot) -> bool:
+    """An environment takes the last version of a removed service from the targets that it has listed."""
+    is_new_removal = s.promotion.spec.action is Action.REMOVE and s.promotion.status.execution is None
+    if not is_new_removal or s.environment is None or s.release is None:
+        return False
+    in_use = {each.metadata.uid for each in s.other_promotions if each.status.in_use}
+    address = s.environment.target_namespace(s.release.spec.application)
+    listed = {each.promotion_uid for each in s.environment.installed if each.namespace == address}
+    targets = environment_targets(s.environment, s.other_promotions, s.releases_by_name)
+    return any(each.namespace == address and each.promotion_uid in in_use - listed for each in targets)
 
 
 def _times_of_others(s: Snapshot) -> Iterator[datetime | None]:
