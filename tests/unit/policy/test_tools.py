@@ -185,6 +185,20 @@ def test_only_the_answer_of_flux_to_this_request_counts(status, step):
     assert isinstance(found.pin(REQUEST), step)
 
 
+@pytest.mark.parametrize(
+    ("reason", "message", "needs_repair"),
+    [
+        ("PruneFailed", 'no matches for kind "Scrape"', True),
+        ("PruneFailed", "forbidden", False),
+        ("ReconciliationFailed", 'no matches for kind "Scrape"', False),
+    ],
+)
+def test_only_a_kind_that_flux_can_never_prune_has_to_leave_its_inventory(reason, message, needs_repair):
+    conditions = [each | {"message": message} for each in ready("False", reason)]
+    status = {"lastHandledReconcileAt": "now", "lastAttemptedRevision": NEW, "conditions": conditions}
+    assert ("status.inventory" in kustomization(status=status).pin(REQUEST).message) == needs_repair
+
+
 def test_flux_is_not_resumed_before_it_has_the_artifact():
     lost = {"status": {"artifact": {"revision": OLD}, "conditions": ready("False", "OCIArtifactPullFailed")}}
     found = kustomization(lost, metadata={"annotations": {PIN_ANNOTATION: "none"}}, spec={"suspend": True})

@@ -148,9 +148,20 @@ class Kustomization(FoundObjects):
             if ready.get("status") == "True" and _digest(status.get("lastAppliedRevision")) == request.digest:
                 return None
             if ready.get("status") == "False" and ready.get("reason") in _FAILURES:
-                return Failed(_trouble(self.obj))
+                return Failed(self._describe_failure(ready))
         trouble = _trouble(self.obj) if is_handled else ""
         return Pending(trouble or "it has not applied the artifact: check that kustomize-controller runs")
+
+    def _describe_failure(self, ready: Manifest) -> str:
+        """Flux keeps what it could not prune in its inventory, so a kind that is gone fails every later artifact."""
+        is_kind_gone = ready.get("reason") == "PruneFailed" and "no matches for kind" in text_at(ready, "message")
+        if not is_kind_gone:
+            return _trouble(self.obj)
+        return (
+            f"{_trouble(self.obj).rstrip(';')}: before the next promotion, have the platform team delete the entries "
+            f"of that kind from status.inventory: kubectl -n {self.site.tool.namespace} edit kustomization "
+            f"{self.name} --subresource=status"
+        )
 
 
 def _digest(revision: object) -> str:
