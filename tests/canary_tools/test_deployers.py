@@ -8,8 +8,10 @@ import yaml
 
 from lockflight.devcluster import Cluster
 from lockflight.devcluster.deployers import DEPLOYER_TOOLS, DeployerTool
+from lockflight.devcluster.state import CommandFailedError
 from tests.canary_tools.shop import MANUAL_PAUSE, Shop, documented, image
 from tests.e2e.operators import Operator
+from tests.waiting import eventually
 
 TYPES = {"argocd": "ArgoCD", "flux": "Flux"}
 
@@ -19,9 +21,20 @@ def tool(request: pytest.FixtureRequest, cluster: Cluster, operator: Operator) -
     """The running tool."""
     started = DEPLOYER_TOOLS[request.param](cluster)
     started.install()
+    # The API server builds the schema on the first request, which is slow with the large CRDs of Argo Rollouts.
+    # Argo CD waits for it for only 32 seconds, and then asks again minutes later.
+    eventually(lambda: serves_schema(cluster), "the API server's OpenAPI schema")
     started.start()
     yield started
     started.stop()
+
+
+def serves_schema(cluster: Cluster) -> bool:
+    try:
+        cluster.kubectl("get", "--raw", "/openapi/v2")
+    except CommandFailedError:
+        return False
+    return True
 
 
 def create_tool_objects(shop: Shop) -> None:
