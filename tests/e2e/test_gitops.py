@@ -43,6 +43,20 @@ class Git:
         found: list[dict[str, Any]] = answer.get("items", [answer])
         return found
 
+    def live(self) -> list[dict[str, Any]]:
+        """The objects as the cluster has them."""
+        return [self.stack.get(obj["kind"].lower(), obj["metadata"]["name"]) for obj in self.objects]
+
+
+def is_guarded(obj: dict[str, Any]) -> bool:
+    return PRUNE_GUARD_ANNOTATION in obj["metadata"]["annotations"]
+
+
+def without_status(obj: dict[str, Any]) -> dict[str, Any]:
+    """What stays the same when the operator writes the status, which it may do at any time."""
+    metadata = {key: value for key, value in obj["metadata"].items() if key not in ("resourceVersion", "managedFields")}
+    return {"metadata": metadata, "spec": obj["spec"]}
+
 
 def shown(stack: Stack, kind: str, name: str) -> tuple[str, str, str]:
     """The health of an object according to Argo CD, kstatus, and Flux."""
@@ -85,16 +99,13 @@ def test_synced_objects_never_differ_from_git(stack: Stack) -> None:
     assert shown(stack, "lfchg", change) == ("Suspended", "Current", "InProgress")
     assert shown(stack, "lfenv", "production") == ("Healthy", "Current", "Current")
 
-    # The operator marks what is in use, so that no tool prunes it.
+    # The operator marks what is in use, so that no tool prunes it. A promotion is, until its environment lists it.
     eventually(
-        lambda: PRUNE_GUARD_ANNOTATION in stack.get("lfchg", change)["metadata"]["annotations"],
-        "the change to be guarded",
+        lambda: [is_guarded(obj) for obj in git.live()] == [True, True, False],
+        "the release and the change to be guarded, but no longer the promotion",
     )
+    before = [without_status(obj) for obj in git.live()]
+    assert [obj["metadata"]["generation"] for obj in before] == [1, 1, 1]
     for options in (["--dry-run=server"], []):
-        for obj in git.sync(*options):
-            live = stack.get(obj["kind"].lower(), obj["metadata"]["name"])
-            # Applying it again wrote nothing: whatever else is written meanwhile is the operator's, in status.
-            live["metadata"].pop("managedFields", None)
-            assert (obj["spec"], obj["metadata"]) == (live["spec"], live["metadata"])
-            assert live["metadata"]["generation"] == 1
+        assert [without_status(obj) for obj in git.sync(*options)] == before
     assert [entry["by"] for entry in stack.status("lfchg", change)["approvals"]] == ["alice"]
