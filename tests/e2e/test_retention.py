@@ -7,6 +7,7 @@ import pytest
 from lockflight.devcluster.operator import install
 from lockflight.devcluster.state import CommandFailedError
 from lockflight.policy.retention.finished import KEPT_PROMOTIONS
+from lockflight.policy.retention.needs import Need
 from tests.e2e.clocked import MovableClock
 from tests.e2e.conftest import Operator
 from tests.e2e.operators import CHART_VALUES
@@ -42,7 +43,7 @@ def test_an_old_release_moves_to_the_archive_and_comes_back(clock: MovableClock,
             "Release", name, spec | {"components": [{"name": "app", "chart": chart, "values": {"message": version}}]}
         )
         stack.wait_for_phase(stack.promote(name, "uat"), "AwaitingSignOff")
-    eventually(lambda: stack.status("lfrel", releases[-2]).get("neededBecause"), "the way back to be protected")
+    eventually(lambda: stack.status("lfrel", releases[-2]).get("neededBecause") == Need.WAY_BACK, "the way back")
     with pytest.raises(CommandFailedError, match="still needed, because a rollback in UAT or Production would return"):
         stack.kubectl("delete", "lfrel", releases[-2])
 

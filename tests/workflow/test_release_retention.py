@@ -219,6 +219,24 @@ async def test_the_way_back_and_the_bases_of_what_runs_cannot_be_deleted(fake: F
     assert await needed() == {"2.0.0": Need.WAY_BACK}
 
 
+async def test_the_way_back_is_never_unprotected_while_it_is_replaced(fake: FakeWorld, monkeypatch) -> None:
+    await fake.environment("uat", UAT)
+    way_back = await deploy(fake, "1.0.0", "uat")
+    patch_status, statuses = fake.cluster.patch_status, []
+
+    async def recording(kind, namespace, name, *arguments, **options):
+        written = await patch_status(kind, namespace, name, *arguments, **options)
+        if (kind, name) == ("Release", way_back):
+            statuses.append(written.status)
+        return written
+
+    monkeypatch.setattr(fake.cluster, "patch_status", recording)
+    await deploy(fake, "1.1.0", "uat")
+
+    assert all(each.in_use or each.needed_because for each in statuses)
+    assert statuses[-1].needed_because == Need.WAY_BACK
+
+
 @pytest.mark.parametrize("gone", ["deleted", "pruned", "pruned with its records"])
 async def test_a_version_that_reached_uat_is_never_reused(tested: FakeWorld, gone: str, monkeypatch) -> None:
     monkeypatch.setattr(release_records, "MAX_LINKED", 4)

@@ -10,7 +10,7 @@ from lockflight.policy.retention import finished
 from lockflight.policy.retention.needs import Need
 from lockflight.policy.retention.plan import Periods
 from lockflight.ports.errors import RefusedError
-from lockflight.workflow.retention import protection
+from lockflight.workflow.gather import needs as gathering
 from lockflight.workflow.runtime.keys import Key
 from tests.workflow.retention import archive_records, as_folder, prune
 from tests.workflow.terminal import run_as
@@ -259,8 +259,8 @@ async def test_a_deployment_does_not_go_through_the_releases_of_other_applicatio
     await fake.environment("uat", UAT)
     await fake.release("1.0.0", name="cards-1.0.0", application="cards")
     await fake.settle()
-    asked, needs = set(), protection.needs
-    monkeypatch.setattr(protection, "needs", lambda objects: asked.update(objects.releases) or needs(objects))
+    asked, needs = set(), gathering.needs
+    monkeypatch.setattr(gathering, "needs", lambda objects: asked.update(objects.releases) or needs(objects))
 
     await deploy_many(fake, "uat", range(2))
 

@@ -82,6 +82,7 @@ from lockflight.workflow.gather.artifacts import look_up_ahead
 from lockflight.workflow.gather.coverage import kept_contributions
 from lockflight.workflow.gather.fixes import fix_obstacles
 from lockflight.workflow.gather.gatherer import secrets_allowed
+from lockflight.workflow.gather.needs import with_protection
 from lockflight.workflow.gather.passages import application_history, current_passages
 from lockflight.workflow.gather.rule_objects import ask_rights, assign_trains, calendar_of
 from lockflight.workflow.gather.snapshot import bulk_changes, effective_environment
@@ -274,6 +275,7 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     status = _with_refusals(deps, release.with_fields(status=status), environments, effective_environments)
     follower = _follower(deps, release.with_fields(status=status), effective_environments, promotions)
     status = status.with_fields(followed=followed_changes(follower) or None)
+    status = with_protection(deps.store, release, status)
     # Guarded, because this pins the digest, and the new status is computed from the one that was read.
     written = await write_status(deps, release, status, guarded=True)
     _warn_if_back_merge_overdue(deps, release, written)

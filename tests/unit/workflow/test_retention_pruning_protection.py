@@ -15,6 +15,7 @@ from lockflight.policy.retention.plan import Periods
 from lockflight.policy.retention.prune_guard import FLUX
 from lockflight.ports.audit import read_pruned
 from lockflight.ports.errors import ConflictError, RefusedError, UnreachableError
+from lockflight.workflow.gather.needs import with_protection
 from lockflight.workflow.retention import pruning
 from lockflight.workflow.retention.protection import protect
 from lockflight.workflow.runtime.keys import Key, key_of
@@ -252,6 +253,30 @@ async def test_each_release_says_why_it_is_needed(expected: tuple[Any, bool], ob
         await protect(hub.deps, TWO)
         assert hub.current(ONE).status.needed_because == expected[0]
         assert is_guarded(hub, ONE) is (expected[1] and bool(labels))
+
+
+VERIFIED_IN_UAT = build(1, was_in("uat", verified_at=ago(9)))
+BUILD = build(1, was_in(verified_at=ago(9)))
+STILL_LISTED = place("integration", 1)
+
+
+@pytest.mark.parametrize(
+    ("expected", "objects"),
+    [
+        case("nothing needs it", None, ONE),
+        case("people may delete the last verified", None, BUILD, place("integration", 2)),
+        case("the way back", Need.WAY_BACK, VERIFIED_IN_UAT, place("uat", 2)),
+        case("UAT is behind", Need.IN_USE, VERIFIED_IN_UAT, place("uat", 1)),
+        case("an ordinary build", None, BUILD, STILL_LISTED),
+        case("a build with a change", Need.IN_USE, BUILD, STILL_LISTED, change_for(1, ChangePhase.ASSESS)),
+        case("a base", Need.IN_USE, BUILD, STILL_LISTED, build(3, includes=[named(1)])),
+    ],
+)
+async def test_the_status_that_ends_the_use_says_why_a_release_is_needed(expected, objects) -> None:
+    replaced, *others = objects
+    running = with_status(replaced, in_use=True)
+    hub = ArchivedHub(TWO, running, *others)
+    assert with_protection(hub.deps.store, running, replaced.status).needed_because == expected
 
 
 async def test_the_mark_follows_the_change_of_the_release() -> None:

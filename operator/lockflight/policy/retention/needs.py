@@ -5,7 +5,7 @@ A release stays for its own sake, or because the answer of a gate for one that s
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from enum import StrEnum
 from functools import cached_property
@@ -91,6 +91,28 @@ def needs(objects: StackObjects) -> dict[str, Need]:
     for releases in objects.by_application.values():
         first_reasons(found, ((name, Need.LAST_VERIFIED) for name in rollback_releases(releases)))
     return found
+
+
+def need_after_use(release: Release, objects: StackObjects) -> Need | None:
+    """What forbids deleting a release, given with the status that is about to end its use.
+
+    While an environment or a promotion is behind, ``IN_USE`` hides the reason that follows, and stands in for it.
+    An ordinary build goes without that, because removing it would take another write.
+    """
+    name = release.metadata.name
+    need = needs(replace(objects, releases={**objects.releases, name: release})).get(name)
+    if need is Need.IN_USE and _is_ordinary_build(release, objects):
+        return None
+    return need if need and need.forbids_deletion else None
+
+
+def _is_ordinary_build(release: Release, objects: StackObjects) -> bool:
+    name = release.metadata.name
+    tiers = (objects.tiers.get(each.name) for each in all_passages(release))
+    has_reached_uat = any(tier and tier.rank >= Tier.UAT.rank for tier in tiers)
+    has_change = release.status.bulk_changes or any(each.spec.release == name for each in objects.changes)
+    is_base = any(name in built_on(each) for each in objects.releases.values())
+    return not (has_reached_uat or has_change or is_base)
 
 
 def first_reasons(found: dict[str, Need], reasons: Reasons) -> dict[str, Need]:

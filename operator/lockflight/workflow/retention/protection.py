@@ -10,15 +10,16 @@ from lockflight.api.kinds import AnyObject
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.retention.in_use import is_listed_by_environment, is_listed_by_releases, waits_to_be_listed
-from lockflight.policy.retention.needs import Need, StackObjects, needs
+from lockflight.policy.retention.needs import Need
 from lockflight.policy.retention.prune_guard import prune_guard
 from lockflight.policy.terms.progress import promoted_application
 from lockflight.ports.errors import GoneError, RefusedError
+from lockflight.workflow.gather.needs import inputs_of_needs, needs_of
 from lockflight.workflow.gather.passages import application_history
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, Key, key_of
 from lockflight.workflow.runtime.status import write_status
-from lockflight.workflow.runtime.store import Place, Store
+from lockflight.workflow.runtime.store import Store
 
 log = structlog.get_logger()
 
@@ -85,27 +86,6 @@ def _running(environment: Environment) -> set[tuple[str, str]]:
     return {(each.application, each.release) for each in targets} | parts
 
 
-def needs_of(store: Store, stack: str, application: str) -> Mapping[str, Need]:
-    """Why releases of the application are needed, by name."""
-
-    def find() -> Mapping[str, Need]:
-        objects = StackObjects(
-            releases=store.siblings(stack, application),
-            promotions=store.promotions_of(stack, application),
-            changes=tuple(store.list(ChangeRequest, stack)),
-            environments=tuple(store.list(Environment, stack)),
-        )
-        return needs(objects)
-
-    with store.without_tracking():
-        return store.cached(("needs", stack, application), _inputs(stack, application), find)
-
-
-def _inputs(stack: str, application: str) -> list[Place]:
-    of_application = (Index.RELEASES_OF_APPLICATION, Index.PROMOTIONS_OF_APPLICATION)
-    return [*((index, stack, application) for index in of_application), (ChangeRequest, stack), (Environment, stack)]
-
-
 async def _protect_releases(deps: Deps, stack: str, application: str) -> None:
     """All releases of the application, because each new one changes which of the others are needed."""
     store = deps.store
@@ -124,7 +104,7 @@ async def _protect_releases(deps: Deps, stack: str, application: str) -> None:
         return found
 
     for release, because, annotations in store.cached(
-        ("marks", stack, application), _inputs(stack, application), outdated
+        ("marks", stack, application), inputs_of_needs(stack, application), outdated
     ):
         try:
             await _set_annotations(deps, release, annotations)

@@ -31,9 +31,9 @@ from lockflight.ports.audit import DocumentArchive
 from lockflight.ports.errors import ConflictError, PortError, RefusedError
 from lockflight.workflow.audit import trail
 from lockflight.workflow.audit.archive import PRUNE_INTERVAL
+from lockflight.workflow.gather.needs import needs_of
 from lockflight.workflow.gather.snapshot import effective_environment
 from lockflight.workflow.release import seal_release
-from lockflight.workflow.retention.protection import needs_of
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, key_of
 from lockflight.workflow.runtime.status import write_status
