@@ -6,7 +6,7 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.policy.environments.fates import Fates
-from lockflight.policy.retention import finished
+from lockflight.policy.retention import finished, in_use
 from lockflight.policy.retention.needs import Need
 from lockflight.policy.retention.plan import Periods
 from lockflight.ports.errors import RefusedError
@@ -266,6 +266,32 @@ async def test_a_deployment_does_not_go_through_the_releases_of_other_applicatio
 
     assert asked == {"payments-1.0.0", "payments-1.1.0"}
     assert (await fake.status("Release", "payments-1.0.0"))["neededBecause"] == Need.WAY_BACK
+
+
+async def test_a_deployment_does_not_go_through_the_targets_and_changes_of_other_applications(fake, monkeypatch):
+    _, promotion = await fake.ready_for_approval(2)
+    await fake.approve("chg-0")
+    await fake.advance(minutes=1)
+    changes, needs = set(), gathering.needs
+    targets, targets_and_copies = set(), in_use.targets_and_copies
+
+    def noting_changes(objects):
+        changes.add(tuple(each.metadata.name for each in objects.changes))
+        return needs(objects)
+
+    def noting_targets(environment, *arguments):
+        targets.update(each.application for each in environment.installed)
+        return targets_and_copies(environment, *arguments)
+
+    monkeypatch.setattr(gathering, "needs", noting_changes)
+    monkeypatch.setattr(in_use, "targets_and_copies", noting_targets)
+    await fake.approve("chg-1")
+    await fake.advance(minutes=1)
+    await fake.advance(minutes=1)
+
+    assert changes - {("chg-0",)} == {("chg-1",)}
+    assert targets == {"app-1"}
+    assert not (await fake.status("Promotion", promotion)).get("inUse")
 
 
 async def test_a_release_that_cannot_be_marked_holds_up_no_other(fake: FakeWorld) -> None:

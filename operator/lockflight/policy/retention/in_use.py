@@ -37,13 +37,17 @@ def is_listed_by_environment(
     start, application = execution_start(promotion), promoted_application(promotion)
     later = (each for each in others if each.status.execution is not None and execution_start(each) >= start)
 
-    def of_application(targets: Iterable[TargetStatus]) -> list[TargetStatus]:
-        return [each for each in targets if each.application == application]
+    def of_application(targets: Iterable[TargetStatus]) -> tuple[TargetStatus, ...]:
+        return tuple(each for each in targets if each.application == application)
 
-    targets, copies = map(of_application, targets_and_copies(environment, (promotion, *later), releases))
+    status = environment.status
+    listed, listed_copies = of_application(status.targets), of_application(status.left_behind or ())
+    # Each promotion of a burst is checked several times, so the targets of other applications are not worked out.
+    narrowed = environment.with_fields(status=status.with_fields(targets=listed, left_behind=listed_copies))
+    targets, copies = map(of_application, targets_and_copies(narrowed, (promotion, *later), releases))
     # The status leaves out the copies in namespaces that no longer belong to the stack.
-    are_copies_current = all(each in copies for each in of_application(environment.status.left_behind or ()))
-    return are_copies_current and targets == of_application(environment.status.targets)
+    are_copies_current = all(each in copies for each in listed_copies)
+    return are_copies_current and targets == listed
 
 
 def is_listed_by_releases(

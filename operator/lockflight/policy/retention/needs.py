@@ -93,17 +93,25 @@ def needs(objects: StackObjects) -> dict[str, Need]:
     return found
 
 
-def need_after_use(release: Release, objects: StackObjects) -> Need | None:
-    """What forbids deleting a release, given with the status that is about to end its use.
+def mark_for(release: Release, need: Need | None) -> str | None:
+    """The value of ``status.neededBecause``, with which the API server refuses to delete the release."""
+    if need is Need.IN_USE:
+        # status.inUse takes over once it is set, so that an ordinary build takes no further write.
+        return None if release.status.in_use else release.status.needed_because
+    return need.value if need and need.forbids_deletion else None
+
+
+def mark_after_use(release: Release, objects: StackObjects) -> str | None:
+    """The same for a release that is given with the status that is about to end its use.
 
     While an environment or a promotion is behind, ``IN_USE`` hides the reason that follows, and stands in for it.
     An ordinary build goes without that, because removing it would take another write.
     """
     name = release.metadata.name
     need = needs(replace(objects, releases={**objects.releases, name: release})).get(name)
-    if need is Need.IN_USE and _is_ordinary_build(release, objects):
-        return None
-    return need if need and need.forbids_deletion else None
+    if need is Need.IN_USE:
+        return None if _is_ordinary_build(release, objects) else need.value
+    return mark_for(release, need)
 
 
 def _is_ordinary_build(release: Release, objects: StackObjects) -> bool:
@@ -181,10 +189,11 @@ def _in_use(objects: StackObjects) -> Iterator[str]:
 
 def _ways_back(objects: StackObjects, environment: Environment) -> Iterator[str]:
     """For each application that runs there: the lower version that was verified there last."""
-    for application, version in {(each.application, each.version) for each in environment.status.targets}:
+    targets = (each for each in environment.status.targets if each.application in objects.by_application)
+    for application, version in {(each.application, each.version) for each in targets}:
         arrivals = [
             (passage.deployed_at, version_order(release.spec.version), release.metadata.name)
-            for release in objects.by_application.get(application, ())
+            for release in objects.by_application[application]
             for passage in all_passages(release)
             if passage.verified_at and passage.environment_uid == environment.metadata.uid
             if version_order(release.spec.version) < version_order(version)

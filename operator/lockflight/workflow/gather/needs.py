@@ -1,11 +1,12 @@
 """Gather why the releases of an application are still needed."""
 
 from collections.abc import Mapping
+from itertools import chain
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.release import Release, ReleaseStatus
-from lockflight.policy.retention.needs import Need, StackObjects, need_after_use, needs
+from lockflight.policy.retention.needs import Need, StackObjects, mark_after_use, needs
 from lockflight.workflow.runtime.keys import Index
 from lockflight.workflow.runtime.store import Place, Store
 
@@ -26,15 +27,16 @@ def with_protection(store: Store, release: Release, status: ReleaseStatus) -> Re
         return status
     with store.without_tracking():
         objects = _objects_of(store, release.metadata.namespace, release.spec.application)
-    need = need_after_use(release.with_fields(status=status), objects)
-    return status.with_fields(needed_because=need.value if need else None)
+    return status.with_fields(needed_because=mark_after_use(release.with_fields(status=status), objects))
 
 
 def _objects_of(store: Store, stack: str, application: str) -> StackObjects:
+    releases = store.siblings(stack, application)
+    changes = (store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, name) for name in releases)
     return StackObjects(
-        releases=store.siblings(stack, application),
+        releases=releases,
         promotions=store.promotions_of(stack, application),
-        changes=tuple(store.list(ChangeRequest, stack)),
+        changes=tuple(chain.from_iterable(changes)),
         environments=tuple(store.list(Environment, stack)),
     )
 

@@ -10,7 +10,7 @@ from lockflight.api.kinds import AnyObject
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.retention.in_use import is_listed_by_environment, is_listed_by_releases, waits_to_be_listed
-from lockflight.policy.retention.needs import Need
+from lockflight.policy.retention.needs import mark_for
 from lockflight.policy.retention.prune_guard import prune_guard
 from lockflight.policy.terms.progress import promoted_application
 from lockflight.ports.errors import GoneError, RefusedError
@@ -94,10 +94,7 @@ async def _protect_releases(deps: Deps, stack: str, application: str) -> None:
         needed, found = needs_of(store, stack, application), []
         for name, release in store.siblings(stack, application).items():
             need = needed.get(name)
-            # status.inUse protects those, so that an ordinary build takes no further write.
-            because = need.value if need and need.forbids_deletion and need is not Need.IN_USE else None
-            if need is Need.IN_USE and not release.status.in_use:
-                because = release.status.needed_because
+            because = mark_for(release, need)
             annotations = prune_guard(release.metadata, in_use=need is not None)
             if annotations or because != release.status.needed_because:
                 found.append((release, because, annotations))
