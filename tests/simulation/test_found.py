@@ -3,7 +3,7 @@
 import pytest
 
 from tests.simulation.history import History, Step, play
-from tests.simulation.judge.model import UAT, Rules
+from tests.simulation.judge.model import PRODUCTION, UAT, Rules
 from tests.simulation.judge.process.facts import SYSTEM_TEST, Settings
 
 
@@ -233,6 +233,26 @@ HISTORIES = {
         *(step(each, release="first") for each in ("approve", "wait_for")),
         step("edit_rules", what="soak"),
         step("follow_messages", kind="patch"),
+    ),
+    "a developer on the board approves an adoption, which has no authors": (
+        Settings(),
+        step("approve_rules"),
+        step("deploy_by_hand", environment=PRODUCTION),
+        step("describe", release="adopted"),
+        step("change", release="adopted"),
+        *(step("decide", release="adopted", by=each) for each in ("carl", "dev")),
+        *(step(each, release="adopted") for each in ("promote", "wait_for")),
+    ),
+    "a standard change gives no route to a patch under a new name": (
+        Settings(later_name="invoices"),
+        step("approve_rules"),
+        step("follow_messages"),
+        step("remove", release="last", environment="integration"),
+        step("rename"),
+        step("build", release="next"),
+        step("build", release="fix", kind="patch"),
+        step("change", release="fix", kind="Standard"),
+        step("promote", release="fix", environment="integration"),
     ),
 }
 

@@ -13,7 +13,8 @@ from tests.simulation.judge.process.facts import BOARD, PATTERN, Change, Facts, 
 
 MARGIN = timedelta(minutes=1)
 """The operator needs a few seconds for what happens at one instant in the model."""
-_MEMBERS = {"cab": BOARD, "ecab": ("erin",)}
+_MEMBERS = {"cab": (*BOARD, "jo", "dev"), "ecab": ("erin",)}
+"""jo and dev have the role, so that only their part in a change keeps their approval from counting."""
 
 
 @dataclass(frozen=True)
@@ -213,6 +214,8 @@ class Reading:
             yield 29, "the service has left"
         elif runs is None or not _is_patch(release, runs):
             yield 1, "it is no mere patch"
+        elif runs.called != release.called:
+            yield 29, "it takes over what runs under another name"
         elif self.is_strict and (self._had_trouble(release) or release is runs or self._values_have_changed(release)):
             yield 1, "it may be more than the pattern allows"
         is_renamed = len(facts.twins(release)) > 1
