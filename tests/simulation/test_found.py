@@ -254,6 +254,14 @@ HISTORIES = {
         step("change", release="fix", kind="Standard"),
         step("promote", release="fix", environment="integration"),
     ),
+    "after a failed rollback upstream, the advice knows that the higher version still runs there": (
+        Settings(),
+        step("approve_rules"),
+        *(step("build", release=each) for each in ("lower", "higher")),
+        *(step(each, release="lower") for each in ("change", "promote", "fail")),
+        step("promote", release="lower", environment=SYSTEM_TEST, rollback=True),
+        step("obey", release="lower"),
+    ),
 }
 
 

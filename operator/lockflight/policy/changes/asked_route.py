@@ -22,7 +22,7 @@ from lockflight.policy.changes.base_release import (
 from lockflight.policy.environments.running import TargetHistory, redeploys_current_release
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.snapshot import Destination, EffectiveEnvironment, Snapshot
-from lockflight.policy.terms.versions import version_order
+from lockflight.policy.terms.versions import runs_higher_version, version_order
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -122,8 +122,7 @@ def _is_lower(s: Snapshot, release: Release) -> bool:
     # A test environment counts the approvals of a route under production's rules, without knowing what runs there.
     if s.environment is None or s.effective is None or s.environment.metadata.name != s.effective.name:
         return False
-    running = s.environment.targets_of(release.spec.application)
-    return any(version_order(each.version) > version_order(release.spec.version) for each in running)
+    return runs_higher_version(s.environment, release)
 
 
 def is_production(s: Snapshot) -> bool:

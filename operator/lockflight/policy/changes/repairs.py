@@ -18,7 +18,7 @@ from lockflight.policy.environments.urgency import is_emergency, terms_of_promot
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
 from lockflight.policy.source.origin import source_of
 from lockflight.policy.terms.git_links import repository_name
-from lockflight.policy.terms.versions import version_order
+from lockflight.policy.terms.versions import runs_higher_version
 
 
 class Repair(Enum):
@@ -40,9 +40,8 @@ def repair_of(s: Snapshot, now: datetime) -> Repair | None:
 
 def requested_repair(change: ChangeRequest, release: Release, environment: Environment) -> Repair | None:
     """Return which kind of repair a change asks for, according to what the environment shows as running."""
-    targets, own = environment.targets_of(release.spec.application), version_order(release.spec.version)
     was_there = any(each.name == environment.metadata.name for each in all_passages(release))
-    if was_there and any(version_order(each.version) > own for each in targets):
+    if was_there and runs_higher_version(environment, release):
         return Repair.ROLLBACK
     return Repair.EMERGENCY if is_emergency(change) else None
 

@@ -13,9 +13,9 @@ from lockflight.policy.environments.settings import EmergencyTerms, emergency_te
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.gates import data_policy, evidence, source
 from lockflight.policy.gates.bypass import may_skip_environment
-from lockflight.policy.snapshot import GateInput, Snapshot
+from lockflight.policy.snapshot import GateInput
 from lockflight.policy.terms.commands import plan_command, promote_command
-from lockflight.policy.terms.versions import version_order
+from lockflight.policy.terms.versions import runs_higher_version
 from lockflight.policy.upstream import UpstreamPath, check_environment, upstream_path
 
 
@@ -114,15 +114,7 @@ def _step_in(inputs: GateInput, name: str, now: datetime) -> str:
             return f"it cannot enter {name}: {verdict.message}"
     if (step := how_to_raise(there, now)) is not None:
         return step
-    if not s.route_changes and _runs_higher_version(s, name, inputs.release.spec.version):
+    environment = s.upstream[name].environment
+    if not s.route_changes and environment is not None and runs_higher_version(environment, inputs.release):
         return f"a higher version runs there, so see {plan_command(s.stack, release, inputs.effective.name)}"
     return f"run {promote_command(s.stack, release, name)}"
-
-
-def _runs_higher_version(s: Snapshot, environment: str, version: str) -> bool:
-    return any(
-        passage.name == environment and version_order(each.spec.version) > version_order(version)
-        for each in s.releases_by_name.values()
-        for passage in each.status.environments
-        if passage.running_since is not None
-    )

@@ -22,7 +22,7 @@ from lockflight.policy.promotion.refusals import content_refusal
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.commands import plan_command
 from lockflight.policy.terms.debts import open_debts
-from lockflight.policy.terms.versions import version_order
+from lockflight.policy.terms.versions import runs_higher_version
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,7 +115,7 @@ def _dead_end(way: Way, name: str, now: datetime, visited: frozenset[str]) -> De
     passage = _passage_through(way, name)
     promote = f"lockflight -n {way.stack} promote {release.metadata.name} --env {name}"
     again = f"run {promote}"
-    if _runs_higher_version(way, name):
+    if runs_higher_version(way.environments[name], release):
         again = f"see {plan_command(way.stack, release.metadata.name, name)} (a higher version runs there now)"
     if passage is not None:
         if passage.signed or release.spec.adopts is not None:
@@ -198,18 +198,12 @@ def _advice_for_lower_version(way: Way, higher: Release) -> str:
         return f"{another} (a version with a hyphen comes before the one without it)"
     in_use = (each for _, each in sorted(way.effective_environments.items()) if not each.spec.retired)
     production = next((each for each in in_use if each.spec.tier is Tier.PRODUCTION), None)
-    if production is None or _runs_higher_version(way, production.name):
+    if production is None or runs_higher_version(way.environments[production.name], release):
         return another
     steps = plan_command(way.stack, release.metadata.name, production.name)
     if is_built_for_a_route(release) or release.status.route is not None:
         return f"for the steps of its route, see {steps}"
     return f"if it is a fix, see {steps}; otherwise, {another}" if production.spec.routes is not None else another
-
-
-def _runs_higher_version(way: Way, environment: str) -> bool:
-    spec = way.release.spec
-    targets = way.environments[environment].targets_of(spec.application)
-    return any(version_order(target.version) > version_order(spec.version) for target in targets)
 
 
 def _not_automatic(way: Way, name: str, promote: str) -> DeadEnd | None:

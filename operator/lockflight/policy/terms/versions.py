@@ -7,7 +7,8 @@ from typing import Final
 import semver
 
 from lockflight.api.common import RELEASE_VERSION
-from lockflight.api.release import CHART_VERSION
+from lockflight.api.environment import Environment
+from lockflight.api.release import CHART_VERSION, Release
 
 _CONFIG: Final = re.compile(r"\+cfg\.([1-9][0-9]*)$")
 
@@ -57,6 +58,12 @@ def version_order(version: str) -> tuple[semver.Version, int]:
     """A sort key: the version, then its configuration number. Raises ValueError if it is invalid."""
     match = _CONFIG.search(version)
     return parse_version(version), int(match[1]) if match else 0
+
+
+def runs_higher_version(environment: Environment, release: Release) -> bool:
+    """Whether the environment shows a higher version of the release's application, in any of its clusters."""
+    own = version_order(release.spec.version)
+    return any(version_order(each.version) > own for each in environment.targets_of(release.spec.application))
 
 
 def without_config(version: str) -> str:

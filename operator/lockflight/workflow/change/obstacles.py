@@ -14,7 +14,7 @@ from lockflight.api.release import Release
 from lockflight.policy.changes.emergency import is_emergency
 from lockflight.policy.changes.risk import used_environments
 from lockflight.policy.promotion.after_approval import closed_after_approval
-from lockflight.policy.terms.versions import version_order
+from lockflight.policy.terms.versions import runs_higher_version
 from lockflight.ports.errors import PortError
 from lockflight.workflow.change.authorized import hypothetical_promotion
 from lockflight.workflow.gather import gatherer
@@ -64,10 +64,6 @@ def _promotion(deps: Deps, change: ChangeRequest, release: Release, environment:
         ):
             return promotion
     promotion = hypothetical_promotion(change, Ref(name=release.metadata.name), name)
-    goes_back = any(
-        version_order(target.version) > version_order(release.spec.version)
-        for target in environment.targets_of(release.spec.application)
-    )
-    if goes_back and not change.spec.removes:
+    if runs_higher_version(environment, release) and not change.spec.removes:
         return promotion.with_fields(spec=promotion.spec.with_fields(action=Action.ROLLBACK))
     return promotion
