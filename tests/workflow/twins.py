@@ -28,6 +28,7 @@ _OF_ONE_WORLD = re.compile(
     | \b[0-9a-f]{12,64}\b                           # digests, which cover UIDs
     | (?<=\d\d:\d\d):\d\d                           # seconds
     | (?<=-)\d{8,}\b                                # numbers of audit records
+    | ((?<=-uat)|(?<=-production))(-\d+|\.[0-9a-f]{8})\b  # what tells apart promotions with one name
     | Chains:.* | \d+(?=\ \|\ [\w-]+-\d{8})         # lengths of chains, which retention adds to
     """,
     re.VERBOSE,
@@ -53,6 +54,7 @@ class Twin:
     pruned: dict[Name, Any] = field(default_factory=dict)
     """The objects in the archive."""
     _files: set[str] = field(default_factory=set)
+    _gone: set[Name] = field(default_factory=set)
 
     def __post_init__(self) -> None:
         with_archive(self.world)
@@ -71,6 +73,7 @@ class Twin:
         for path in sorted(each for each in contents.keys() - self._files if each.startswith(RELEASES_FOLDER)):
             objects = read_archived_file(path, contents[path]).objects
             self.pruned |= {(each.kind, each.metadata.namespace, each.metadata.name): each for each in objects}
+            self._gone |= {_in_both_worlds(each.dump()) for each in objects}
         self._files = set(contents)
 
     def catch_up(self) -> None:
@@ -79,11 +82,11 @@ class Twin:
 
     def take_note(self, moment: str, manifests: Iterable[Manifest]) -> None:
         answers = {
-            (each["kind"], each["metadata"]["namespace"], each["metadata"]["name"]): _ANSWERS[each["kind"]](status)
+            _in_both_worlds(each): _ANSWERS[each["kind"]](status)
             for each in manifests
             if each["kind"] in _ANSWERS and (status := each.get("status"))
         }
-        self.answers.append((moment, answers, set(self.pruned)))
+        self.answers.append((moment, answers, set(self._gone)))
 
     async def read_reports(self, lines: Iterable[str], folder: Path, run: Callable[[str], Awaitable[str]]) -> None:
         for line in lines:
@@ -126,6 +129,15 @@ def differences(whole: Twin, pruned: Twin) -> Iterator[tuple[str, str]]:
             one, other = expected.splitlines(), found.splitlines()
             lines = [each for each in one if each not in other][:5], [each for each in other if each not in one][:5]
             yield " ".join(line.split()[:2]), f"{line} without and with retention: {json.dumps(lines, indent=1)}"
+
+
+def _in_both_worlds(manifest: Manifest) -> Name:
+    """A promotion that follows a change takes the first free name, which may be that of a pruned one."""
+    meta, spec = manifest["metadata"], manifest["spec"]
+    if "follows" not in spec:
+        return manifest["kind"], meta["namespace"], meta["name"]
+    target = f"{spec['releaseRef']['name']}-{spec['environmentRef']['name']}"
+    return manifest["kind"], meta["namespace"], f"{target} for {spec['follows']['change']}"
 
 
 def _rows(status: Manifest, field: str, *keys: str) -> list[tuple[Any, ...]]:
