@@ -1,6 +1,5 @@
 """Keeps people out of dead ends: refuses what could only be rejected, and notices when waiting is in vain."""
 
-import shlex
 from collections.abc import Hashable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -30,6 +29,7 @@ from lockflight.policy.gates.way_ahead import environments_ahead
 from lockflight.policy.promotion.dead_ends import DeadEnd, Way, find_dead_end
 from lockflight.policy.promotion.refusals import change_refusal, only_waits, release_refusal
 from lockflight.policy.snapshot import PLANNED_UID, GateInput, Snapshot
+from lockflight.policy.terms.commands import removal_flags
 from lockflight.policy.terms.verdicts import NamedVerdict, denied
 
 _READ_AGAIN_AFTER: Final = timedelta(seconds=15)
@@ -195,7 +195,7 @@ class Foresight:
         release = self._objects.store.get(Release, app.namespace, self._name) if self._objects else None
         application = release.spec.application if release else "APPLICATION"
         if self._action is Action.REMOVE:
-            place += "".join(f" {shlex.quote(word)}" for word in _removal_arguments(self._removal))
+            place += removal_flags(self._removal)
             return f"run {app.command(f'remove {application} {place} --reason WHY --assessment RISK')}"
         if self._action is Action.ROLLBACK:
             return (
@@ -203,13 +203,6 @@ class Foresight:
             )
         new = app.command(f"change new --release {self._name} {place} --assessment RISK --security-impact IMPACT")
         return f"run {new}, then {app.command(f'promote {self._name} {place}')}"
-
-
-def _removal_arguments(options: RemovalOptions | None) -> list[str]:
-    if options is None:
-        return []
-    writers = (word for line in options.writers or () for word in ("--writer", line))
-    return ["--left-in", options.left_in] if options.left_in else ["--keep-running", *writers]
 
 
 def _read_for_gates(app: Session, release: Release | None) -> StackObjects | None:

@@ -46,6 +46,28 @@ def test_a_fix_that_has_a_change_is_not_told_to_raise_another_one(spec: dict[str
     assert next_step(gate, FOUND, changes).endswith(f"lockflight -n payments {command}")
 
 
+@pytest.mark.parametrize("reason", [reasons.RELEASE_NOT_DEPLOYED, reasons.CLUSTER_NOT_LISTED, reasons.AMBIGUOUS_CHANGE])
+@pytest.mark.parametrize(
+    ("spec", "command"),
+    [
+        ({"action": "Rollback"}, "promote payments-2.4.0 --env production --rollback"),
+        ({"action": "Remove"}, "remove payments --env production"),
+        ({"action": "Remove", "removal": {"leftIn": "old"}}, "remove payments --env production --left-in old"),
+        (
+            {"action": "Remove", "removal": {"keepRunning": True}, "changeRequestRef": {"name": "chg-7"}},
+            "remove payments --env production --reason WHY --assessment RISK --security-impact IMPACT --keep-running",
+        ),
+    ],
+)
+def test_the_advice_to_try_again_keeps_the_action_and_its_options(reason, spec, command) -> None:
+    asked = promotion("2.4.0", "production")
+    asked["spec"] |= spec
+    asked["status"]["application"] = "payments"
+    gate = GateStatus(name=reasons.BINDING, outcome=Outcome.DENIED, reason=reason, message="")
+    step = next_step(gate, Promotion.model_validate(asked))
+    assert step.removesuffix(" --change CHANGE").endswith(f"lockflight -n payments {command}")
+
+
 def test_a_command_in_the_message_of_a_gate_is_not_repeated() -> None:
     message = "release payments-2.4.0 is on hold (INC-77): lockflight -n payments unhold payments-2.4.0"
     assert _step(reasons.HOLD, reasons.RELEASE_HELD, message) == ""

@@ -1,7 +1,6 @@
 """What a promotion is waiting for, what to do about each closed gate, and when it can start."""
 
 import re
-import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import tzinfo
@@ -16,7 +15,7 @@ from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.failure_log import FAILURE_LOGS, FailureLog
 from lockflight.api.promotion import Action, GateStatus, Outcome, Phase, Promotion
 from lockflight.api.release import Release
-from lockflight.api.removals import Effect, RemovalOptions
+from lockflight.api.removals import Effect
 from lockflight.insight.views.board import running_version
 from lockflight.insight.views.wording import when
 from lockflight.policy.approvals.replaced import describe_replacement, replaced_results
@@ -26,7 +25,13 @@ from lockflight.policy.environments.fates import Fate
 from lockflight.policy.environments.health_text import health_of_promotion
 from lockflight.policy.environments.outage import gates_waiting_for_cluster
 from lockflight.policy.environments.places import describe_left_behind
-from lockflight.policy.terms.commands import create_change_command, create_release_command, review_command
+from lockflight.policy.terms.commands import (
+    create_change_command,
+    create_release_command,
+    promote_command,
+    remove_command,
+    review_command,
+)
 from lockflight.policy.terms.gate_traits import for_each_gate
 from lockflight.policy.terms.progress import authorized_step, failed_watch
 from lockflight.policy.terms.status_text import describe_analysis, describe_canary, describe_versions
@@ -35,7 +40,7 @@ _RAISE = "{create_change}"
 _ANOTHER_CHANGE = f"this change can no longer open the gate; raise a new one: {_RAISE}"
 _EDIT = "kubectl -n {change_namespace} edit lfchg {change}; then have it approved again"
 _ANOTHER_VERSION = "release a new version: {create_release}"
-_AGAIN = "lockflight -n {stack} promote {release} --env {environment}"
+_AGAIN = "{again}"
 _READ_AGAIN = "wait: it is read again automatically; if this stays, tell the platform team"
 _ALLOW = (
     "the platform team allows it with the output of lockflight stack rights CHART --stack-values FILE, then: "
@@ -104,8 +109,7 @@ _BY_REASON = {
     reasons.UPSTREAM_MISSING: "the platform team creates it, or removes it from promotesFrom of {environment}",
     reasons.UPSTREAM_IS_LOCAL: "the platform team names another environment in promotesFrom of {environment}",
     reasons.NOTHING_TO_REMOVE: "nothing to do: it has already been removed",
-    reasons.RELEASE_NOT_DEPLOYED: "choose one that runs there: lockflight -n {stack} remove APPLICATION --env "
-    "{environment}",
+    reasons.RELEASE_NOT_DEPLOYED: f"choose one that runs there: {_AGAIN}",
     reasons.REQUIRED_BY_DEPENDENT: "first remove what requires it: lockflight -n {stack} remove APPLICATION --env "
     "{environment}",
     reasons.CHANGE_FOR_ANOTHER_ACTION: f"raise a change for this action: {_RAISE}",
@@ -123,7 +127,7 @@ _BY_REASON = {
     reasons.BACK_OUT_NOT_COVERED: f"raise a change for the rollback: {_RAISE}",
     reasons.CHANGE_MISSING: "create it under that name, or abort this promotion: lockflight -n {stack} abort {name}",
     reasons.AMBIGUOUS_CHANGE: "cancel the changes that do not apply, or: lockflight -n {stack} abort {name}, then "
-    "lockflight -n {stack} promote {release} --env {environment} --change CHANGE",
+    f"{_AGAIN} --change CHANGE",
     reasons.SEVERITY_NOT_ALLOWED: f"raise a normal change: {_RAISE}; or correct spec.incident: {_EDIT}",
     reasons.INCIDENT_IN_FUTURE: f"correct spec.incident.openedAt: {_EDIT}",
     reasons.APPROVALS_MISSING: "approvers review and approve it: "
@@ -251,6 +255,7 @@ def next_step(gate: GateStatus, promotion: Promotion, changes: Sequence[ChangeRe
         change_namespace=change_namespace,
         create_change=_raise_command(promotion, application),
         create_release=create_release_command(stack, application),
+        again=_repeat_command(promotion, application),
         review=review_command(stack, "CHANGE"),
         name=promotion.metadata.name,
         release=release,
@@ -260,22 +265,22 @@ def next_step(gate: GateStatus, promotion: Promotion, changes: Sequence[ChangeRe
     )
 
 
+def _repeat_command(promotion: Promotion, application: str) -> str:
+    """The command that asks again for what the promotion does."""
+    stack, spec = promotion.metadata.namespace, promotion.spec
+    if spec.action is Action.REMOVE:
+        has_change = bool(promotion.status.change or spec.change_request_ref)
+        return remove_command(stack, application, spec.environment_ref.name, spec.removal, raises_change=has_change)
+    command = promote_command(stack, spec.release_ref.name, spec.environment_ref.name)
+    return f"{command} --rollback" if spec.action is Action.ROLLBACK else command
+
+
 def _raise_command(promotion: Promotion, application: str) -> str:
     """The command that raises a normal change for what the promotion does."""
     stack, spec = promotion.metadata.namespace, promotion.spec
     if spec.action is Action.REMOVE:
-        return (
-            f"lockflight -n {stack} remove {application} --env {spec.environment_ref.name} --reason WHY "
-            "--assessment RISK --security-impact IMPACT"
-        ) + (_removal_options(spec.removal) if spec.removal else "")
+        return remove_command(stack, application, spec.environment_ref.name, spec.removal, raises_change=True)
     return create_change_command(stack, spec.release_ref.name, spec.environment_ref.name)
-
-
-def _removal_options(removal: RemovalOptions) -> str:
-    if removal.left_in:
-        return f" --left-in {removal.left_in}"
-    writers = "".join(f" --writer {shlex.quote(line)}" for line in removal.writers or ())
-    return f" --keep-running{writers}"
 
 
 def _other_open_changes(promotion: Promotion, changes: Iterable[ChangeRequest]) -> list[str]:

@@ -36,15 +36,14 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         return denied(
             reasons.OVERTAKEN,
             f"promotion {fix.metadata.name} has changed {inputs.effective.name} since the watch period failed, so "
-            "this rollback would undo that instead",
+            f"this rollback would undo that instead: {_how_to_undo(inputs)}",
         )
     fix = _deployment_since_request(inputs)
     if fix is not None:
         return denied(
             reasons.OVERTAKEN,
             f"promotion {fix.metadata.name} has changed {inputs.effective.name} since this rollback was requested, so "
-            f"it would undo that, too: if you want that, run lockflight -n {s.stack} rollback "
-            f"{inputs.release.spec.application} --env {inputs.effective.name}",
+            f"it would undo that, too: {_how_to_undo(inputs)}",
         )
     bad_watch = _bad_watch(inputs)
     if bad_watch is not None:
@@ -76,6 +75,11 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     else:
         waits = _pause(inputs, now) or _watch_of_cluster(inputs, now) or _queued(s, now) or _locked(s, now)
     return waits or gives_way(s, now) or passed("nothing else is being deployed here")
+
+
+def _how_to_undo(inputs: GateInput) -> str:
+    stack, application = inputs.snapshot.stack, inputs.release.spec.application
+    return f"if you want that, run lockflight -n {stack} rollback {application} --env {inputs.effective.name}"
 
 
 def _locked(s: Snapshot, now: datetime) -> Verdict | None:

@@ -1,6 +1,9 @@
 """Commands that several messages tell people to run. What the reader replaces is in capitals, such as ROLE."""
 
+import shlex
+
 from lockflight.api.address import cluster_of, namespace_in
+from lockflight.api.removals import RemovalOptions
 
 
 def review_command(namespace: str, change: str, role: str = "ROLE") -> str:
@@ -39,6 +42,23 @@ def create_release_command(stack: str, application: str = "APPLICATION") -> str:
 def promote_command(stack: str, release: str, environment: str) -> str:
     """The command that promotes a release."""
     return f"lockflight -n {stack} promote {release} --env {environment}"
+
+
+def remove_command(
+    stack: str, application: str, environment: str, options: RemovalOptions | None = None, *, raises_change: bool
+) -> str:
+    """The command that removes an application, or hands it over."""
+    for_change = " --reason WHY --assessment RISK --security-impact IMPACT" if raises_change else ""
+    return f"lockflight -n {stack} remove {application} --env {environment}{for_change}{removal_flags(options)}"
+
+
+def removal_flags(options: RemovalOptions | None) -> str:
+    """The flags of ``lockflight remove`` for these options, each after a space."""
+    if options is None:
+        return ""
+    if options.left_in:
+        return f" --left-in {options.left_in}"
+    return " --keep-running" + "".join(f" --writer {shlex.quote(line)}" for line in options.writers or ())
 
 
 def plan_command(stack: str, release: str, environment: str) -> str:

@@ -10,6 +10,7 @@ from lockflight.api.release import Release
 from lockflight.api.removals import RemovalOptions
 from lockflight.policy.environments.places import why_nothing_to_remove
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.commands import remove_command
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.helm_history import revisions_from_status
 from lockflight.policy.terms.plan import PlanProblem, Revision
@@ -48,10 +49,10 @@ def plan_removal(  # noqa: PLR0913
     if any(map(_uninstalls, (*filter(None, map(deps.store.promotion, used_by)), *_executing(deps, environment, row)))):
         return planned
     if options is not None and options.keep_running:
-        message = (
-            f"nothing to hand over: {application} is no longer installed in {row.namespace}: to record that, remove "
-            "it without --keep-running"
-        )
+        needs_change = effective.spec.change_control is not None
+        command = remove_command(release.metadata.namespace, application, effective.name, raises_change=needs_change)
+        problem = f"nothing to hand over: {application} is no longer installed in {row.namespace}"
+        message = f"{problem}: to record that, run {command}"
         return PlanProblem(reasons.RELEASE_NOT_DEPLOYED, message, final=True)
     shown = planned_removal(deps, release, environment, effective, revisions_from_status(row), options)
     if isinstance(shown, PlanProblem):
