@@ -262,6 +262,17 @@ HISTORIES = {
         step("promote", release="lower", environment=SYSTEM_TEST, rollback=True),
         step("obey", release="lower"),
     ),
+    "the lead time of a change from a Saturday counts from Monday": (
+        Settings(),
+        step("approve_rules"),
+        step("build", release="first"),
+        step("sign_off", release="first", environment=SYSTEM_TEST),
+        *(step(each, release="first") for each in ("change", "approve")),
+        *(step(each, release="first", environment=UAT) for each in ("wait_for", "sign_off")),
+        step("wait_for", release="first"),
+        step("wait", hours=4 * 24),
+        step("follow_messages", kind="config"),
+    ),
 }
 
 

@@ -86,14 +86,11 @@ class Calendar:
         """That train, or the first later one whose time is not over."""
         return next(number for number in self.numbers(first) if now < self.train(number).until)
 
-    def end_of_lead_time(self, created: datetime) -> tuple[datetime, datetime]:
-        """At the earliest and at the latest: the docs do not say from when it counts on a day off."""
+    def end_of_lead_time(self, created: datetime) -> datetime:
+        """On a day off, it counts from the same time of the next business day."""
         local = created.astimezone(self.zone)
-        day = self.business_days_from(local.date(), 3)
-        if not self.is_business_day(local.date()):
-            return self.at(day), self.at(self.business_days_from(day, 1) + _DAY)
-        end = datetime.combine(day, local.time(), self.zone).astimezone(created.tzinfo)
-        return end, end
+        day = self.business_days_from(local.date(), 3 if self.is_business_day(local.date()) else 4)
+        return datetime.combine(day, local.time(), self.zone).astimezone(created.tzinfo)
 
     def windows(self, now: datetime, days: int = 28) -> Iterator[tuple[datetime, datetime]]:
         """For standard changes, from today on."""

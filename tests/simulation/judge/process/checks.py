@@ -39,7 +39,7 @@ def turning_points(facts: Facts, promotion: Promotion, now: datetime) -> list[da
         end = calendar.year_end(now)[1]
         times += [end] if end - now < timedelta(weeks=8) else []
         for change in filter(None, [case.change]):
-            times += (*change.schedule[:1], *calendar.end_of_lead_time(change.created))
+            times += (*change.schedule[:1], calendar.end_of_lead_time(change.created))
             times += [start for start, _ in calendar.windows(now)] if change.type == "Standard" else []
     return sorted({each + MARGIN for each in times if each + MARGIN > now})
 

@@ -392,7 +392,7 @@ class Facts(Verdicts):
         # A change is for the first train that its lead time allows. A late fix needs none for the train that it names.
         replaced = change.replaced_train
         is_late_fix = replaced is not None and word.at < self.calendar.train(replaced).until
-        ready = word.at if is_late_fix else max(word.at, self.calendar.end_of_lead_time(change.created)[0])
+        ready = word.at if is_late_fix else max(word.at, self.calendar.end_of_lead_time(change.created))
         word.train = self.train_of(change.release, change, ready)
         word.runs = self.target(change.release, PRODUCTION).runs
         change.words.append(word)

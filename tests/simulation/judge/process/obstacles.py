@@ -644,7 +644,7 @@ class Case:
                 yield Obstacle(3, "window", "no change window is open")
         needs_lead_time = change.type == "Normal" and not self.routes.keys() & {"Hotfix", "Replacement"}
         needs_lead_time = needs_lead_time and not self.returns_to_release_before
-        if needs_lead_time and not reading.has_come(calendar.end_of_lead_time(change.created)[self.is_strict]):
+        if needs_lead_time and not reading.has_come(calendar.end_of_lead_time(change.created)):
             yield Obstacle(3, "lead time", "its lead time is not over")
         needs_soak = not (self.promotion.is_rollback or self.promotion.is_adoption or self.promotion.is_removal)
         if needs_soak and (self.is_strict or not self.runs_already):
