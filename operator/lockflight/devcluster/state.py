@@ -7,9 +7,11 @@ import os
 import random
 import socket
 import sys
+from collections import deque
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from dataclasses import dataclass
+from itertools import islice
 from pathlib import Path
 
 from lockflight.adapters.pki import write_private as write_private
@@ -97,29 +99,38 @@ LOOPBACK = "127.0.0.1"
 
 # Below the range for outgoing connections, so that no client can take a port before it is used.
 _FIRST, _LAST = 20_000, 32_000
+_MAX_CLAIMS = 128
+_claims: deque[int] = deque()
+"""File descriptors for the ports that this process has chosen last."""
 
 
 def free_ports(count: int) -> list[int]:
-    """`count` different free ports, in random order. Raises `OSError` if there are not enough.
-
-    The random order avoids conflicts between clusters that start at the same time.
-    """
+    """`count` different free ports, in random order. Raises `OSError` if there are not enough."""
     candidates = random.sample(range(_FIRST, _LAST), _LAST - _FIRST)
-    ports: list[int] = []
-    with ExitStack() as sockets:
-        for port in candidates:
-            if len(ports) == count:
-                return ports
-            probe = sockets.enter_context(socket.socket(socket.AF_INET, socket.SOCK_STREAM))
-            try:
-                probe.bind((LOOPBACK, port))
-            except OSError:
-                continue
-            ports.append(port)
-    if len(ports) == count:
-        return ports
-    msg = f"fewer than {count} free ports between {_FIRST} and {_LAST}"
-    raise OSError(msg)
+    ports = list(islice(filter(_claim, candidates), count))
+    if len(ports) < count:
+        msg = f"fewer than {count} free ports between {_FIRST} and {_LAST}"
+        raise OSError(msg)
+    return ports
+
+
+def _claim(port: int) -> bool:
+    """Claim a port if it is free.
+
+    Its program may start much later, and until then it looks free to a cluster that starts beside this one. So the
+    UDP port of the same number is held as a marker, which the system releases however this process ends.
+    """
+    with socket.socket(type=socket.SOCK_STREAM) as probe, socket.socket(type=socket.SOCK_DGRAM) as marker:
+        try:
+            # The marker comes first, so that no probe is in the way of the program that a port was claimed for.
+            marker.bind((LOOPBACK, port))
+            probe.bind((LOOPBACK, port))
+        except OSError:
+            return False
+        _claims.append(marker.detach())
+    if len(_claims) > _MAX_CLAIMS:
+        os.close(_claims.popleft())
+    return True
 
 
 def free_port() -> int:

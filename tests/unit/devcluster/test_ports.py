@@ -29,6 +29,16 @@ def test_a_port_in_use_is_not_offered(monkeypatch: pytest.MonkeyPatch) -> None:
             free_port()
 
 
+def test_a_chosen_port_is_not_offered_again_before_its_program_starts(monkeypatch: pytest.MonkeyPatch) -> None:
+    port = free_port()
+    monkeypatch.setattr("lockflight.devcluster.state._FIRST", port)
+    monkeypatch.setattr("lockflight.devcluster.state._LAST", port + 1)
+    with pytest.raises(OSError, match="fewer than 1 free ports"):
+        free_port()
+    with socket.socket() as program:
+        program.bind((LOOPBACK, port))
+
+
 @pytest.fixture
 def ports_changed_by_restart(tmp_path, monkeypatch):
     monkeypatch.setattr(Cluster, "_start", lambda *_, **__: None)
