@@ -1,6 +1,7 @@
 """Every command in a text of the program is complete, and names its namespace. See contributing/add-a-message.md."""
 
 import ast
+import inspect
 import re
 from collections.abc import Iterator
 
@@ -31,6 +32,14 @@ MENTIONS = {
 """Patterns of words that name a command, or begin one, and are not printed for the reader to run."""
 
 _CEL_VALUE = re.compile(r"' \+ (?:[\w.?]|\(''\))+(?: \+ '|$|(?= :))")
+
+
+def _built(builder, argument_count: int) -> str:
+    """The command with a value for each text that it is given, and with each switch on."""
+    parameters = list(inspect.signature(builder).parameters.values())
+    texts = {each.name: VALUE for each in parameters[:argument_count] if each.annotation in (str, str | None)}
+    switches = {each.name: True for each in parameters if each.annotation is bool}
+    return builder(**texts, **switches)
 
 
 class Module:
@@ -84,7 +93,7 @@ class Module:
                 option = text or self._text(value, {})
                 return option if option and option.lstrip().startswith("--") else None
             case ast.Call(func=ast.Name(id=name), args=arguments) if name in BUILDERS:
-                return str(BUILDERS[name](*(VALUE for _ in arguments)))
+                return _built(BUILDERS[name], len(arguments))
             case ast.FormattedValue(value=value):
                 text = self._text(value, names)
                 return text if text and "lockflight " in text else None
