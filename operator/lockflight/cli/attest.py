@@ -24,6 +24,7 @@ from lockflight.cli.evidence import DEFAULT_TYPES, ParsedEvidence, ReportsComman
 from lockflight.cli.objects import first_problem, get, signed_entry, wait_for
 from lockflight.cli.options import DURATION, RoleType, attested_argument, comment_option
 from lockflight.cli.readers import LEVELS, Format, ReportError, read_source
+from lockflight.cli.readers.files import Stamp, stamps_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,6 +45,8 @@ class EvidenceOptions:
     ignored_reports: Sequence[str] = ()
     since: str | None = None
     commits: str | None = None
+    before_run: frozenset[Stamp] = frozenset()
+    """With --run: the stamps of the files that were in the place of the reports before the test."""
 
 
 def on_release(app: App, name: str, options: EvidenceOptions, timeout: timedelta) -> None:
@@ -155,19 +158,23 @@ def _check_options_fit(options: EvidenceOptions, kind: str, result: str) -> None
         raise click.UsageError(msg)
 
 
-def _read_report(options: EvidenceOptions) -> ParsedEvidence | None:
-    """The evidence from all reports; None without a report."""
+def _report_paths(options: EvidenceOptions) -> list[tuple[Path, Format]]:
     given = {Format.TESTS: options.junit, Format.SARIF: options.sarif}
-    paths = [
+    return [
         (path, each) for each, value in given.items() for path in ([value] if isinstance(value, Path) else value or ())
     ]
+
+
+def _read_report(options: EvidenceOptions) -> ParsedEvidence | None:
+    """The evidence from all reports; None without a report."""
+    paths = _report_paths(options)
     if not paths:
         return None
     if options.result:
         msg = "a report already contains the result: give only one of --result and --junit or --sarif"
         raise click.UsageError(msg)
     try:
-        sources = [read_source(path, [each], options.ignored_reports) for path, each in paths]
+        sources = [read_source(path, [each], options.ignored_reports, options.before_run) for path, each in paths]
         return from_reports(options.kind or DEFAULT_TYPES[paths[0][1]], sources, options.fail_on)
     except ReportError as error:
         raise CliError(str(error)) from error
@@ -189,6 +196,7 @@ _FILE = click.Path(dir_okay=False, path_type=Path)
 _STDERR = 2
 _TIMEOUT_OF_RUN = timedelta(hours=3)
 """Longer than an earlier build's tests are protected in the generated rules."""
+_COARSEST_FILE_TIME = timedelta(seconds=2)
 _PATH = click.Path(path_type=Path)
 RESULTS = ("Passed", "Failed", "NotApplicable", "Withdrawn")
 
@@ -288,8 +296,9 @@ def attest(
     verification that runs outside Lockflight, in a pipeline for example. With Passed, the promotion continues; with
     Failed, it ends.
 
-    With --run, one command waits, tests, and reports. The result is that of the report, or else of the exit code.
-    Nothing is reported if another release was deployed there meanwhile. The command fails if the test does.
+    With --run, one command waits, tests, and reports. The result is that of the reports that the test wrote, or else,
+    if you name none, of the exit code. Nothing is reported if another release was deployed there meanwhile. The command
+    fails if the test does.
 
     A scan is bound to the digest of its image, and has the type image-scan.
     """
@@ -406,6 +415,7 @@ def _test_release(app: App, name: str, environment: str, test: _Test, options: E
     if not has_report:
         entry(replace(options, result="Failed"))  # Wrong options should not cost a test run.
     before = wait_until_running(app, name, environment, test.timeout)
+    options = replace(options, before_run=_stamps_before_run(app, options))
     result = test.run(app)
     after = deployments_so_far(app, get(app, Release, name), environment)
     if after is None or not after <= before:
@@ -419,6 +429,17 @@ def _test_release(app: App, name: str, environment: str, test: _Test, options: E
         raise CliError(msg)
     on_release(app, name, options, test.timeout)
     test.check("Failed" if "Failed" in results else "Passed")
+
+
+def _stamps_before_run(app: App, options: EvidenceOptions) -> frozenset[Stamp]:
+    """What an earlier run has left. Returns only when a file that is written again is sure to get another time."""
+    try:
+        stamps = frozenset(stamp for path, _ in _report_paths(options) for stamp in stamps_of(path))
+    except ReportError as error:
+        raise CliError(str(error)) from error
+    if stamps:
+        app.sleep(_COARSEST_FILE_TIME.total_seconds())
+    return stamps
 
 
 def _step(app: App, current: Promotion, step: str, role: str | None, result: str, comment: str | None) -> None:

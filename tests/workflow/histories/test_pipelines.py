@@ -1,7 +1,9 @@
 """CI needs one command for each test, and no result counts for another build than the one that was tested."""
 
 import asyncio
+import os
 import subprocess
+import time
 from pathlib import Path
 
 import pytest
@@ -13,6 +15,8 @@ from tests.workflow.terminal import _Api, _Clock
 RELEASE = "payments-1.1.0"
 REGRESSION = f"attest {RELEASE}-integration --step regression --run"
 LOAD_TEST = f"attest {RELEASE} --type performance --env integration --run"
+PASSED = '<testsuite tests="1"><testcase name="load"/></testsuite>'
+FAILED = '<testsuite tests="1"><testcase name="load"><failure/></testcase></testsuite>'
 
 
 @beginning
@@ -58,8 +62,52 @@ async def test_a_failed_run_with_a_clean_report_is_no_evidence(tmp_path: Path) -
     company = await live(tmp_path)
     await built(company)
     await company.run("ci", f"{REGRESSION} true")
-    (report := tmp_path / "report.xml").write_text('<testsuite tests="1"><testcase name="load"/></testsuite>')
-    assert "nothing was reported" in await company.run("ci", f"{LOAD_TEST} false --junit {report}", exit_code=1)
+    (clean := tmp_path / "clean.xml").write_text(PASSED)
+    write, report = f"cp {clean} {tmp_path}/report.xml", f"--junit {tmp_path}/report.xml"
+    said = await company.run("ci", f"{LOAD_TEST} \"sh -c '{write}; false'\" {report}", exit_code=1)
+    assert "its report shows no failure" in said
+    assert "performance: Passed" in await company.run("ci", f"{LOAD_TEST} '{write}' {report}")
+
+
+@pytest.mark.parametrize("days", [-7, 7], ids=["last week", "on a volume whose clock is ahead"])
+async def test_only_the_reports_that_the_run_wrote_are_evidence(tmp_path: Path, days: int) -> None:
+    company = await live(tmp_path)
+    await built(company)
+    await company.run("ci", f"{REGRESSION} true")
+    (folder := tmp_path / "reports").mkdir()
+    for file, text in ((folder / "load.xml", PASSED), (folder / "old.xml", FAILED), (tmp_path / "same.xml", PASSED)):
+        file.write_text(text)
+        os.utime(file, (time.time() + days * 86400,) * 2)
+    for test, reports in (
+        ("true", f"{folder}/load.xml"),
+        ("true", f"{folder}/l*.xml"),
+        (f"touch {folder}/run.log", folder),
+        (f"chmod 600 {folder}/load.xml", folder),
+        (f"mv {folder}/old.xml {folder}/older.xml", folder),
+    ):
+        said = await company.run("ci", f"{LOAD_TEST} '{test}' --junit {reports}", exit_code=1)
+        assert "this run wrote no report there" in said
+    assert not (await company.status("Release", RELEASE)).get("evidence")
+
+    # The same content again, with a time long before the run, as a volume gives it whose clock is behind.
+    rewrite = f"sh -c 'cp {tmp_path}/same.xml {folder}/load.xml; touch -t 200101010000 {folder}/load.xml'"
+    said = await company.run("ci", f'{LOAD_TEST} "{rewrite}" --junit {folder}')
+    assert "performance: Passed" in said
+    assert "left out, because this run did not write them: older.xml, run.log" in " ".join(said.split())
+
+
+async def test_a_rerun_counts_where_file_times_are_coarse(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    company, report = await live(tmp_path), tmp_path / "load.xml"
+    await built(company)
+    await company.run("ci", f"{REGRESSION} true")
+
+    def write_report(arguments: list[str], **_: object) -> subprocess.CompletedProcess[str]:
+        report.write_text(PASSED)
+        os.utime(report, (company.clock.now().timestamp() // 2 * 2,) * 2)
+        return subprocess.CompletedProcess(arguments, 0)
+
+    write_report([])
+    monkeypatch.setattr(subprocess, "run", write_report)
     assert "performance: Passed" in await company.run("ci", f"{LOAD_TEST} true --junit {report}")
 
 

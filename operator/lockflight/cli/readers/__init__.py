@@ -55,6 +55,8 @@ def _describe_unread(sources: Sequence[Source]) -> Iterator[str]:
     read = {report.path for source in sources for report in source.reports}
     if left_out := sorted({path for source in sources for path in source.left_out} - read):
         yield f"left out on request: {_some([path.name for path in left_out])}"
+    if earlier := sorted({path for source in sources for path in source.earlier}):
+        yield f"left out, because this run did not write them: {_some([path.name for path in earlier])}"
     if ignored := sorted({path for source in sources for path in source.ignored} - read):
         yield f"other files are ignored: {_some([path.name for path in ignored])}"
 

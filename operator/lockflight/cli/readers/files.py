@@ -6,6 +6,7 @@ import re
 import shlex
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from fnmatch import fnmatch
 from itertools import chain
@@ -33,6 +34,10 @@ MAX_BYTES: Final = 512 * 1024 * 1024
 MAX_FILES: Final = 100_000
 """Maximum number of files in a folder, or of matches of a glob."""
 
+Stamp = tuple[int, int]
+"""When a file was last written, and its size. Stamps are compared with each other and never with a clock, because a
+network volume has its own. They leave out the name, because a run may move earlier reports aside."""
+
 _Counter = JUnit | Trx | FailsafeSummary | TestNgSummary | NUnit | XUnit | Robot | JMeter
 _ROOTS: Final[dict[str, type[_Counter]]] = {
     "testsuites": JUnit,
@@ -55,6 +60,10 @@ _READ: Final = {
 _OPTIONS: Final = {Format.TESTS: "--junit", Format.SARIF: "--sarif"}
 _ONLY_REPORTS: Final = {Format.TESTS: (".trx", ".jtl", ".tap"), Format.SARIF: Format.SARIF.value}
 """Suffixes that no other file has."""
+_ONLY_EARLIER: Final = (
+    "this run wrote no report there, and earlier ones do not count, so nothing was reported; "
+    "have the test run and write its report, even if its tool considers it up to date"
+)
 _LOGS: Final = (".log", "-output.txt")
 """What a test prints is no report, even if it is TAP."""
 _NO_RESULTS: Final = re.compile(
@@ -93,20 +102,50 @@ class Source:
     ignored: tuple[Path, ...] = ()
     left_out: tuple[Path, ...] = ()
     """Files that were not looked at, because the user said so."""
+    earlier: tuple[Path, ...] = ()
+    """Files that were not looked at, because the run did not write them."""
 
 
-def read_source(path: Path, formats: Collection[Format] = tuple(Format), leave_out: Sequence[str] = ()) -> Source:
+def stamps_of(path: Path) -> frozenset[Stamp]:
+    """The stamps of the files that a path, a folder, or a glob stands for now. Raises ReportError."""
+    try:
+        return frozenset(filter(None, map(_stamp, _files(path))))
+    except (OSError, ReportError) as error:
+        msg = f"{quote(path, 300)}: {error}"
+        raise ReportError(msg) from error
+
+
+def _stamp(file: Path) -> Stamp | None:
+    """None for a pipe, and for what cannot be read. It is opened, so that a network volume skips its cache."""
+    with suppress(OSError):
+        if file.is_file():
+            with file.open("rb") as opened:
+                found = os.fstat(opened.fileno())
+            return found.st_mtime_ns, found.st_size
+    return None
+
+
+def read_source(
+    path: Path,
+    formats: Collection[Format] = tuple(Format),
+    leave_out: Sequence[str] = (),
+    before_run: Collection[Stamp] = (),
+) -> Source:
     """Read a file, a folder with its subfolders, or a glob. Raises ReportError, which names the file.
 
     ``leave_out`` has names, paths, or globs of files and subfolders that do not count as part of a folder or glob.
+    ``before_run`` has the stamps from before the test ran. A file that still has one of them counts as missing.
     """
     reports, ignored, left_out, file = [], [], [], path
     companions: dict[Path, Kind] = {}
     suspects: dict[Path, str] = {}
     try:
-        if not path.is_dir() and (os.path.lexists(path) or not _is_glob(str(path))):
+        is_one_file = not path.is_dir() and (os.path.lexists(path) or not _is_glob(str(path)))
+        if is_one_file and _stamp(path) not in before_run:
             return Source(str(path), (read_file(path, formats),))
-        for file in _files(path):
+        files = _files(path)
+        earlier = {each for each in files if before_run and _stamp(each) in before_run}
+        for file in sorted({*files} - earlier):
             try:
                 if any(_is_named(file, Path(pattern)) for pattern in leave_out):
                     left_out.append(file)
@@ -131,9 +170,12 @@ def read_source(path: Path, formats: Collection[Format] = tuple(Format), leave_o
     if suspects:
         raise ReportError(_describe_suspects(suspects, [*companions, *(report.path for report in reports)]))
     if not reports:
-        msg = f"{path}: no report was found there ({_names(formats)}); check that the run has written its reports"
+        none_found = f"no report was found there ({_names(formats)}); check that the run has written its reports"
+        msg = f"{path}: {_ONLY_EARLIER if earlier else none_found}"
         raise ReportError(msg)
-    return Source(str(path), tuple(reports), tuple(sorted([*ignored, *companions])), tuple(left_out))
+    return Source(
+        str(path), tuple(reports), tuple(sorted([*ignored, *companions])), tuple(left_out), tuple(sorted(earlier))
+    )
 
 
 def _companion_kind(path: Path, formats: Collection[Format]) -> Kind | None:
