@@ -1404,8 +1404,8 @@ spec:
                 maxItems: 32
                 type: array
               howToAttest:
-                description: The command that reports Passed for the first open step or verification, or resumes a paused
-                  canary. Replace the words in capitals.
+                description: The command that reports the result of the first open step or verification, or resumes a
+                  paused canary. Replace the words in capitals; RESULT is Passed or Failed.
                 maxLength: 2048
                 type: string
               howToSignOff:
@@ -2431,6 +2431,9 @@ spec:
                       description: Name of the verification.
                       maxLength: 253
                       type: string
+                    noTests:
+                      description: 'true: nothing ran, because there was no test to run.'
+                      type: boolean
                     role:
                       description: 'For an external verification: who reports the result, which needs the permission attest
                         on evidencetypes/<role>.'
@@ -2442,8 +2445,8 @@ spec:
                       pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                       type: string
                     state:
-                      description: Pending, Running, Passed, Failed, Ignored if it failed but may do so, or Canceled if
-                        the promotion ended before there was a result.
+                      description: Pending, Running, Passed, Failed, Ignored if it failed but may do so or had no tests,
+                        or Canceled if the promotion ended before there was a result.
                       enum:
                       - Pending
                       - Running
@@ -3323,6 +3326,9 @@ spec:
                             description: Name of the verification.
                             maxLength: 253
                             type: string
+                          noTests:
+                            description: 'true: nothing ran, because there was no test to run.'
+                            type: boolean
                           role:
                             description: 'For an external verification: who reports the result, which needs the permission
                               attest on evidencetypes/<role>.'
@@ -3334,8 +3340,8 @@ spec:
                             pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                             type: string
                           state:
-                            description: Pending, Running, Passed, Failed, Ignored if it failed but may do so, or Canceled
-                              if the promotion ended before there was a result.
+                            description: Pending, Running, Passed, Failed, Ignored if it failed but may do so or had no
+                              tests, or Canceled if the promotion ended before there was a result.
                             enum:
                             - Pending
                             - Running

@@ -29,7 +29,7 @@ _KUBECTL = {
 """The verbs of kubectl, and how many arguments each needs."""
 _CLUSTER_WIDE = {"auth", "api-resources", "crd", "nodes", "namespace", "-A"}
 _TOGETHER = {("attest", "--step"): ("--role", "--result")}
-"""Options that a command only requires once another one is given."""
+"""Options that a command only requires once another one is given, unless it runs a test itself."""
 
 
 def commands_in(text: str, names: Collection[str] = ()) -> list[list[str]]:
@@ -124,7 +124,7 @@ def _problem_of_lockflight(words: list[str]) -> str | None:
                 if each not in parameter.type.choices and VALUE not in each and not PLACEHOLDER.fullmatch(each):
                     return f"{parameter.opts[-1]} cannot be {each}"
     for (name, option), needed in _TOGETHER.items():
-        if command.name == name and option in arguments and not {*needed} <= {*arguments}:
+        if command.name == name and option in arguments and "--run" not in arguments and {*needed} - {*arguments}:
             return f"{option} needs {' and '.join(needed)}"
     if works_in_a_stack(command) and not {"-n", "-A"} & {*words}:
         return "name the namespace with -n"

@@ -3167,6 +3167,13 @@ spec:
                       description: Target namespace.
                       maxLength: 253
                       type: string
+                    noTests:
+                      description: The verifications that ran nothing, for lack of tests.
+                      items:
+                        maxLength: 253
+                        type: string
+                      maxItems: 16
+                      type: array
                     planDigest:
                       description: Digest of the deployed plan. After a back-out to a deployment whose Promotion was deleted,
                         only its first 40 digits are known, and zeros follow.
@@ -3662,6 +3669,13 @@ spec:
                       description: Target namespace.
                       maxLength: 253
                       type: string
+                    noTests:
+                      description: The verifications that ran nothing, for lack of tests.
+                      items:
+                        maxLength: 253
+                        type: string
+                      maxItems: 16
+                      type: array
                     planDigest:
                       description: Digest of the deployed plan. After a back-out to a deployment whose Promotion was deleted,
                         only its first 40 digits are known, and zeros follow.

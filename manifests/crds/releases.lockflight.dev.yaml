@@ -1218,6 +1218,13 @@ spec:
                       description: Name of the environment.
                       maxLength: 253
                       type: string
+                    noTests:
+                      description: The verifications that ran nothing, for lack of tests.
+                      items:
+                        maxLength: 253
+                        type: string
+                      maxItems: 16
+                      type: array
                     promotionUID:
                       description: UID of the Promotion that deployed it.
                       maxLength: 64

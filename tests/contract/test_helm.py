@@ -504,7 +504,7 @@ async def test_uninstalling_deletes_the_history(world: World) -> None:
 async def test_passing_helm_tests_succeed(world: World) -> None:
     await upgrade(world.port, world.job)
     result = await world.port.test(world.job.namespace, RELEASE, TIMEOUT)
-    assert result.outcome is HelmOutcome.SUCCEEDED
+    assert (result.outcome, result.no_tests) == (HelmOutcome.SUCCEEDED, False)
     assert "All of its kind write these two lines." in result.log
 
 

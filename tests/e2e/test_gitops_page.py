@@ -162,7 +162,7 @@ def test_the_commands_for_evidence_and_for_an_external_step_work(stack: Stack) -
         return [row["command"] for row in rows if "command" in row]
 
     eventually(lambda: len(commands()) == 1, "the command for the missing evidence")
-    stack.cluster.kubectl(*shlex.split(commands()[0])[1:], person="jo")
+    stack.cluster.kubectl(*shlex.split(commands()[0].replace("RESULT", "Passed"))[1:], person="jo")
     command = eventually(lambda: stack.status("lfpromo", promotion).get("howToAttest"), "the step")
-    stack.cluster.kubectl(*shlex.split(command)[1:], person="petra")
+    stack.cluster.kubectl(*shlex.split(command.replace("RESULT", "Passed"))[1:], person="petra")
     assert "howToAttest" not in stack.wait_for_phase(promotion, "Succeeded")

@@ -70,6 +70,8 @@ class FakeHelm:
         self._failures: dict[str, tuple[str, Step]] = {}
         self._hanging: dict[str, asyncio.Event] = {}
         self._failing_tests: dict[str, str] = {}
+        self.without_tests: set[str] = set()
+        """The Helm releases whose charts have no tests."""
         self.test_log = "All of its kind write these two lines."
         self._running: dict[_Key, asyncio.Event] = {}
         self.reach: Callable[[str], None] = lambda _: None
@@ -345,6 +347,8 @@ class FakeHelm:
             return HelmResult(HelmOutcome.FAILED, "release: not found")
         if await self._cancelled(namespace, helm_release):
             return HelmResult(HelmOutcome.CANCELED, "canceled")
+        if helm_release in self.without_tests:
+            return HelmResult(HelmOutcome.SUCCEEDED, no_tests=True)
         message = self._failing_tests.get(helm_release)
         outcome = HelmOutcome.SUCCEEDED if message is None else HelmOutcome.FAILED
         return HelmResult(outcome, message or "", log=self.test_log)

@@ -70,7 +70,7 @@ async def test_a_long_description_leaves_room_for_the_command(fake: FakeWorld) -
     promotion = await started(fake, "step", "one", description="Load the tariffs. " * 50)
     waits_for = (await fake.status("Promotion", promotion))["waitsFor"]
     assert len(waits_for) == 512
-    assert waits_for.endswith(f"attest {promotion} --step step --role ledger-team --result Passed")
+    assert waits_for.endswith(f"attest {promotion} --step step --role ledger-team --result RESULT")
 
 
 async def test_every_reported_result_is_recorded_even_if_it_does_not_count(fake: FakeWorld) -> None:

@@ -44,7 +44,7 @@ async def test_external_verification_starts_after_lockflights_own(fake: FakeWorl
     assert (
         "lockflight -n payments attest payments-1.0.0-integration --step pen-test --role security" in status["waitsFor"]
     )
-    assert '{"role":"security","verification":"pen-test","result":"Passed",' in status["howToAttest"]
+    assert '{"role":"security","verification":"pen-test","result":"RESULT",' in status["howToAttest"]
     assert (status.get("verifiedAt"), status.get("inUse", False)) == (None, False)
 
 

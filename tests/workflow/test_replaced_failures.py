@@ -61,7 +61,7 @@ async def test_a_verification_that_failed_passes_in_the_next_promotion_only_with
     second = await fake.promote("payments-1.0.0", "integration", name="second")
     await fake.settle()
     assert (
-        f"--result Passed --comment WHY (it failed in {first})" in (await fake.status("Promotion", second))["waitsFor"]
+        f"--result RESULT --comment WHY (it failed in {first})" in (await fake.status("Promotion", second))["waitsFor"]
     )
 
     await attest(fake, second)

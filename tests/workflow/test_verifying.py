@@ -3,8 +3,12 @@
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
+from lockflight.api.promotion import Promotion
+from lockflight.insight.views.headline import Headline, Tone
+from lockflight.insight.views.standing import steps
 from lockflight.ports.kubernetes import JobResult
 from lockflight.workflow.promotion.verify import LOG_LIMIT, log_tail
+from tests.workflow.terminal import run_as
 from tests.workflow.world import INTEGRATION, SMOKE, FakeWorld
 
 JOB = {"name": "regression", "job": {"template": {"spec": {"template": {"spec": {}}}}}}
@@ -115,3 +119,49 @@ async def test_a_check_that_may_fail_lets_the_release_pass_and_stays_on_record(f
     assert [(row["name"], row["state"]) for row in rows] == [("new", "Ignored"), ("regression", "Passed")]
     (record,) = fake.records(AuditAction.VERIFIED)
     assert [row["state"] for row in record.spec.facts["verification"]] == ["Ignored", "Passed"]
+
+
+async def test_a_chart_without_tests_moves_on_but_nothing_says_that_it_passed(fake: FakeWorld) -> None:
+    fake.helm.without_tests.add("payments-app")
+    row = await verified(fake, {"name": "smoke", "helmTest": {"attempts": 2}})
+    assert (row["state"], row["noTests"], row["attempt"]) == ("Ignored", True, 1)
+    await fake.restart()
+    await fake.settle()
+    name = "payments-1.0.0-integration"
+    assert (await fake.status("Promotion", name))["phase"] == "Succeeded"
+    (proof,) = (await fake.status("Release", "payments-1.0.0"))["environments"]
+    (target,) = (await fake.status("Environment", "integration"))["targets"]
+    assert (proof["noTests"], target["noTests"], "signedOffAt" in proof) == (["smoke"], ["smoke"], True)
+    sealed, ended = (fake.records(action)[-1].spec.facts for action in (AuditAction.VERIFIED, AuditAction.FINISHED))
+    for (check,) in (sealed["verification"], ended["course"]["verification"]):
+        assert (check["state"], check["noTests"]) == ("Ignored", True)
+    assert ended["message"].endswith("and had no tests in smoke")
+    for line, words in (
+        (f"why {name}", "verification smoke No tests"),
+        ("report release payments-1.0.0", "smoke | No tests"),
+        ("report release payments-1.0.0", "| no tests in smoke |"),
+        ("report environment integration", "| no tests in smoke |"),
+    ):
+        result = await run_as(fake, "jo", line.split(), fake.stack)
+        assert words in " ".join(result.output.split()), result.output
+    promotion = next(each for each in fake.cluster.everything() if isinstance(each, Promotion))
+    shown = {step.name: step.state.text for step in steps(promotion, Headline("Passed", Tone.GOOD)) if step.state}
+    assert shown["Verification"] == "No tests in smoke"
+
+
+async def test_helm_tests_that_pass_name_the_components_without_any(fake: FakeWorld) -> None:
+    fake.helm.without_tests.add("payments-worker")
+    await fake.environment("integration", {**INTEGRATION, "exit": SMOKE})
+    components = [{"name": name, "chart": fake.chart()} for name in ("app", "worker")]
+    promotion = await fake.promote(await fake.release("1.0.0", components=components), "integration")
+    await fake.settle()
+    (row,) = (await fake.status("Promotion", promotion))["verification"]
+    assert (row["state"], "noTests" in row) == ("Passed", False)
+    assert row["message"] == "passed, but there are no tests in payments-worker"
+
+
+async def test_a_job_that_starts_no_pod_has_not_passed(fake: FakeWorld) -> None:
+    row = await verified(
+        fake, {"name": "regression", "job": {"template": {"spec": {"completions": 0, "template": {}}}}}
+    )
+    assert (row["state"], row["noTests"]) == ("Ignored", True)

@@ -37,7 +37,7 @@ from lockflight.policy.plans.argo_hooks import with_helm_hooks
 from lockflight.policy.plans.cluster_scoped import ClusterKinds
 from lockflight.policy.plans.definitions import is_definition
 from lockflight.policy.plans.gone_kinds import without_kinds
-from lockflight.policy.plans.hooks import hook_events
+from lockflight.policy.plans.hooks import hook_events, runs_a_test
 from lockflight.policy.plans.repair import Repair
 from lockflight.policy.terms.plan import PROMOTION_LABEL, HelmStatus, Revision, deployer_user
 from lockflight.ports.charts import CacheError, ChartError
@@ -205,7 +205,7 @@ class HelmCli:
         return await self._one_at_a_time(namespace, helm_release, action)
 
     async def test(self, namespace: str, helm_release: str, timeout: timedelta) -> HelmResult:
-        """Run the tests of the chart; succeeds if there are none."""
+        """Run the tests of the chart; succeeds with ``no_tests`` if there are none."""
         return await self._one_at_a_time(namespace, helm_release, self._test(namespace, helm_release, timeout))
 
     async def preview(self, job: HelmJob) -> Preview | HelmResult:
@@ -372,15 +372,16 @@ class HelmCli:
         async with self._test_slots:
             try:
                 latest = await self._storage.latest(namespace, helm_release)
-                limits = _Limits.of(timeout, await self._recorded_objects(namespace, helm_release, latest), "test")
+                objects = await self._recorded_objects(namespace, helm_release, latest)
             except PortError as error:
                 return refused_result(f"Helm's storage in {namespace}: {error}")
-            args = ["test", helm_release, *_timeout(timeout)]
+            args, limits = ["test", helm_release, *_timeout(timeout)], _Limits.of(timeout, objects, "test")
             result = await self._run(namespace, args, limits)
             if result.interrupted:
                 result = await self._run(namespace, args, limits, separate_process=True)
         log = await self._logs_of_tests(namespace, result)
-        return replace(limits.result(result), revision=0 if result.code else revision_of(result), log=log)
+        revision, no_tests = 0 if result.code else revision_of(result), not any(map(runs_a_test, objects))
+        return replace(limits.result(result), revision=revision, log=log, no_tests=no_tests)
 
     async def _logs_of_tests(self, namespace: str, result: Finished) -> str:
         """The logs of the pods that Helm names as tests, if they still exist."""

@@ -273,6 +273,10 @@ Image = Annotated[str, Field(min_length=1, max_length=512)]
 Label = Annotated[str, Field(pattern=LABEL, min_length=1, max_length=40)]
 """A DNS label of at most 40 characters: applications, components, environments, roles, evidence types."""
 
+NoTests = Annotated[
+    tuple[ObjectName, ...], Field(max_length=16, description="The verifications that ran nothing, for lack of tests.")
+]
+
 Text = Annotated[str, Field(pattern=r"\S", max_length=1024)]
 """A sentence or two for people."""
 

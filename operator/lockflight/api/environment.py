@@ -25,6 +25,7 @@ from lockflight.api.common import (
     Label,
     Meta,
     Name,
+    NoTests,
     ObjectName,
     Reason,
     Ref,
@@ -604,6 +605,7 @@ class TargetStatus(Schema):
     state: Annotated[str, Field(max_length=32, description="Phase of that Promotion, Mixed, or PartlyRemoved.")]
     deployed_at: Time = Field(description="When Helm had deployed it.")
     verified_at: Time | None = Field(None, description="When all verifications had passed.")
+    no_tests: NoTests | None = None
     revisions: Annotated[tuple[HelmRevision, ...], Field(max_length=32)] = Field(
         (), description="Latest Helm revisions created by Lockflight. Later revisions were created by somebody else."
     )

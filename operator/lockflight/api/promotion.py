@@ -1,7 +1,8 @@
 """Promotion: one attempt to deploy one Release to one Environment."""
 
+from collections.abc import Mapping
 from enum import StrEnum
-from typing import Annotated, Literal
+from typing import Annotated, Any, Literal
 
 from pydantic import BeforeValidator, ConfigDict, Field
 
@@ -370,14 +371,25 @@ class ComponentStatus(Schema):
         return self.made or ((self.revision,) if self.revision else ())
 
 
+def verification_outcome(verification: Mapping[str, Any]) -> str:
+    """The word with which people are told the result of a verification, which is given as an audit record has it."""
+    return "No tests" if verification.get("noTests") else str(verification.get("state"))
+
+
 class VerificationStatus(Schema):
     """The result of one verification."""
 
     name: ObjectName = Field(description="Name of the verification.")
     state: Literal["Pending", "Running", "Passed", "Failed", "Ignored", "Canceled"] = Field(
-        description="Pending, Running, Passed, Failed, Ignored if it failed but may do so, or Canceled if the "
-        "promotion ended before there was a result."
+        description="Pending, Running, Passed, Failed, Ignored if it failed but may do so or had no tests, or Canceled "
+        "if the promotion ended before there was a result."
     )
+    no_tests: bool | None = Field(None, description="true: nothing ran, because there was no test to run.")
+
+    @property
+    def outcome(self) -> str:
+        """The word with which people are told its result."""
+        return verification_outcome(self.dump({"state", "no_tests"}))
 
     @property
     def done(self) -> bool:
@@ -528,8 +540,8 @@ class PromotionStatus(Schema):
     attestations: Annotated[tuple[Attestation, ...], Field(max_length=32, json_schema_extra={"default": []})] = ()
     how_to_attest: Annotated[str, Field(max_length=2048)] | None = Field(
         None,
-        description="The command that reports Passed for the first open step or verification, or resumes a paused "
-        "canary. Replace the words in capitals.",
+        description="The command that reports the result of the first open step or verification, or resumes a paused "
+        "canary. Replace the words in capitals; RESULT is Passed or Failed.",
     )
     verification: Annotated[tuple[VerificationStatus, ...], Field(max_length=16)] = ()
     watch: WatchStatus | None = None
@@ -582,6 +594,12 @@ class PromotionStatus(Schema):
     returning_values: ReturningValues | None = Field(
         None, description="For a rollback without currentValues: the earlier values that it brings back."
     )
+
+    @property
+    def without_tests(self) -> tuple[str, ...]:
+        """The names of the verifications that had no test to run, in any of its clusters."""
+        rows = (*(row for wave in self.waves for row in wave.verification), *self.verification)
+        return tuple(dict.fromkeys(row.name for row in rows if row.no_tests))
 
 
 class Promotion(Restorable):

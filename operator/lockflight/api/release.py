@@ -22,6 +22,7 @@ from lockflight.api.common import (
     Label,
     Meta,
     Name,
+    NoTests,
     ObjectName,
     Reason,
     Ref,
@@ -550,6 +551,7 @@ class Passage(Schema):
     digest: Digest = Field(description="Digest of the release at that time.")
     deployed_at: Time = Field(description="When Helm had deployed it.")
     verified_at: Time | None = Field(None, description="When all verifications had passed, or when it was adopted.")
+    no_tests: NoTests | None = None
     signed_off_at: Time | None = Field(
         None, description="When the release had passed the environment: verified and signed off."
     )

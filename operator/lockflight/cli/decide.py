@@ -470,7 +470,7 @@ def _show_promotion(app: App, promotion: Promotion) -> None:
         for text in health_of_promotion(promotion, get(app, Environment, promotion.spec.environment_ref.name)):
             output.line(text, 2)
     for result in status.verification:
-        output.line(f"verification {result.name}: {result.state}{' ' + result.message if result.message else ''}", 2)
+        output.line(f"verification {result.name}: {result.outcome}{' ' + result.message if result.message else ''}", 2)
     for entry in status.sign_offs:
         output.line(f"{entry.role}: {entry.choice} by {entry.by or '?'}", 2)
 

@@ -136,11 +136,8 @@ def _of_outputs(s: Snapshot, release: Release, name: str, latest: Promotion | No
         return {"sign-offs": (_MISSING, row.withdrawn)}
     states: dict[str, tuple[str, str]] = {}
     for check in latest.status.verification if latest is not None else ():
-        passed = check.done
-        states[f"verification {check.name}"] = (
-            _PASSED if passed else _MISSING,
-            "" if passed else check.message or check.state,
-        )
+        stands = check.outcome.lower() if check.no_tests else _PASSED if check.done else _MISSING
+        states[f"verification {check.name}"] = stands, "" if check.state == "Passed" else check.message or check.state
     if row is not None and row.signed:
         states["sign-offs"] = _PASSED, ""
     elif latest is not None and s.effective is not None:

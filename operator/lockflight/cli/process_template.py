@@ -250,7 +250,7 @@ spec:
   tier: Integration
   entry: {{branches: [develop, main], {fixes}}}
   {test_data} ## never data from production
-  # CI tests it there, then: lockflight -n STACK attest PROMOTION --step regression --role regression --result Passed
+  # CI tests it there, then: lockflight -n STACK attest PROMOTION --step regression --role regression --run COMMAND
   exit: ## newer builds wait for the result, for up to two hours
     verification: [{regression}]
 """

@@ -293,8 +293,9 @@ def ensure_sample_stack(cluster: Cluster, deployer: str, cluster_name: str) -> s
     chart = push_chart(cluster, asset("charts/sample-app"), "1.0.0").partition("@")[0]
     run_as = "lockflight dev as" + ("" if cluster_name == "default" else f" --name {cluster_name}")
     return (
-        f"Stack {stack} deploys with {tool.title}. Try it, then continue with step 4 of {page}:\n"
+        f"Stack {stack} deploys with {tool.title}. Try it, with Passed or Failed as RESULT, "
+        f"then continue with step 4 of {page}:\n"
         f"  {run_as} jo lockflight -n {stack} release create --application {stack} --version 1.0.0 "
-        f"--component web={chart} --evidence static-analysis=Passed --evidence unit-tests=Passed --wait integration\n"
+        f"--component web={chart} --evidence static-analysis=RESULT --evidence unit-tests=RESULT --wait integration\n"
         f"  {run_as} admin kubectl -n {tool.namespace} get {tool.resource}"
     )

@@ -415,7 +415,7 @@ def _with_deployment(row: Passage | None, promotion: Promotion, uid: str) -> Pas
         )
     if status.verified_at is None:
         return base
-    base = base.with_fields(beside=merge_neighbors(base.beside, status.beside))
+    base = base.with_fields(beside=merge_neighbors(base.beside, status.beside), no_tests=status.without_tests or None)
     images = tuple(sorted({i for c in (status.plan.components if status.plan else ()) for i in c.images}))
     commits = sorted({each.commit for each in status.artifacts or () if each.commit and each.problem is None})
     arrived = {

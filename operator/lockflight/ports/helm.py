@@ -36,6 +36,8 @@ class HelmResult:
     """A description of the failure without Helm's output, so that it cannot contain values."""
     repeated_hooks: tuple[str, ...] = field(default=(), kw_only=True)
     """The hooks, as KIND/NAME, that an interrupted action had started, and that had to run again."""
+    no_tests: bool = field(default=False, kw_only=True)
+    """For a test: nothing ran, because the revision has no tests."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -209,7 +211,7 @@ class Helm(Protocol):
         ...
 
     async def test(self, namespace: str, helm_release: str, timeout: timedelta) -> HelmResult:
-        """Run the tests of the chart; succeeds if there are none."""
+        """Run the tests of the chart; succeeds with ``no_tests`` if there are none."""
         ...
 
     async def unlock(self, namespace: str, helm_release: str, revision: int) -> None:

@@ -459,3 +459,12 @@ async def test_a_workload_keeps_its_replicas_when_it_gets_an_autoscaler(app: App
     assert autoscaled(app.get("deployment")), "the number is no drift"
     await app.deploy(workload(replicas=0), autoscaler(1))
     assert app.get("deployment")["spec"]["replicas"] == 0
+
+
+async def test_only_a_pod_or_job_that_is_a_test_counts_as_one(app: App) -> None:
+    fixture = config_map("fixture")
+    fixture["metadata"]["annotations"] = {"helm.sh/hook": "test"}
+    for hook, no_tests in ((job(hook="post-install"), True), (fixture, True), (job(hook="test-success"), False)):
+        await app.deploy(config_map(), hook)
+        result = await app.helm.test(app.namespace, "shop-app", app.job.timeout)
+        assert (result.outcome, result.no_tests) == (HelmOutcome.SUCCEEDED, no_tests), hook

@@ -4,6 +4,7 @@ import ast
 import inspect
 import re
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
@@ -31,6 +32,8 @@ MENTIONS = {
 }
 """Patterns of words that name a command, or begin one, and are not printed for the reader to run."""
 
+_FILLED_IN = re.compile(r"""--result[ =]Passed(?! or Failed)|\w=Passed(?!\[)|result"?: ?"?Passed""")
+"""An option or an entry with that result, but no text that offers both results."""
 _CEL_VALUE = re.compile(r"' \+ (?:[\w.?]|\(''\))+(?: \+ '|$|(?= :))")
 
 
@@ -130,6 +133,21 @@ def test_every_command_that_the_program_prints_is_complete_and_names_its_namespa
     assert not problems, "\n".join(problems)
     assert not unused
     assert count > 120
+
+
+def test_no_text_of_the_program_or_of_a_template_fills_in_that_a_test_has_passed() -> None:
+    files = (*SOURCE.rglob("*.py"), *SOURCE.rglob("*.html"), *(ROOT / "templates").rglob("*"), ROOT / "action.yml")
+    found = set()
+    for file in filter(Path.is_file, files):
+        code = file.read_text(encoding="utf-8")
+        if "Passed" not in code or file.is_relative_to(SOURCE / "demo"):  # The demo plays CI, and shows what CI types.
+            continue
+        texts = [text for _, text in Module(code).texts()] if file.suffix == ".py" else [code]
+        found |= {file.name for text in texts if _FILLED_IN.search(text)}
+        if "append_command(" in code:
+            found |= {file.name for line in code.splitlines() if '"Passed"' in line and '"canary"' not in line}
+    # Its refusals show the shape of an entry, with TYPE or STEP to replace.
+    assert found <= {"people.py"}
 
 
 @pytest.mark.parametrize(

@@ -52,3 +52,15 @@ async def test_other_states(api, opened, state, shown, warning):
     assert shown in await words(browser, "/pipelines/payments/payments")
     signing = await words(browser, "/sign-off/payments/payments-2.4.1-uat")
     assert (f"Before you answer: {warning}" in signing) == bool(warning)
+
+
+async def test_a_check_without_tests_is_not_shown_as_passed(api, opened):
+    promotion = api.get("Promotion", "payments", "payments-2.4.1-uat")
+    promotion["status"]["verification"] = [{"name": "smoke", "state": "Ignored", "noTests": True}]
+    promotion["status"].setdefault("execution", {"holder": "operator", "fencing": 1, "startedAt": at(-1)})
+    api.put(promotion)
+    browser = await opened("carol")
+    page = await words(browser, "/promotions/payments/payments-2.4.1-uat")
+    assert ("smoke Verification No tests" in page, "Verification No tests in smoke" in page) == (True, True), page
+    signing = await words(browser, "/sign-off/payments/payments-2.4.1-uat")
+    assert ("the check smoke ran nothing" in signing, "smoke passed" in signing) == (True, False)

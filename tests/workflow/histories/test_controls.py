@@ -135,7 +135,8 @@ async def test_each_control_that_is_called_prevented_has_a_test_that_tries_the_b
     assert those(controls, "Prevented") == BREACHES.keys()
     assert (those(controls, "Unknown"), those(controls, "Not checked")) == (set(), {"1.2", "1.3", "2.1", "2.8", "3.2"})
 
-    checks = [{"name": name, "helmTest": {}} for name in ("e2e", "regression", "performance", "security")]
+    job = {"template": {"spec": {"template": {}}}}
+    checks = [{"name": name, "job": job} for name in ("e2e", "regression", "performance", "security")]
     for name in ("integration", "system-test"):
         auditor.spec(name)["exit"] = {"verification": checks}
     for name in ("system-test", "production"):
@@ -147,6 +148,16 @@ async def test_each_control_that_is_called_prevented_has_a_test_that_tries_the_b
     source = "".join((REPOSITORY / "tests" / each).read_text() for each in files)
     assert set(tests.values()) <= set(re.findall(r"def (test_\w+)\(", source))
     assert any(attack.policy == "guard" and attack.who == "admin" for attack in ATTACKS)
+
+
+async def test_helm_tests_prevent_nothing_and_do_not_count_once_they_ran_nothing(company: Company) -> None:
+    auditor = Auditor(company)
+    auditor.spec("integration")["exit"] = {"verification": [{"name": "e2e", "helmTest": {}}]}
+    ((breach, how),) = auditor.controls()["2.8"]
+    assert (breach, "A chart without tests is recorded as that, and moves on." in how) == ("Detected", True)
+    auditor.objects["Environment", "payments", "integration"]["status"]["targets"][0]["noTests"] = ["e2e"]
+    ((breach, how),) = auditor.controls()["2.8"]
+    assert (breach, "ran nothing for payments-1.0.0" in how) == ("Not checked", True)
 
 
 async def test_what_ci_types_or_reports_is_somebodys_word(company: Company) -> None:

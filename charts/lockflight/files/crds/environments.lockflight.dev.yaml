@@ -3474,6 +3474,14 @@ spec:
                       description: Target namespace.
                       maxLength: 253
                       type: string
+                    noTests:
+                      description: The verifications that ran nothing, for lack of
+                        tests.
+                      items:
+                        maxLength: 253
+                        type: string
+                      maxItems: 16
+                      type: array
                     planDigest:
                       description: Digest of the deployed plan. After a back-out to
                         a deployment whose Promotion was deleted, only its first 40
@@ -3996,6 +4004,14 @@ spec:
                       description: Target namespace.
                       maxLength: 253
                       type: string
+                    noTests:
+                      description: The verifications that ran nothing, for lack of
+                        tests.
+                      items:
+                        maxLength: 253
+                        type: string
+                      maxItems: 16
+                      type: array
                     planDigest:
                       description: Digest of the deployed plan. After a back-out to
                         a deployment whose Promotion was deleted, only its first 40

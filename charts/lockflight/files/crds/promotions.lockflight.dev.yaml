@@ -1516,9 +1516,9 @@ spec:
                 maxItems: 32
                 type: array
               howToAttest:
-                description: The command that reports Passed for the first open step
-                  or verification, or resumes a paused canary. Replace the words in
-                  capitals.
+                description: The command that reports the result of the first open
+                  step or verification, or resumes a paused canary. Replace the words
+                  in capitals; RESULT is Passed or Failed.
                 maxLength: 2048
                 type: string
               howToSignOff:
@@ -2616,6 +2616,10 @@ spec:
                       description: Name of the verification.
                       maxLength: 253
                       type: string
+                    noTests:
+                      description: 'true: nothing ran, because there was no test to
+                        run.'
+                      type: boolean
                     role:
                       description: 'For an external verification: who reports the
                         result, which needs the permission attest on evidencetypes/<role>.'
@@ -2628,8 +2632,8 @@ spec:
                       type: string
                     state:
                       description: Pending, Running, Passed, Failed, Ignored if it
-                        failed but may do so, or Canceled if the promotion ended before
-                        there was a result.
+                        failed but may do so or had no tests, or Canceled if the promotion
+                        ended before there was a result.
                       enum:
                       - Pending
                       - Running
@@ -3575,6 +3579,10 @@ spec:
                             description: Name of the verification.
                             maxLength: 253
                             type: string
+                          noTests:
+                            description: 'true: nothing ran, because there was no
+                              test to run.'
+                            type: boolean
                           role:
                             description: 'For an external verification: who reports
                               the result, which needs the permission attest on evidencetypes/<role>.'
@@ -3587,8 +3595,8 @@ spec:
                             type: string
                           state:
                             description: Pending, Running, Passed, Failed, Ignored
-                              if it failed but may do so, or Canceled if the promotion
-                              ended before there was a result.
+                              if it failed but may do so or had no tests, or Canceled
+                              if the promotion ended before there was a result.
                             enum:
                             - Pending
                             - Running

@@ -393,7 +393,7 @@ def verification(promotions: Iterable[Promotion]) -> Block:
     """The results of verifications and external steps."""
     ordered = in_order(promotions)
     rows: list[tuple[object, ...]] = [
-        (p.spec.environment_ref.name, p.metadata.name, v.name, _result(p, v.state), v.finished_at, v.message)
+        (p.spec.environment_ref.name, p.metadata.name, v.name, _result(p, v.outcome), v.finished_at, v.message)
         for p in ordered
         for v in p.status.verification
     ]

@@ -240,21 +240,33 @@ def check_in_environment(*words: str, or_scan: bool = False) -> Judge:
 
     def judge(place: Place) -> Judgment:
         checks = place.spec.exit.verification if place.spec.exit else ()
-        if binding := [each for each in checks if is_meant(each.name) and not each.ignores_failure]:
-            return _checked(place, min(binding, key=lambda each: each.external is not None))
+        binding = [each for each in checks if is_meant(each.name) and not each.ignores_failure]
+        if tested := [each for each in binding if not _without_tests(place, each)]:
+            return _checked(place, min(tested, key=lambda each: (bool(each.external), bool(each.helm_test))))
         for stage in place.later():
             if test := next(filter(is_meant, required_evidence(stage.effective.spec)), None):
                 return Judgment(Breach.DECLARED, _reported(place, [stage], test))
             if or_scan and place.entry_of(stage).scan:
                 how = f"To enter {stage.effective.name}, its images need a recent scan, which somebody reports."
                 return Judgment(Breach.DECLARED, how + place.exceptions([stage], Bypass.EVIDENCE))
+        if binding:
+            how = f"The check {quoted(binding[0].name)} ran nothing for {series(_without_tests(place, binding[0]))}."
+            return Judgment(Breach.NOT_CHECKED, f"{how} It found no tests.")
         return Judgment(Breach.NOT_CHECKED, f"No required test has {series(map(quoted, words), 'or')} in its name.")
 
     return judge
 
 
+def _without_tests(place: Place, check: Verification) -> list[str]:
+    """The releases that run there, and for which the check had no test to run."""
+    return [each.release for each in place.stage.environment.status.targets if check.name in (each.no_tests or ())]
+
+
 def _checked(place: Place, check: Verification) -> Judgment:
     exceptions = place.exceptions([place.stage], Bypass.METRICS if check.metrics else None)
+    if check.helm_test:
+        how = f"Lockflight runs the chart's tests as the check {quoted(check.name)}, and they must pass."
+        return Judgment(Breach.DETECTED, f"{how} A chart without tests is recorded as that, and moves on.{exceptions}")
     if check.external is None:
         how = f"Lockflight runs the check {quoted(check.name)}, which must pass. It cannot judge what that covers."
         return Judgment(Breach.PREVENTED, how + exceptions)

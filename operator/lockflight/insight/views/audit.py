@@ -8,6 +8,7 @@ from typing import Any, Final
 from lockflight.api.address import cluster_of
 from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.failures import ReplacedFailure
+from lockflight.api.promotion import verification_outcome
 from lockflight.api.scans import ScanReliance
 from lockflight.insight.audit import RuleVersion
 from lockflight.insight.chain_survey import ChainSurvey
@@ -480,7 +481,7 @@ def _what(record: AuditRecord) -> str:
         case AuditAction.FINISHED:
             return ": ".join(filter(None, (facts.get("phase"), facts.get("message"))))
         case AuditAction.VERIFIED:
-            results = (f"{v.get('name')} {v.get('state')}" for v in facts.get("verification") or ())
+            results = (f"{v.get('name')} {verification_outcome(v)}" for v in facts.get("verification") or ())
             return "adopted, without tests" if facts.get("adoption") else ", ".join(results)
         case AuditAction.ROLLED_BACK:
             return f"{facts.get('way')}: {facts.get('why')}"

@@ -31,6 +31,7 @@ from lockflight.policy.environments.health_text import brief_health, describe_he
 from lockflight.policy.environments.upstream import upstream_environments
 from lockflight.policy.environments.waves import current_cluster
 from lockflight.policy.terms.services import service_of
+from lockflight.policy.terms.status_text import no_tests_in
 
 _URGENCY: Final = {tone: rank for rank, tone in enumerate(Tone)}
 _TROUBLE: Final = frozenset({Tone.BAD, Tone.UNREACHABLE, Tone.DRIFT})
@@ -142,6 +143,8 @@ def _verification(target: TargetStatus) -> Headline:
         return Headline("Partly removed", Tone.BAD)
     if target.adopted:
         return Headline("Adopted", Tone.QUIET)
+    if target.no_tests and target.verified_at is not None:
+        return Headline(no_tests_in(target.no_tests).capitalize(), Tone.QUIET)
     if target.verified_at is not None or target.state in (Phase.SUCCEEDED, Phase.AWAITING_SIGN_OFF):
         return Headline("Verified", Tone.GOOD)
     return Headline("Not verified", Tone.QUIET)

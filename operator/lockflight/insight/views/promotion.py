@@ -178,7 +178,7 @@ _BY_GATE = for_each_gate(
         reasons.ARTIFACTS: f"use the images that passed upstream, by digest; otherwise {_ANOTHER_VERSION}",
         reasons.PROVENANCE: "CI signs what the message names, and the promotion continues by itself",
         reasons.EVIDENCE: "somebody with permission attests it: lockflight -n {stack} attest {release} --type TYPE "
-        f"--junit FILE; or {_ANOTHER_VERSION} --evidence TYPE=Passed",
+        f"--junit FILE; or {_ANOTHER_VERSION} --evidence TYPE=FILE",
         reasons.HOLD: "ask who put it on hold, then: lockflight -n {stack} unhold {release}",
         reasons.VERSION: f"do what the message says, or {_ANOTHER_VERSION}",
         reasons.REQUIRES: "promote a compatible version of the other application: lockflight -n {stack} board; or "
@@ -559,7 +559,12 @@ def progress(promotion: Promotion) -> list[tuple[str, str, str, str]]:
     rows += [(c.name, c.state.value, "-", describe_canary(c)) for c in status.canaries or ()]
     rows += [(f"step {s.name}", s.state, "-", s.message or f"result to be reported by {s.role}") for s in status.steps]
     rows += [
-        (f"verification {v.name}", v.state, "-", v.message or (f"result to be reported by {v.role}" if v.role else ""))
+        (
+            f"verification {v.name}",
+            v.outcome,
+            "-",
+            v.message or (f"result to be reported by {v.role}" if v.role else ""),
+        )
         for v in status.verification
     ]
     rows += [

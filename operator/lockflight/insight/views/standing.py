@@ -17,6 +17,7 @@ from lockflight.api.promotion import Action, GateStatus, Phase, Promotion, WaveS
 from lockflight.insight.views.headline import Headline, Tone, closed_gates, role_name, who_acts
 from lockflight.policy.changes.asked import roles_asked
 from lockflight.policy.promotion.canaries.requests import paused_canaries
+from lockflight.policy.terms.status_text import no_tests_in
 
 _NOBODY: Final = frozenset({"clock", "freeze", "upstream", "other promotion", "connector"})
 """What forecasts name in the place of a person if the promotion only has to wait."""
@@ -111,12 +112,25 @@ def _way(promotion: Promotion, *, needs_sign_off: bool) -> Iterator[Step]:
             "Handover" if promotion.spec.hands_over else _WORK[action], "Done", status.deployed_at, is_done=is_deployed
         )
         if action is not Action.REMOVE:
-            word = "Passed" if status.verification else "None required"
-            yield step("Verification", word, status.verified_at, is_done=is_verified)
+            yield (
+                Step("Verification", _verification(promotion), status.verified_at)
+                if is_verified
+                else Step("Verification")
+            )
     is_asked = bool(status.sign_offs) or status.phase is Phase.AWAITING_SIGN_OFF
     # Today's rules say nothing about a promotion that has succeeded under earlier ones.
     if is_asked or (needs_sign_off and action is Action.DEPLOY and not status.adoption and not has_succeeded):
         yield step("Sign-off", "Given", status.finished_at, is_done=has_succeeded)
+
+
+def _verification(promotion: Promotion) -> Headline:
+    """How the verifications of a verified promotion have ended. It says "Passed" only if all of them did."""
+    checks = promotion.status.verification
+    if untested := promotion.status.without_tests:
+        return Headline(no_tests_in(untested).capitalize(), Tone.QUIET)
+    if ignored := [check.name for check in checks if check.state == "Ignored"]:
+        return Headline(f"Ignored {', '.join(ignored)}", Tone.QUIET)
+    return Headline("Passed" if checks else "None required", Tone.GOOD)
 
 
 def _wave(wave: WaveStatus) -> Step:
@@ -171,6 +185,8 @@ def describe_phase(promotion: Promotion) -> str:
         case Phase.SUCCEEDED:
             is_checked = bool(status.verification) and all(each.state == "Passed" for each in status.verification)
             again = " again" if promotion.spec.action is Action.ROLLBACK else ""
+            if status.without_tests:
+                return f"It was deployed to {environment}{again}, and had {no_tests_in(status.without_tests)}"
             return f"It was deployed to {environment}{again}{', and passed its verifications' if is_checked else ''}"
         case Phase.REJECTED if status.execution is None and closed_gates(promotion):
             return f"A gate has refused it, so nothing was changed in {environment}"

@@ -73,7 +73,7 @@ def _sign_off(member: Member, promotion: Promotion, item: Item, decider: Decider
         decider.record(current, promotion.metadata.generation, commented.fields(digest))
         return f"signed off as {vote.role}, plan {short_digest(digest)[:12]}"
 
-    checks = ", ".join(f"{each.name} {each.state.lower()}" for each in promotion.status.verification)
+    checks = ", ".join(f"{each.name} {each.outcome.lower()}" for each in promotion.status.verification)
     text = f"sign off in {promotion.spec.environment_ref.name} as {vote.role}" + (f" ({checks})" if checks else "")
     basis = (promotion.metadata.uid, promotion.metadata.generation, digest)
     return replace(

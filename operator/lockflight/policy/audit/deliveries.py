@@ -55,7 +55,7 @@ def course_facts(promotion: Promotion) -> dict[str, Any]:
             {"change_type", "incident", "back_out", "undoes_installation"}
         )
     course["waves"] = [wave.dump(of_wave) for wave in status.waves]
-    course["verification"] = [check.dump({"name", "state"}) for check in status.verification]
+    course["verification"] = [check.dump({"name", "state", "no_tests"}) for check in status.verification]
     return {key: value for key, value in course.items() if value}
 
 
@@ -240,7 +240,7 @@ def _with_record(status: dict[str, Any], spec: AuditRecordSpec) -> dict[str, Any
         case AuditAction.APPLIED:
             return {"execution": _execution(facts, spec.at)} | status | _only(facts, "application") | _permit(spec)
         case AuditAction.VERIFIED if not spec.key:
-            checks = [_only(check, "name", "state") for check in facts.get("verification") or ()]
+            checks = [_only(check, "name", "state", "noTests") for check in facts.get("verification") or ()]
             return {"verifiedAt": spec.at, "verification": checks} | status
         case AuditAction.ROLLED_BACK if "execution" in status:
             return status | {"execution": status["execution"] | {"remediation": facts["way"]}}

@@ -346,6 +346,7 @@ def _target_status(promotion: Promotion, releases: Mapping[str, Release]) -> Tar
         state=(status.phase or Phase.WAITING).value,
         deployed_at=status.deployed_at,
         verified_at=status.verified_at,
+        no_tests=status.without_tests or None,
         adopted=release.spec.adopts is not None or None,
     )
 

@@ -55,12 +55,21 @@ def _evaluate_types(inputs: GateInput, now: datetime) -> Verdict:
     )
 
 
-def _how_to_pass(release: Release, kind: str, **more: str) -> str | None:
+def _how_to_attest(release: Release, kind: str, **more: str) -> str | None:
     """None until the release has the digest to which evidence is bound."""
     if release.status.digest is None:
         return None
     reviewers = {"reviewers": ["NAME"]} if kind == PULL_REQUEST else {}
-    return append_command(release, "evidence", {"type": kind, "result": "Passed", **reviewers, **more})
+    return append_command(release, "evidence", {"type": kind, "result": "RESULT", **reviewers, **more})
+
+
+def _result_options(kind: str) -> str:
+    """The options of ``attest`` that give the result: a report, if the type is known to have one."""
+    if kind.endswith("-tests"):
+        return "--junit FILE"
+    if kind == "static-analysis":
+        return "--sarif FILE"
+    return "--result RESULT --reviewer NAME" if kind == PULL_REQUEST else "--result RESULT"
 
 
 def _failed(rows: list[EvidenceStatus], attested: Release, spec: EnvironmentSpec) -> Verdict:
@@ -73,7 +82,7 @@ def _failed(rows: list[EvidenceStatus], attested: Release, spec: EnvironmentSpec
     if kind in signed:
         command = f"lockflight -n {stack} attest {release} --type {kind} --attestation FILE --reason WHY"
     else:
-        command = f"lockflight -n {stack} attest {release} --type {kind} --result Passed --reason WHY"
+        command = f"lockflight -n {stack} attest {release} --type {kind} --result RESULT --reason WHY"
     reviewer = " --reviewer NAME" if kind == PULL_REQUEST else ""
     return waiting(
         reasons.EVIDENCE_FAILED,
@@ -83,7 +92,7 @@ def _failed(rows: list[EvidenceStatus], attested: Release, spec: EnvironmentSpec
             WaitingFor(
                 who=row.failed_by[:128],
                 what=f"failed {row.kind} of {release}",
-                command=None if row.kind in signed else _how_to_pass(attested, row.kind, reason="WHY"),
+                command=None if row.kind in signed else _how_to_attest(attested, row.kind, reason="WHY"),
             )
             for row in rows
         ],
@@ -117,16 +126,16 @@ def _missing(rows: list[EvidenceStatus], attested: Release, now: datetime) -> Ve
         )
     return waiting(
         reasons.EVIDENCE_MISSING,
-        f"evidence {kinds} is missing: lockflight -n {stack} attest {release} --type {rows[0].kind} --result Passed"
-        + (
-            f"; not counted: {ignored}" if ignored else ""
-        ),  # No event announces that somebody has gained the right to give evidence.
+        f"evidence {kinds} is missing: lockflight -n {stack} attest {release} --type {rows[0].kind} "
+        + _result_options(rows[0].kind)
+        + (f"; not counted: {ignored}" if ignored else ""),
+        # No event announces that somebody has gained the right to give evidence.
         retry_at=now + RECHECK_INTERVAL if ignored else None,
         waiting_for=[
             WaitingFor(
                 who=f"attest on evidencetypes/{row.kind}",
                 what=f"evidence {row.kind} of {release}",
-                command=_how_to_pass(attested, row.kind),
+                command=_how_to_attest(attested, row.kind),
             )
             for row in rows
         ],

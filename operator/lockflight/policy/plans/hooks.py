@@ -28,6 +28,11 @@ def hook_events(obj: Manifest) -> tuple[str, ...]:
     return tuple(filter(None, (event.strip().lower() for event in str(events).split(","))))
 
 
+def runs_a_test(obj: Manifest) -> bool:
+    """Whether ``helm test`` runs the object and awaits its result. Other kinds of objects it only creates."""
+    return obj.get("kind") in ("Pod", "Job") and not {"test", "test-success"}.isdisjoint(hook_events(obj))
+
+
 def name_of(obj: Manifest) -> str:
     """The name of an object, or the prefix from which the API server generates it."""
     meta = obj.get("metadata") or {}

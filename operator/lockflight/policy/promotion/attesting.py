@@ -14,13 +14,14 @@ def how_to_attest(promotion: Promotion) -> str | None:
     if status.phase is None or status.phase.final:
         return None
     if step := authorized_step(status.steps):
-        entry = {"role": step.role, "step": step.name}
+        entry = {"role": step.role, "step": step.name, "result": "RESULT"}
     elif status.phase is Phase.AWAITING_VERIFICATION and (rows := running_verifications(status.verification)):
         reason = {"comment": "WHY"} if rows[0].failed_before else {}
-        entry = {"role": rows[0].role, "verification": rows[0].name, **reason}
+        entry = {"role": rows[0].role, "verification": rows[0].name, **reason, "result": "RESULT"}
     elif canaries := paused_canaries(promotion):
-        entry = {"role": canaries[0].role, "canary": canaries[0].name, "pause": canaries[0].pause}
+        # This is no test's result: it is how the API says "resume".
+        entry = {"role": canaries[0].role, "canary": canaries[0].name, "pause": canaries[0].pause, "result": "Passed"}
     else:
         return None
     plan = {"planDigest": status.plan.digest} if status.plan else {}
-    return append_command(promotion, "attestations", {**entry, "result": "Passed", **plan})
+    return append_command(promotion, "attestations", {**entry, **plan})

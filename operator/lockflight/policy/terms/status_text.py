@@ -16,6 +16,11 @@ _WITHOUT_REFERENCE: Final = {
 }
 
 
+def no_tests_in(verifications: Sequence[str] | None) -> str:
+    """What is said in place of "verified" if these verifications ran nothing; empty if there are none."""
+    return f"no tests in {', '.join(verifications)}" if verifications else ""
+
+
 def join_names(names: Iterable[str], limit: int = 12) -> str:
     """The first ``limit`` names without duplicates, and how many more there are."""
     unique = list(dict.fromkeys(names))

@@ -70,7 +70,11 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         environment=environment,
         url=environment.url(release.spec.application) if environment else None,
         route=describe_route(release, promotion),
-        warnings=(*route_warnings(release, promotion), *_health_warnings(environment, promotion)),
+        warnings=(
+            *route_warnings(release, promotion),
+            *_health_warnings(environment, promotion),
+            *(f"the check {name} ran nothing, because it has no tests" for name in promotion.status.without_tests),
+        ),
         checks=_checks(promotion, release),
         replaced=replaced_failures(release, (promotion,)),
         still_needed=_still_needed(requests, panel.roles),

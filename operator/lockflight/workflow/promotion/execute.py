@@ -38,6 +38,7 @@ from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.helm_history import settled_revision
 from lockflight.policy.terms.plan import PlannedComponent, Revision, short_digest
 from lockflight.policy.terms.progress import promoted_application
+from lockflight.policy.terms.status_text import no_tests_in
 from lockflight.ports.deployer import Deployer, Rollback
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmJob, HelmOutcome, HelmResult
@@ -566,15 +567,16 @@ async def _complete(run: Run, s: Snapshot, release: Release, effective: Effectiv
     status = run.status.with_fields(
         verified_at=now, beside=verified_with, watch=begin_watch(run, s, release, effective)
     )
+    verified = f"had {no_tests_in(status.without_tests)}" if status.without_tests else "verified"
     if effective.spec.exit and effective.spec.exit.sign_offs and run.promotion.spec.action is Action.DEPLOY:
-        status = enter_phase(status, Phase.AWAITING_SIGN_OFF, now, "verified; waiting for sign-off")
-        message = "; ".join(filter(None, ("applied and verified; waiting for sign-off", kept)))
+        status = enter_phase(status, Phase.AWAITING_SIGN_OFF, now, f"{verified}; waiting for sign-off")
+        message = "; ".join(filter(None, (f"applied and {verified}; waiting for sign-off", kept)))
     else:
         where = ", ".join(wave.cluster for wave in run.status.waves) or run.namespace
         # The message stays when another release has long taken its place.
         is_adopted = release.spec.adopts and run.promotion.spec.action is Action.DEPLOY
         how = f"was adopted in {where}" if is_adopted else f"was deployed to {where}"
-        result = f"{release.metadata.name} {how} {'as it ran' if release.spec.adopts else 'and verified'}"
+        result = f"{release.metadata.name} {how} {'as it ran' if release.spec.adopts else f'and {verified}'}"
         if status.returning_values is not None:
             result += f", with its earlier values of {status.returning_values}"
         message = "; ".join(filter(None, (result, kept, describe_kept_fields(status))))

@@ -196,7 +196,7 @@ def _verification_message(
 def _attest_command(promotion: Promotion, step: str, role: str | None) -> str:
     """The command that reports the result of an external step or verification."""
     meta = promotion.metadata
-    return f"lockflight -n {meta.namespace} attest {meta.name} --step {step} --role {role} --result Passed"
+    return f"lockflight -n {meta.namespace} attest {meta.name} --step {step} --role {role} --result RESULT"
 
 
 def _due_text(due_by: datetime | None, calendar: ReleaseCalendar | None) -> str:

@@ -1,6 +1,7 @@
 """Verify what was applied: run the Helm tests and Jobs of the environment in the target namespace, in order."""
 
 import asyncio
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from itertools import zip_longest
 from typing import Final
@@ -25,6 +26,16 @@ LOG_LIMIT: Final = 4096
 """Number of characters of a log that are kept."""
 
 
+@dataclass(frozen=True, slots=True)
+class _Result:
+    """How a verification has ended. One without tests succeeds, so that it stops nothing, but it has not passed."""
+
+    succeeded: bool
+    message: str
+    log: str = ""
+    no_tests: bool = False
+
+
 async def verify(run: PlannedRun) -> Failure | None:
     """Run the verifications that have not passed yet. Raises PortError if the cluster does not answer."""
     checks = own_checks(run)
@@ -33,14 +44,15 @@ async def verify(run: PlannedRun) -> Failure | None:
             continue
         if check.job is not None:
             await _wait_until_ranges_begin(run)
-        passed, message, log = await _run_until_passed(run, check)
-        aborted = not passed and run.running.aborted.is_set()
-        text = run.running.abort_message if aborted else message
-        ignored = check.ignores_failure and not aborted
+        result = await _run_until_passed(run, check)
+        passed = result.succeeded and not result.no_tests
+        aborted = not result.succeeded and run.running.aborted.is_set()
+        result = replace(result, message=run.running.abort_message) if aborted else result
+        ignored = result.no_tests or (check.ignores_failure and not aborted)
         unpassed = "Canceled" if aborted and run.running.gives_way_to else "Ignored" if ignored else "Failed"
-        _record_result(run, check, "Passed" if passed else unpassed, message=text, log=log)
+        _record_result(run, check, "Passed" if passed else unpassed, result)
         if not passed and not ignored:
-            text = run.running.abort_message if aborted else f"verification {check.name} failed: {message}"
+            text = result.message if aborted else f"verification {check.name} failed: {result.message}"
             return Failure(text, aborted=aborted)
         if next_one is not None:
             # Otherwise a long verification would run again if the process stops during the next one.
@@ -67,20 +79,23 @@ def _with_started(run: PlannedRun, check: Verification) -> tuple[VerificationSta
     )
 
 
-async def _run_until_passed(run: PlannedRun, check: Verification) -> tuple[bool, str, str]:
+async def _run_until_passed(run: PlannedRun, check: Verification) -> _Result:
     """Run a verification until it passes or has no attempts left. Each further attempt is written to status first."""
     max_attempts = (check.helm_test or check.job or HelmTest()).attempts
     while True:
         if run.running.aborted.is_set():
-            return False, run.running.abort_message, ""
+            return _Result(succeeded=False, message=run.running.abort_message)
         row = next(v for v in run.status.verification if v.name == check.name)
         await run.fence()
-        passed, result, log = await _run_check(run, check, row.attempt)
-        message, log = run.shown(result), log_tail(run.shown(log))
+        result = await _run_check(run, check, row.attempt)
+        if result.no_tests:
+            return result
+        message, log = run.shown(result.message), log_tail(run.shown(result.log))
         earlier = f"{row.message}; " if row.message else ""
-        if passed or row.attempt >= max_attempts or run.running.aborted.is_set():
+        if result.succeeded or row.attempt >= max_attempts or run.running.aborted.is_set():
             counted = f"attempt {row.attempt} of {max_attempts}" if max_attempts > 1 else ""
-            return passed, earlier + ": ".join(filter(None, (counted, message or ("passed" if counted else "")))), log
+            last = ": ".join(filter(None, (counted, message or ("passed" if counted else ""))))
+            return replace(result, message=earlier + last, log=log)
         failed = truncate(f"{earlier}attempt {row.attempt} of {max_attempts} failed: {message}")
         next_attempt = row.with_fields(attempt=row.attempt + 1, message=failed, log=log)
         rows = tuple(next_attempt if v.name == check.name else v for v in run.status.verification)
@@ -88,33 +103,39 @@ async def _run_until_passed(run: PlannedRun, check: Verification) -> tuple[bool,
         run.deps.events.emit(run.promotion, Severity.WARNING, reasons.VERIFICATION_REPEATED, f"{check.name}: {failed}")
 
 
-async def _run_check(run: PlannedRun, check: Verification, attempt: int) -> tuple[bool, str, str]:
-    """Run a verification once. Returns whether it passed, a message, and its log."""
+async def _run_check(run: PlannedRun, check: Verification, attempt: int) -> _Result:
+    """Run a verification once."""
     subject = f"verification {check.name}"
     if check.helm_test is not None:
         return await _run_helm_tests(run, parse_duration(check.helm_test.timeout), subject)
     if check.job is None:
-        return False, f"verification {check.name} has neither helmTest nor job", ""
+        return _Result(succeeded=False, message=f"verification {check.name} has neither helmTest nor job")
+    template = check.job.template.dump()
+    if template["spec"].get("completions") == 0:
+        # Kubernetes would call this Job complete without starting a pod.
+        return _Result(succeeded=True, message="nothing ran, because its Job has completions: 0", no_tests=True)
     name = f"lockflight-{check.name[:30]}-{run.promotion.metadata.uid[:8]}"
     name += f"-{attempt}" if attempt > 1 else ""
     timeout = parse_duration(check.job.timeout)
     try:
-        await run.deps.target.run_job(run.namespace, name, check.job.template.dump(), timeout)
+        await run.deps.target.run_job(run.namespace, name, template, timeout)
         awaited = Awaited(run.namespace, action="test", refs=[Ref("batch/v1", "Job", name)])
         job = await with_causes(run, awaited, _job_result_unless_aborted(run, name, timeout), subject)
     except (UnreachableError, NotLeaderError):
         # Not the fault of the release: the execution is resumed.
         raise
     except PortError as error:
-        return False, f"Job {name} could not be run by {deployer_user(run.namespace)}: {error}", ""
-    return succeeded(job), job.message, job.log
+        message = f"Job {name} could not be run by {deployer_user(run.namespace)}: {error}"
+        return _Result(succeeded=False, message=message)
+    return _Result(succeeded(job), job.message, job.log)
 
 
-async def _run_helm_tests(run: PlannedRun, timeout: timedelta, subject: str) -> tuple[bool, str, str]:
+async def _run_helm_tests(run: PlannedRun, timeout: timedelta, subject: str) -> _Result:
     logs: list[str] = []
+    untested: list[str] = []
     for component in run.planned.plan.components:
         if run.running.aborted.is_set():
-            return False, run.running.abort_message, ""
+            return _Result(succeeded=False, message=run.running.abort_message)
         run.running.helm_release = (run.namespace, component.helm_release)
         try:
             tests = run.deps.helm.test(run.namespace, component.helm_release, timeout)
@@ -124,8 +145,14 @@ async def _run_helm_tests(run: PlannedRun, timeout: timedelta, subject: str) -> 
         await record_repeated_hooks(run, component.helm_release, result.repeated_hooks)
         logs += [f"= {component.helm_release}\n{result.log}"] if result.log else []
         if not succeeded(result):
-            return False, f"helm test {component.helm_release}: {result.message}", "\n".join(logs)
-    return True, "", "\n".join(logs)
+            message = f"helm test {component.helm_release}: {result.message}"
+            return _Result(succeeded=False, message=message, log="\n".join(logs))
+        untested += [component.helm_release] if result.no_tests else []
+    if len(untested) == len(run.planned.plan.components):
+        message = "nothing ran, because no component has a Pod or Job with the annotation helm.sh/hook: test"
+        return _Result(succeeded=True, message=message, no_tests=True)
+    message = f"passed, but there are no tests in {', '.join(untested)}" if untested else ""
+    return _Result(succeeded=True, message=message, log="\n".join(logs))
 
 
 async def _job_result_unless_aborted(run: PlannedRun, name: str, timeout: timedelta) -> HelmResult:
@@ -153,12 +180,13 @@ def log_tail(log: str) -> str:
     return f"…\n{complete_lines if newline and complete_lines else first}"
 
 
-def _record_result(run: PlannedRun, check: Verification, state: str, *, message: str, log: str) -> None:
+def _record_result(run: PlannedRun, check: Verification, state: str, result: _Result) -> None:
     change = {
         "state": state,
         "finished_at": run.deps.clock.now(),
-        "message": truncate(message),
-        "log": log,
+        "message": truncate(result.message),
+        "log": result.log,
+        "no_tests": result.no_tests or None,
     }
     rows = tuple(v.with_fields(**change) if v.name == check.name else v for v in run.status.verification)
     run.status = run.status.with_fields(verification=rows)

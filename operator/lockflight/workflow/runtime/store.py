@@ -388,8 +388,9 @@ def _trimmed(obj: AnyObject) -> AnyObject:
     """The object without large fields that are not needed any more: most objects are finished promotions."""
     if isinstance(obj, Promotion) and obj.status.phase is not None and obj.status.phase.final:
         # External results are small, and a later promotion and its approvers have to know of a failure.
-        external = tuple(row for row in obj.status.verification if row.role is not None)
-        slim = {"gates": (), "verification": external, "forecast": None, "history": ()}
+        # The proofs in the Release and the Environment name the verifications without tests.
+        kept = tuple(row for row in obj.status.verification if row.role is not None or row.no_tests)
+        slim = {"gates": (), "verification": kept, "forecast": None, "history": ()}
         status = obj.status.with_fields(**slim)
         return obj.with_fields(status=status if is_monitored(obj) else without_measurements(status))
     if isinstance(obj, ChangeRequest) and obj.status.phase in ENDED and any(p.all_changes for p in obj.status.plans):

@@ -114,8 +114,8 @@ async def test_only_the_leader_runs_a_check(site):
 
 
 async def test_a_check_of_no_known_kind_never_passes(site):
-    passed, *_ = await verify._run_check(await site.run(), Verification.model_construct(name="new"), 1)
-    assert passed is False
+    result = await verify._run_check(await site.run(), Verification.model_construct(name="new"), 1)
+    assert result.succeeded is False
 
 
 @pytest.mark.parametrize(("action", "waits"), [("Deploy", True), ("Rollback", False)])
