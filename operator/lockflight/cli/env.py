@@ -52,11 +52,12 @@ def show(app: App, *, environment: str, release: str | None, root: str) -> None:
         msg = f'environments.lockflight.dev "{environment}" not found in {app.namespace}: see {app.command("board")}'
         raise NotFoundError(msg)
     stands = _stands(objects, release_object, environment, app.now()) if release_object is not None else None
+    calendar = calendar_of(objects, app.namespace, effective)
     inputs, outputs = (
-        _item_rows(entry_requirements(effective), stands, RoleHolders(app)),
+        _item_rows(entry_requirements(effective, calendar), stands, RoleHolders(app)),
         _item_rows(exit_requirements(effective), stands, RoleHolders(app)),
     )
-    for rule in (effective.baseline, own, calendar_of(objects, app.namespace, effective)):
+    for rule in (effective.baseline, own, calendar):
         if rule is not None and (versions := describe_versions(rule)):
             name = f"{rule.kind} {rule.metadata.namespace}/{rule.metadata.name}"
             output.note(f"{name}: {versions}. The edit: {'; '.join(map(str, changed_settings(rule)))}")

@@ -76,6 +76,7 @@ from lockflight.workflow.gather.ladder import (
     warn_about_refused_access,
 )
 from lockflight.workflow.gather.passages import current_targets_and_copies
+from lockflight.workflow.gather.rule_lookup import calendar_of
 from lockflight.workflow.gather.rule_objects import environment_approvals, missing_calendar
 from lockflight.workflow.gather.snapshot import effective_environment
 from lockflight.workflow.live.configuration import check_configuration, last_returning_values, next_configuration_check
@@ -181,7 +182,7 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
                     with_archive_condition(deps, environment, tuple(others)),
                     [ready, *approved, *filter(None, [configured, admission, break_glass, held_up, trail, queries])],
                 ),
-                "inputs": entry_requirements(effective),
+                "inputs": entry_requirements(effective, calendar_of(deps, stack, effective)),
                 "outputs": exit_requirements(effective),
                 "targets": rows,
                 "fixes": None if root else await current_fixes(deps, environment, effective, rows),

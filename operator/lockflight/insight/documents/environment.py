@@ -8,8 +8,8 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
-from lockflight.api.common import ChangeType, RoleCount, find
-from lockflight.api.environment import ChangeControl, Environment, Item, TargetStatus
+from lockflight.api.common import ChangeType, find
+from lockflight.api.environment import Environment, Item, TargetStatus
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Action, Promotion
 from lockflight.insight.documents.coverage import covered_table
@@ -41,12 +41,12 @@ from lockflight.insight.documents.tools import artifacts
 from lockflight.insight.population import recorded_changes
 from lockflight.insight.views.board import running_version
 from lockflight.insight.views.drift import drift_in, drift_lines
-from lockflight.policy.approvals.evidence import required_evidence
-from lockflight.policy.artifacts.rules import artifact_rules, describe_rule
 from lockflight.policy.audit.deliveries import DeliveryRecords
+from lockflight.policy.changes.following import followed_destination
 from lockflight.policy.delivery import ENDS, End, change_type, failed_deployments
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.environments.fates import Fate, Fates
+from lockflight.policy.environments.stage import entry_facts, exit_facts
 from lockflight.policy.terms.baselines import baseline_for_tier
 from lockflight.policy.terms.status_text import no_tests_in
 
@@ -142,55 +142,22 @@ def _record_is_of(record: AuditRecord, name: str, promotions: Sequence[Promotion
 
 def _summary(environment: Environment, m: Material) -> Facts:
     """The requirements of the environment, including defaults of its tier and its baseline."""
-    effective = merge_baseline(
-        environment, baseline_for_tier(m.baselines, environment.spec.tier), tuple(m.environments)
-    )
-    spec, entry, exit_rules = effective.spec, effective.spec.entry, effective.spec.exit
-    scan = entry.scan if entry else None
+    stack = {
+        each.metadata.name: merge_baseline(each, baseline_for_tier(m.baselines, each.spec.tier), tuple(m.environments))
+        for each in (*m.environments, environment)
+    }
+    effective = stack[environment.metadata.name]
+    follows_changes = followed_destination(effective.name, stack) is not None
+    meanings = {f"{kind} changes": meaning for kind, meaning in MEANING.items()}
     return facts(
-        ("Tier", spec.tier.value),
-        ("Previous environments", effective.promotes_from or "none"),
-        ("Minimum time in the previous environment", spec.soak),
-        ("Tagged builds only", entry.tagged_only if entry else None),
-        ("Branches", entry.branches if entry else None),
-        ("Branches for fixes", entry.fix_branches if entry else None),
-        ("Repositories", entry.repositories if entry else None),
-        ("Approvals of each pull request", str(entry.reviews.count or 1) if entry and entry.reviews else None),
-        ("Required evidence", required_evidence(spec)),
-        ("Signed evidence", entry.signed if entry else None),
-        ("Signed charts and images", [describe_rule(rule) for rule in artifact_rules(effective)]),
-        ("Scans", scan and f"at most {scan.max_age} old, without findings of {scan.fail_on} or worse"),
-        ("Verification", [v.name for v in exit_rules.verification] if exit_rules else None),
-        ("Sign-offs", _counts(exit_rules.sign_offs) if exit_rules else None),
-        *_changes_accepted(spec.change_control),
-        ("Calendar", spec.calendar_ref.name if spec.calendar_ref else None),
-        ("Data allowed", [c.value for c in spec.data.allowed] if spec.data else None),
-        ("Drift", spec.drift.mode.value if spec.drift and spec.drift.mode else None),
-        ("Automatic promotion", bool(spec.auto_promote)),
-        ("Retired", spec.retired),
-        ("On hold", spec.hold.reason if spec.hold else None),
+        *(
+            (each.label, f"{meanings[each.label]}: {each.value}" if each.label in meanings else each.value)
+            for each in (*entry_facts(effective), *exit_facts(effective))
+        ),
+        ("Automatic promotion", "once its change is raised" if follows_changes else bool(effective.spec.auto_promote)),
         ("Weaker than its tier requires", effective.problems),
         ("UID", environment.metadata.uid),
     )
-
-
-def _changes_accepted(control: ChangeControl | None) -> list[tuple[str, object]]:
-    if control is None:
-        return [("Changes", "not required")]
-    normal, emergency = control.normal, control.emergency
-    return [
-        (f"{kind.value} changes", f"{MEANING[kind]}: {label}")
-        for kind, label in (
-            (ChangeType.STANDARD, "as the catalog permits" if control.standard else ""),
-            (ChangeType.NORMAL, _counts(normal.approvals) if normal else ""),
-            (ChangeType.EMERGENCY, _counts(emergency.approvals) if emergency else ""),
-        )
-        if label
-    ]
-
-
-def _counts(needs: Sequence[RoleCount]) -> str:
-    return ", ".join(f"{need.count} {need.role}" for need in needs)
 
 
 _RESPONSIBLE: Final = (

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
-from lockflight.api.common import ChangeType, Tier, parse_duration
+from lockflight.api.common import ChangeType, Tier
 from lockflight.api.environment import ChangeControl, EnvironmentSpec, Independence, Require
 from lockflight.api.environment_rules import Ratify
 from lockflight.api.reviews import DEFAULT_REVIEW_BRANCHES
@@ -13,12 +13,12 @@ from lockflight.insight.documents.model import Flow, Station, clean
 from lockflight.insight.process.rules import Stage
 from lockflight.insight.strategy.calendars import describe_start
 from lockflight.insight.strategy.environments import describe_environment
-from lockflight.insight.strategy.words import Statement, Topic, duration, people, series, statements
-from lockflight.policy.approvals.evidence import required_evidence
+from lockflight.insight.strategy.words import Statement, Topic, series, statements
 from lockflight.policy.approvals.train_window import DEFAULT_VALID_FOR
 from lockflight.policy.changes.standard import DEFAULT_SUSPEND_AFTER
 from lockflight.policy.environments.effective import DEFAULT_ATTEMPTS, accepted_change_types
 from lockflight.policy.environments.settings import DEFAULT_RATIFY_WITHIN, DEFAULT_REVIEW_WITHIN, DEFAULT_SEVERITIES
+from lockflight.policy.environments.stage import RuleFact, checked_spec, entry_facts, exit_facts
 
 ANY_STACK: Final = "STACK"
 """Stands for the name of each stack, in a sentence that is otherwise the same for several."""
@@ -32,26 +32,9 @@ _TOPICS: Final = {
 
 def enforced_spec(stage: Stage) -> EnvironmentSpec:
     """The rules of an environment with all defaults, and without what no gate looks at there."""
-    effective = stage.effective
-    spec = effective.spec.with_fields(promotes_from=effective.promotes_from)
-    if effective.baseline is not None and effective.baseline.spec.hold is not None:
-        spec = spec.with_fields(hold=effective.baseline.spec.hold)
+    spec = checked_spec(stage.effective)
     if stage.follows_changes:
         spec = spec.with_fields(auto_promote=None)
-    if not (effective.promotes_from and spec.soak and parse_duration(spec.soak)):
-        spec = spec.with_fields(soak=None, soak_metrics=None)
-    if spec.tier is Tier.LOCAL:
-        unchecked = (
-            "promotes_from",
-            "require",
-            "soak",
-            "soak_metrics",
-            "entry",
-            "calendar_ref",
-            "change_control",
-            "drift",
-        )
-        return spec.with_fields(**dict.fromkeys(unchecked))
     if spec.entry is not None:
         entry = spec.entry
         # What asks for nothing is not worth a sentence.
@@ -182,8 +165,8 @@ def flow_of(stages: Sequence[Stage]) -> Flow:
         by_people = "once its change is raised" if stage.follows_changes else "when somebody promotes it"
         station = Station(
             name=clean(stage.effective.name),
-            inputs=tuple(map(clean, _inputs(stage, spec))) or ("nothing further",),
-            outputs=tuple(map(clean, _outputs(spec))),
+            inputs=tuple(_briefly(entry_facts(stage.effective, stage.calendar))),
+            outputs=("deployed and ready", *_briefly(exit_facts(stage.effective))),
             arrow=clean(f"{source}, {'automatically' if spec.auto_promote else by_people}"),
             follows=previous in upstream,
         )
@@ -192,27 +175,7 @@ def flow_of(stages: Sequence[Stage]) -> Flow:
     return Flow(stations=tuple(stations))
 
 
-def _inputs(stage: Stage, spec: EnvironmentSpec) -> Iterator[str]:
-    if entry := spec.entry:
-        source = f" of {series(entry.branches, 'or')}" if entry.branches else ""
-        if source or entry.tagged_only:
-            word = "as the Git server confirms" if entry.reviews else "as its creator says"
-            yield f"a {'tagged ' if entry.tagged_only else ''}build{source}, {word}"
-        yield from [f"passed: {', '.join(required_evidence(spec))}"] if required_evidence(spec) else ()
-        yield from ["signed charts and images"] if entry.artifacts else ()
-        yield from ["a recent scan of its images"] if entry.scan else ()
-    if spec.soak:
-        yield f"{duration(spec.soak)} of running in the environment before"
-    if has_trains(stage):
-        yield "its train is due"
-    if spec.change_control:
-        types = sorted((each.lower() for each in accepted_change_types(spec.change_control)), key="normal".__ne__)
-        yield f"an approved change: {series(types, 'or')}"
-    yield "no freeze"
-
-
-def _outputs(spec: EnvironmentSpec) -> Iterator[str]:
-    yield "deployed and ready"
-    checks = [each.name for each in (spec.exit.verification if spec.exit else ()) if not each.ignores_failure]
-    yield from [f"passed: {', '.join(checks)}"] if checks else ()
-    yield from (people([need], "sign-off") for need in (spec.exit.sign_offs if spec.exit else ()))
+def _briefly(facts: Iterable[RuleFact]) -> Iterator[str]:
+    for fact in facts:
+        lines = [item.name for item in fact.items] if fact.brief is None else [fact.brief]
+        yield from (clean(line) for line in lines if line)

@@ -1,38 +1,85 @@
-"""Lists what a release needs to enter and leave an environment, and who provides each item, for status and the CLI."""
+"""What the rules of an environment demand, and of whom. Every summary of these rules selects from this one list."""
 
 from collections.abc import Iterator, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from lockflight.api import reasons as gate
-from lockflight.api.common import RoleCount, Tier, format_duration, parse_duration
-from lockflight.api.environment import EnvironmentSpec, Item, Verification
+from lockflight.api.common import RiskLevel, RoleCount, Tier, format_duration, parse_duration
+from lockflight.api.environment import Entry, EnvironmentSpec, ImagePolicy, Item, Require, Verification
+from lockflight.api.environment_rules import DriftMode
+from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.scans import IMAGE_SCAN
 from lockflight.policy.analysis.measuring import time_to_measure
-from lockflight.policy.approvals.evidence import comes_from_git_server
-from lockflight.policy.approvals.evidence import required_evidence as asked_for
+from lockflight.policy.approvals.evidence import comes_from_git_server, required_evidence
 from lockflight.policy.artifacts.rules import describe_rule
+from lockflight.policy.environments.effective import accepted_change_types, normal_change_approvals
+from lockflight.policy.environments.settings import drift_mode
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.gate_traits import TRAITS
 
 _MAX_INPUTS: Final = 64
 _MAX_TEXT: Final = 256
-_OPERATOR: Final = "the operator"
+_PLATFORM: Final = "the platform team"
 _TEAM: Final = "the delivery team"
+_REQUESTER: Final = "whoever requests the change"
+_NOT_IN_LOCAL: Final = ("promotes_from", "require", "entry", "calendar_ref", "change_control", "drift")
 
 
-def entry_requirements(environment: EffectiveEnvironment) -> tuple[Item, ...]:
-    """What a release needs before it can be deployed, in the order of the gates."""
-    if environment.spec.retired:
-        return ()
-    return tuple(_inputs(environment))[:_MAX_INPUTS]
+class RuleFact(NamedTuple):
+    """One thing that the rules say, with what each summary shows of it."""
+
+    items: Sequence[Item] = ()
+    """What somebody has to provide. The status, ``env show``, and the environment's report list these."""
+    label: str = ""
+    """The name under which the report shows ``value``. It is a key in JSON, so it never changes."""
+    value: object = None
+    brief: str | None = None
+    """Its line in the picture of the flow, in place of the names of its items. An empty one leaves it out."""
+
+
+def checked_spec(environment: EffectiveEnvironment) -> EnvironmentSpec:
+    """The rules of an environment with the hold of its baseline, and without what no gate looks at there."""
+    spec = environment.spec.with_fields(promotes_from=environment.promotes_from)
+    if environment.baseline is not None and environment.baseline.spec.hold is not None:
+        spec = spec.with_fields(hold=environment.baseline.spec.hold)
+    if spec.tier is Tier.LOCAL:
+        spec = spec.with_fields(**dict.fromkeys(_NOT_IN_LOCAL))
+    has_soak = spec.promotes_from and spec.soak and parse_duration(spec.soak)
+    return spec if has_soak else spec.with_fields(soak=None, soak_metrics=None)
+
+
+def entry_facts(environment: EffectiveEnvironment, calendar: ReleaseCalendar | None = None) -> Iterator[RuleFact]:
+    """What the rules say about entering, in the order of the gates, and only for those that apply in its tier."""
+    spec = checked_spec(environment)
+    for fact in (*_rules(spec), *_upstream(spec), *_build(spec), *_time(spec, calendar), *_changes(spec), *_site(spec)):
+        if all(spec.tier.rank >= TRAITS[item.gate].lowest_tier.rank for item in fact.items if item.gate):
+            yield fact
+
+
+def exit_facts(environment: EffectiveEnvironment) -> Iterator[RuleFact]:
+    """What the rules say about the time after a deployment."""
+    spec = environment.spec
+    checks, sign_offs = (spec.exit.verification, spec.exit.sign_offs) if spec.exit else ((), ())
+    names = [each.name + " (may fail)" * each.ignores_failure for each in checks]
+    binding = [each.name for each in checks if not each.ignores_failure]
+    yield RuleFact([*map(_verification_row, checks)], "Verification", names, _passed(binding))
+    signers = [*_people(sign_offs, "sign-off{s}", "sign-off", None)]
+    signed = " and ".join(f"{each.name} from {each.given_by}" for each in signers)
+    yield RuleFact(signers, "Sign-offs", _counts(sign_offs), signed)
+    watch = spec.watch and f"{spec.watch.duration}: {', '.join(each.name for each in spec.watch.metrics)}"
+    yield RuleFact(label="Watch period", value=watch)
+    yield RuleFact(label="After a failure", value=spec.on_failure)
+
+
+def entry_requirements(environment: EffectiveEnvironment, calendar: ReleaseCalendar | None = None) -> tuple[Item, ...]:
+    """What a release needs before it can be deployed. A calendar that is not given is taken to have trains."""
+    items = (item for fact in entry_facts(environment, calendar) for item in fact.items)
+    return () if environment.spec.retired else tuple(items)[:_MAX_INPUTS]
 
 
 def exit_requirements(environment: EffectiveEnvironment) -> tuple[Item, ...]:
     """What a release needs before it can move on to the next environment."""
-    exit_rules = environment.spec.exit
-    if exit_rules is None:
-        return ()
-    checks = [_verification_row(check) for check in exit_rules.verification]
-    return (*checks, *_people(exit_rules.sign_offs, "sign-off{s}", "sign-off", None))
+    return tuple(item for fact in exit_facts(environment) for item in fact.items)
 
 
 def _item(name: str, given_by: str, gate: str | None = None, right: str | None = None) -> Item:
@@ -40,97 +87,149 @@ def _item(name: str, given_by: str, gate: str | None = None, right: str | None =
     return Item(name=name[:_MAX_TEXT], given_by=given_by[:_MAX_TEXT], gate=gate, right=right)
 
 
-def _inputs(environment: EffectiveEnvironment) -> Iterator[Item]:
-    spec = environment.spec
-    yield _item(name="a target namespace bound to this environment", given_by="the platform team", gate=gate.BINDING)
-    if spec.governance is not None:
-        yield from _people(spec.governance.approvals, "approval{s} of the rules", "approve", gate.RULES)
-    else:
-        yield _item(name="rules that meet the tier's requirements", given_by="the platform team", gate=gate.RULES)
-    if spec.tier is Tier.LOCAL:
-        yield _item(name="only data classes allowed here", given_by=_TEAM, gate=gate.DATA_POLICY)
-        return
-    yield from _upstream(environment)
-    yield from _build(spec)
-    yield _item(name="no hold on release, environment or change", given_by="whoever set the hold", gate=gate.HOLD)
-    yield _item(name="no lower version than the one running", given_by=_TEAM, gate=gate.VERSION)
-    yield _item(name="the applications that the release requires", given_by="their teams", gate=gate.REQUIRES)
-    if spec.calendar_ref is not None and spec.tier in (Tier.UAT, Tier.PRODUCTION):
-        yield _item(name="a place in a release train", given_by=f"calendar {spec.calendar_ref.name}", gate=gate.CADENCE)
-    yield _item(name="no freeze", given_by="those who declared it", gate=gate.FREEZE)
-    if (spec.entry is not None and spec.entry.require_window) or spec.change_control is not None:
-        source = f"calendar {spec.calendar_ref.name}" if spec.calendar_ref else "the change's schedule"
-        yield _item(name="an open change window", given_by=source, gate=gate.CHANGE_WINDOW)
-    yield from _changes(spec)
-    yield _item(name="only data classes allowed here", given_by=_TEAM, gate=gate.DATA_POLICY)
-    yield _item(name="access no broader than upstream", given_by="the platform team", gate=gate.ACCESS_LADDER)
-    yield _item(name="no other promotion running on the target", given_by=_OPERATOR, gate=gate.CONCURRENCY)
-    yield _item(name="no drift", given_by="whoever changed it by hand", gate=gate.DRIFT)
-    if spec.tier.rank >= Tier.UAT.rank:
-        yield _item(name="admission policies in force", given_by="the platform team", gate=gate.ADMISSION)
+def _usual(name: str, given_by: str, gate: str, label: str = "", value: object = None) -> RuleFact:
+    """A requirement that a regular release meets without anybody's work, and that the picture therefore leaves out."""
+    return RuleFact([_item(name, given_by, gate)], label, value, brief="")
 
 
-def _upstream(environment: EffectiveEnvironment) -> Iterator[Item]:
-    spec, names = environment.spec, environment.promotes_from
-    any_of = " (any of these)" if len(names) > 1 and spec.require is not None and spec.require.value == "Any" else ""
-    for name in names:
-        yield _item(name=f"passed {name}{any_of}", given_by=f"outputs of {name}", gate=gate.ORDER)
-    if spec.soak and parse_duration(spec.soak) and names:
-        yield _item(name=f"{spec.soak} of operation in {' or '.join(names)}", given_by="time", gate=gate.SOAK)
-        for check in spec.soak_metrics or ():
-            source = f"metrics server {check.server}"
-            yield _item(name=f"healthy {check.name} during that time", given_by=source, gate=gate.SOAK)
+def _rules(spec: EnvironmentSpec) -> Iterator[RuleFact]:
+    yield _usual("a target namespace bound to this environment", _PLATFORM, gate.BINDING, "Tier", spec.tier)
+    yield _usual("rules that meet the tier's requirements", _PLATFORM, gate.RULES, "Retired", spec.retired)
+    needs = spec.governance.approvals if spec.governance else ()
+    yield RuleFact([*_people(needs, "approval{s} of the rules", "approve", gate.RULES)], brief="")
 
 
-def _build(spec: EnvironmentSpec) -> Iterator[Item]:
-    entry = spec.entry
-    if entry is None:
-        return
-    requirements = [f"merged to {' or '.join(entry.branches)}"] if entry.branches else []
-    if entry.branches and entry.fix_branches:
-        requirements[0] += f" (a fix also to {' or '.join(entry.fix_branches)})"
-    requirements += ["tagged as its version"] if entry.tagged_only else []
-    requirements += ["from a listed repository"] if entry.repositories else []
-    if requirements:
-        yield _item(name=", ".join(requirements), given_by="the build", gate=gate.SOURCE)
-    if entry.images is not None and entry.images.require is not None:
-        yield _item(name=f"images by {entry.images.require.value.lower()}", given_by="the build", gate=gate.ARTIFACTS)
-    for rule in entry.artifacts or ():
-        yield _item(name=describe_rule(rule), given_by="the build", gate=gate.PROVENANCE)
-    if entry.scan is not None:
-        name = f"scans of the last {entry.scan.max_age} without findings of {entry.scan.fail_on} or worse"
-        right = f"attest on evidencetypes/{IMAGE_SCAN}"
-        yield _item(name=name, given_by=right, gate=gate.EVIDENCE, right=right)
-    waivable = entry.waivable or ()
+def _upstream(spec: EnvironmentSpec) -> Iterator[RuleFact]:
+    names = spec.promotes_from or ()
+    is_any = len(names) > 1 and spec.require is Require.ANY
+    passed = [_item(f"passed {each}{' (any of these)' * is_any}", f"outputs of {each}", gate.ORDER) for each in names]
+    yield RuleFact(passed, "Previous environments", (" or " if is_any else ", ").join(names) or "none", brief="")
+    places = (" or " if is_any else " and ").join(names)
+    soak = [_item(f"{spec.soak} of operation in {places}", "time", gate.SOAK)] if spec.soak else []
+    checks = spec.soak_metrics or ()
+    soak += [_item(f"healthy {c.name} during that time", f"metrics server {c.server}", gate.SOAK) for c in checks]
+    yield RuleFact(soak, "Minimum time in the previous environment", spec.soak or "0s")
+
+
+def _build(spec: EnvironmentSpec) -> Iterator[RuleFact]:
+    entry = spec.entry or Entry()
+    yield from _source(entry)
+    naming = entry.images.require if entry.images else None
+    if naming in (ImagePolicy.DIGEST, ImagePolicy.VERSIONED):
+        name = "images by digest" if naming is ImagePolicy.DIGEST else "images by digest, or by a tag other than latest"
+        yield _usual(name, "the build", gate.ARTIFACTS)
+    if spec.promotes_from:
+        exempt = f", or {', '.join(entry.images.local)}" if entry.images and entry.images.local else ""
+        yield _usual(f"the images that passed upstream{exempt}", "the build", gate.ARTIFACTS)
+    if rules := [describe_rule(rule) for rule in entry.artifacts or ()]:
+        items = [_item(rule, "the build", gate.PROVENANCE) for rule in rules]
+        yield RuleFact(items, "Signed charts and images", rules, "signed charts and images")
+    if scan := entry.scan:
+        findings, right = f"without findings of {scan.fail_on} or worse", f"attest on evidencetypes/{IMAGE_SCAN}"
+        item = _item(f"scans of the last {scan.max_age} {findings}", right, gate.EVIDENCE, right)
+        yield RuleFact([item], "Scans", f"at most {scan.max_age} old, {findings}", "a recent scan of its images")
     if entry.reviews is not None:
-        name = f"pull requests with {entry.reviews.count or 1} approval(s) for all commits"
-        yield _item(name=name, given_by="reviewers on the Git server", gate=gate.EVIDENCE)
-    for kind in (each for each in asked_for(spec) if not comes_from_git_server(spec, each)):
-        required_right = f"attest on evidencetypes/{kind}"
-        provider = f"{required_right}, or a waiver" if kind in waivable else required_right
-        evidence = "signed evidence" if kind in (entry.signed or ()) else "evidence"
-        yield _item(name=f"{evidence} {kind}", given_by=provider, gate=gate.EVIDENCE, right=required_right)
+        count = entry.reviews.count or 1
+        name = f"pull requests with {count} approval{'s' * (count > 1)} for all commits"
+        name += f" but those of {', '.join(entry.reviews.exempt)}" if entry.reviews.exempt else ""
+        yield _usual(name, "reviewers on the Git server", gate.EVIDENCE, "Approvals of each pull request", count)
+    kinds = required_evidence(spec)
+    reported = [_evidence_row(entry, kind) for kind in kinds if not comes_from_git_server(spec, kind)]
+    yield RuleFact(reported, "Required evidence", kinds, _passed(kinds))
+    yield RuleFact(label="Signed evidence", value=entry.signed)
 
 
-def _changes(spec: EnvironmentSpec) -> Iterator[Item]:
+def _source(entry: Entry) -> Iterator[RuleFact]:
+    fix_branches = entry.fix_branches if entry.branches else None
+    fixes = f" (a fix also to {' or '.join(fix_branches)})" if fix_branches else ""
+    claims = [f"merged to {' or '.join(entry.branches)}{fixes}"] if entry.branches else []
+    claims += ["tagged as its version"] if entry.tagged_only else []
+    claims += ["from a listed repository"] if entry.repositories else []
+    if name := ", ".join(claims):
+        word = "as the Git server confirms" if entry.reviews else "as its creator says"
+        yield RuleFact([_item(name, f"the build, {word}", gate.SOURCE)], brief=f"{name}, {word}")
+    yield RuleFact(label="Tagged builds only", value=entry.tagged_only)
+    yield RuleFact(label="Branches", value=entry.branches)
+    yield RuleFact(label="Branches for fixes", value=fix_branches)
+    yield RuleFact(label="Repositories", value=entry.repositories)
+
+
+def _evidence_row(entry: Entry, kind: str) -> Item:
+    right = f"attest on evidencetypes/{kind}"
+    name = f"signed evidence {kind}" if kind in (entry.signed or ()) else f"evidence {kind}"
+    return _item(name, f"{right}, or a waiver" if kind in (entry.waivable or ()) else right, gate.EVIDENCE, right)
+
+
+def _time(spec: EnvironmentSpec, calendar: ReleaseCalendar | None) -> Iterator[RuleFact]:
+    holds = [spec.hold.reason] if spec.hold else []
+    holds += [f"{name}: {each.hold.reason}" for name, each in (spec.applications or {}).items() if each.hold]
+    held = "the environment" if spec.tier is Tier.LOCAL else "release, environment or change"
+    yield _usual(f"no hold on {held}", "whoever set the hold", gate.HOLD, "On hold", holds)
+    yield _usual("no lower version than the one running", _TEAM, gate.VERSION)
+    yield _usual("the applications that the release requires", "their teams", gate.REQUIRES)
+    name = spec.calendar_ref.name if spec.calendar_ref else None
+    yield RuleFact(label="Calendar", value=name)
+    if name and spec.tier.rank >= Tier.UAT.rank and (calendar is None or calendar.spec.sprint):
+        yield RuleFact([_item("a place in a release train", f"calendar {name}", gate.CADENCE)])
+    if spec.change_control and calendar and calendar.spec.cab and calendar.spec.cab.min_lead_time:
+        yield _usual("the lead time of its change, if its type has one", f"calendar {name}", gate.CADENCE)
+    yield RuleFact([_item("no freeze", "those who declared it", gate.FREEZE)])
+    source = f"calendar {name}" if name else "the change's schedule"
+    if spec.entry and spec.entry.require_window:
+        yield RuleFact([_item("an open change window", source, gate.CHANGE_WINDOW)])
+    elif spec.change_control:
+        yield _usual("an open change window, if its change has one", source, gate.CHANGE_WINDOW)
+
+
+def _changes(spec: EnvironmentSpec) -> Iterator[RuleFact]:
     control = spec.change_control
     if control is None:
+        yield RuleFact(label="Changes", value="not required")
         return
-    change, board = gate.CHANGE_CONTROL, "approve"
-    if control.normal is not None:
-        yield from _people(control.normal.approvals, "approval{s} of a normal change", board, change)
-        yield from _people(control.normal.high_risk, "approval{s} of a high-risk change", board, gate.RISK)
-        yield _item(name="a risk assessment", given_by="whoever requests the change", gate=gate.RISK)
+
+    def approvals(needs: Sequence[RoleCount], of: str, gate: str, label: str = "", value: str = "") -> RuleFact:
+        return RuleFact([*_people(needs, f"approval{{s}} of {of}", "approve", gate)], label, value, brief="")
+
+    types = sorted((each.lower() for each in accepted_change_types(control)), key="normal".__ne__)
+    yield RuleFact(brief=f"an approved change ({', '.join(types)})")
+    if normal := control.normal:
+        needs = normal.approvals
+        yield approvals(needs, "a normal change", gate.CHANGE_CONTROL, "Normal changes", _counts(needs))
+        if normal.high_risk:
+            yield approvals(normal_change_approvals(normal, RiskLevel.HIGH), "a high-risk change", gate.CHANGE_CONTROL)
+        yield _usual("a risk assessment", _REQUESTER, gate.RISK)
+    if spec.tier is Tier.PRODUCTION:
+        yield _usual("a statement of the impact on security", _REQUESTER, gate.RISK)
     if control.change_system_ref is not None:
-        yield _item(name="an approved ticket", given_by=control.change_system_ref.name, gate=gate.TICKET)
-    if control.emergency is not None:
-        yield from _people(control.emergency.approvals, "approval{s} of an emergency change instead", board, change)
-    if control.standard is not None:
-        yield from _people(
-            control.standard.catalog, "approval{s} of a standard change instead", board, gate.STANDARD_PATTERN
-        )
-    yield _item(name="a rollback plan", given_by="whoever requests the change", gate=gate.ROLLBACK_PLAN)
-    yield _item(name="no overdue review for this target", given_by="whoever owes the review", gate=gate.REVIEW_DEBT)
+        yield RuleFact([_item("an approved ticket", control.change_system_ref.name, gate.TICKET)])
+    if emergency := control.emergency:
+        needs = emergency.approvals
+        yield approvals(needs, "an emergency change instead", gate.CHANGE_CONTROL, "Emergency changes", _counts(needs))
+        yield RuleFact(label="An emergency may skip", value=emergency.bypass)
+    if standard := control.standard:
+        pattern, permitted = "the pattern of a standard change instead", "as the catalog permits"
+        yield approvals(standard.catalog, pattern, gate.STANDARD_PATTERN, "Standard changes", permitted)
+    yield _usual("a rollback plan", _REQUESTER, gate.ROLLBACK_PLAN)
+    yield _usual("no overdue review for this target", "whoever owes the review", gate.REVIEW_DEBT)
+
+
+def _site(spec: EnvironmentSpec) -> Iterator[RuleFact]:
+    allowed = spec.data.allowed if spec.data else None
+    yield _usual("only data classes allowed here", _TEAM, gate.DATA_POLICY, "Data allowed", allowed)
+    yield _usual("access no broader than upstream", _PLATFORM, gate.ACCESS_LADDER)
+    yield _usual("no other promotion running on the target", "the operator", gate.CONCURRENCY)
+    yield RuleFact(label="Drift", value=spec.drift.mode if spec.drift else None)
+    if drift_mode(spec) is not DriftMode.OFF:
+        yield _usual("no drift", "whoever changed it by hand", gate.DRIFT)
+    yield _usual("admission policies in force", _PLATFORM, gate.ADMISSION)
+
+
+def _passed(tests: Sequence[str]) -> str:
+    return f"passed: {', '.join(tests)}" if tests else ""
+
+
+def _counts(needs: Sequence[RoleCount]) -> str:
+    return ", ".join(f"{need.count} {need.role}" for need in needs)
 
 
 def _people(needs: Sequence[RoleCount], text: str, verb: str, role: str | None) -> Iterator[Item]:
