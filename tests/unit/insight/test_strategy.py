@@ -170,15 +170,20 @@ def test_text_from_rules_stays_text_in_each_format():
 @pytest.mark.parametrize(
     ("rule", "words"),
     [
-        ("FREQ=WEEKLY;BYDAY=TU,TH;BYHOUR=9", "every week on Tuesday and Thursday at 09:00"),
-        ("FREQ=MONTHLY;INTERVAL=3;BYDAY=-1FR", "every 3 months on the last Friday"),
-        ("FREQ=YEARLY;BYMONTH=3,9;BYMONTHDAY=-1", "every year in March and September on the last day"),
-        ("FREQ=MONTHLY;BYMONTHDAY=13;BYDAY=FR", "every month on day 13 if that is Friday"),
-        *((each, f"by the recurrence rule {each}") for each in ("FREQ=DAILY;COUNT=3", "FREQ=WEEKLY;BYDAY=XX", "A=B")),
+        ("FREQ=WEEKLY;BYDAY=TU,TH;BYHOUR=9;BYMINUTE=0", "every week on Tuesday and Thursday at 09:00"),
+        ("FREQ=WEEKLY;BYDAY=FR;BYHOUR=9", "every week on Friday at 09:30"),
+        ("FREQ=WEEKLY", "every week on Friday at 16:30"),
+        ("FREQ=MONTHLY;INTERVAL=3;BYDAY=-1FR", "every 3 months on the last Friday at 16:30, first on January 29, 2027"),
+        ("FREQ=YEARLY;BYMONTH=3,9;BYMONTHDAY=-1", "every year in March and September on the last day at 16:30"),
+        ("FREQ=MONTHLY;BYMONTHDAY=13;BYDAY=FR", "every month on day 13 if that is Friday at 16:30"),
+        *(
+            (each, f"by the recurrence rule {each}, counted from January 8, 2027 at 16:30")
+            for each in ("FREQ=DAILY;COUNT=3", "FREQ=HOURLY", "FREQ=WEEKLY;BYMONTHDAY=3", "FREQ=WEEKLY;BYDAY=XX", "A=B")
+        ),
     ],
 )
 def test_a_recurrence_is_said_completely_or_quoted(rule, words):
-    assert recurrence(rule) == words
+    assert recurrence(rule, "2027-01-08T16:30:00") == words
 
 
 @pytest.mark.parametrize(

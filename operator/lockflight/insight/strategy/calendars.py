@@ -20,6 +20,7 @@ from lockflight.insight.strategy.words import (
     series,
     span,
     statements,
+    time_after,
     written_time,
 )
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone, parse_wall_time, wall_time_to_instant
@@ -32,8 +33,8 @@ def describe_calendar(spec: api.ReleaseCalendarSpec) -> Iterator[Statement]:
     """All that a ReleaseCalendar says."""
     yield from statements(Topic.CADENCE, _days(spec))
     yield from statements(Topic.CADENCE, _trains(spec))
-    yield from statements(Topic.CADENCE, _board(spec.cab) if spec.cab else ())
-    yield from statements(Topic.CADENCE, (("Change windows", _window(each)) for each in spec.change_windows))
+    yield from statements(Topic.CADENCE, _board(spec, spec.cab) if spec.cab else ())
+    yield from statements(Topic.CADENCE, (("Change windows", _window(spec, each)) for each in spec.change_windows))
     yield from statements(
         Topic.FREEZE, ((f"Freeze {each.name}", _critical(spec, each)) for each in spec.critical_dates)
     )
@@ -62,7 +63,8 @@ def _trains(spec: api.ReleaseCalendarSpec) -> Sentences:
     if rule.every is None and sprint.days % 7 == 0:
         weeks = counted(sprint.days // 7 * (rule.sprints or api.DEFAULT_SPRINTS), "week")
         yield "Trains", f"So trains are {weeks} apart."
-    yield "Trains", "The release day of a train is the day after its last sprint."
+    last = f"the last sprint that ends in its {period}" if rule.every else "its last sprint"
+    yield "Trains", f"The release day of a train is the day after {last}."
     if rule.name:
         yield "Trains", f"Trains are named {rule.name}."
     day = "the release day"
@@ -70,18 +72,20 @@ def _trains(spec: api.ReleaseCalendarSpec) -> Sentences:
     yield "Cut-off", f"The cut-off is {cut_off}. A release that is created later takes the next train."
     yield "Into UAT", f"Its releases may enter tier UAT {offset(rule.candidate or api.DEFAULT_CANDIDATE, day)}."
     yield "Into production", f"They may enter production {offset(rule.production or api.DEFAULT_PRODUCTION, day)}."
-    period = span(rule.production_for or api.DEFAULT_PRODUCTION_FOR)
-    yield "Into production", f"A release that has not started {period} later takes the next train."
+    end = time_after(rule.production_for or api.DEFAULT_PRODUCTION_FOR, "that")
+    yield "Into production", f"A release that has not started {end} takes the next train."
     for move in spec.moved_trains:
         times = {"has its cut-off": move.cut_off, "enters UAT": move.candidate, "enters production": move.production}
         new_times = series(f"{event} on {written_time(time)}" for event, time in times.items() if time)
-        yield "Moved trains", f"Train {move.name} {new_times}: {quoted(move.reason)}."
+        rest = "" if all(times.values()) else " Its other times count from a release day that moves by as many days."
+        yield "Moved trains", f"Train {move.name} {new_times}: {quoted(move.reason)}.{rest}"
 
 
-def _board(cab: api.Cab) -> Sentences:
+def _board(spec: api.ReleaseCalendarSpec, cab: api.Cab) -> Sentences:
     for meeting in cab.meetings:
         deadline = offset(meeting.submit_by, "the day of the meeting") if meeting.submit_by else "when it begins"
-        times = f"{recurrence(meeting.rrule)} at {meeting.at}"
+        deadline += ", but no later than it begins" if (meeting.submit_by or "").startswith("+") else ""
+        times = recurrence(meeting.rrule, f"{spec.first_day}T{meeting.at}:00")
         yield "Board meetings", f"The meeting {quoted(meeting.name)} is {times}. Its agenda closes {deadline}."
     yield from (("Lead time", _lead_time(kind, length)) for kind, length in cab.min_lead_time.items())
     if cab.exempt_rollbacks is not None:
@@ -90,7 +94,7 @@ def _board(cab: api.Cab) -> Sentences:
 
 
 def _lead_time(kind: str, length: str) -> str:
-    return f"A {kind.lower()} change starts no earlier than {span(length)} after it was raised."
+    return f"A {kind.lower()} change starts no earlier than {time_after(length, 'it was raised')}."
 
 
 def describe_start(spec: api.ReleaseCalendarSpec, kind: ChangeType) -> Iterator[str]:
@@ -99,14 +103,14 @@ def describe_start(spec: api.ReleaseCalendarSpec, kind: ChangeType) -> Iterator[
     yield _lead_time(kind, lead_time) if lead_time else "It has no lead time."
     if windows := [each for each in spec.change_windows if kind in each.types]:
         yield "It starts only in a change window."
-        yield from map(_window, windows)
+        yield from (_window(spec, each) for each in windows)
 
 
-def _window(window: api.ChangeWindow) -> str:
+def _window(spec: api.ReleaseCalendarSpec, window: api.ChangeWindow) -> str:
     holidays = "but not on holidays" if window.on_holidays is api.OnHolidays.CLOSED else "even on holidays"
     return (
         f"Window {quoted(window.name)} for {series(kind.lower() for kind in window.types)} changes opens "
-        f"{recurrence(window.rrule)} for {duration(window.duration)}, {holidays}."
+        f"{recurrence(window.rrule, f'{spec.first_day}T00:00:00')}, for {duration(window.duration)}, {holidays}."
     )
 
 
@@ -187,7 +191,7 @@ def _describe_stop(train: TrainStop) -> str:
 def _when(spec: FreezeWindowSpec) -> str:
     """The first period is the gate's, which need not begin at ``start``."""
     rule = spec.recurrence
-    recurs = f"It recurs {recurrence(rule.rrule)}, for {duration(rule.duration)} each time." if rule else ""
+    recurs = f"It recurs {recurrence(rule.rrule, spec.start)}, for {duration(rule.duration)} each time." if rule else ""
     try:
         zone = load_time_zone(spec.time_zone)
         before = wall_time_to_instant(parse_wall_time(spec.start), zone) - timedelta(seconds=1)

@@ -1,13 +1,16 @@
 """Statements about rules, and the words for their durations, roles, and dates."""
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
 from enum import Enum, auto
 from typing import Final
 
 from lockflight.api.common import RoleCount, parse_duration
+from lockflight.api.releasecalendar import EPOCH
+from lockflight.policy.calendar.rrule import Frequency, Rule, parse_rule, wall_times
+from lockflight.policy.calendar.times import InvalidTime, parse_wall_time
 
 
 class Topic(Enum):
@@ -91,7 +94,15 @@ def offset(text: str, day: str) -> str:
         return f"at {clock} on {day}"
     if distance == "+0bd":
         return f"at {clock} on {day} (if that is not a business day, on the next one)"
-    return f"at {clock}, {span(distance[1:])} {'before' if distance[0] == '-' else 'after'} {day}"
+    return (
+        f"at {clock}, {time_after(distance[1:], day) if distance[0] == '+' else f'{span(distance[1:])} before {day}'}"
+    )
+
+
+def time_after(length: str, event: str) -> str:
+    """Such as "3 days after it was raised". The gates do not count the first business day after a day off."""
+    day_off = " (on a day off, the count starts from the next business day)" if length.endswith("bd") else ""
+    return f"{span(length)} after {event}{day_off}"
 
 
 def long_date(day: date) -> str:
@@ -108,43 +119,48 @@ def written_time(text: str) -> str:
     return long_date(when) + (f" at {text[11:].removesuffix(':00')}" if "T" in text else "")
 
 
-_WEEKDAYS: Final = {
-    name[:2].upper(): name for name in ("Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday")
-}
-_PERIODS: Final = {"HOURLY": "hour", "DAILY": "day", "WEEKLY": "week", "MONTHLY": "month", "YEARLY": "year"}
+_WEEKDAYS: Final = ("Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday")
+_PERIODS: Final = {"DAILY": "day", "WEEKLY": "week", "MONTHLY": "month", "YEARLY": "year"}
 _ORDINALS: Final = {1: "first", 2: "second", 3: "third", 4: "fourth", 5: "fifth", -1: "last", -2: "second to last"}
+_PARTS_WITH_WORDS: Final = {"FREQ", "INTERVAL", "BYMONTH", "BYMONTHDAY", "BYDAY", "BYHOUR", "BYMINUTE", "BYSECOND"}
 
 
-def recurrence(rrule: str) -> str:
-    """Such as "every week on Tuesday and Thursday at 09:00". A rule with rarer parts is quoted as a whole."""
-    pairs = [part.partition("=") for part in rrule.split(";")]
-    parts = {name: value.split(",") for name, _, value in pairs}
+def recurrence(rrule: str, start: str = f"{EPOCH}T00:00:00") -> str:
+    """Such as "every week on Tuesday and Thursday at 09:00". A rule with rarer parts is quoted as a whole.
+
+    The words come from the rule as the gates parse it, with all that it takes from ``start``, its local first moment.
+    """
+    as_written = f"by the recurrence rule {rrule}, counted from {written_time(start)}"
     try:
-        words = " ".join(_recurrence(parts))
-    except (KeyError, ValueError):
-        words = ""
-    is_complete = parts.keys() <= {"FREQ", "INTERVAL", "BYMONTH", "BYMONTHDAY", "BYDAY", "BYHOUR", "BYMINUTE"}
-    return words if words and is_complete and len(parts) == len(pairs) else f"by the recurrence rule {rrule}"
+        origin = parse_wall_time(start)
+        rule = parse_rule(rrule, origin)
+        words, first = " ".join(_recurrence(rule)), next(wall_times(rule, origin, origin))
+    except (InvalidTime, KeyError, StopIteration):
+        return as_written
+    if not _PARTS_WITH_WORDS.issuperset(part.partition("=")[0] for part in rrule.split(";")):
+        return as_written
+    return words if rule.interval == 1 else f"{words}, first on {long_date(first)}"
 
 
-def _recurrence(parts: Mapping[str, Sequence[str]]) -> Iterator[str]:
-    """Raises KeyError or ValueError for what has no words."""
-    (frequency,), (interval,) = parts["FREQ"], parts.get("INTERVAL", ["1"])
-    yield f"every {counted(int(interval), _PERIODS[frequency]).removeprefix('1 ')}"
-    if months := parts.get("BYMONTH"):
-        yield "in " + series(f"{date(2000, int(month), 1):%B}" for month in months)
-    if days := parts.get("BYMONTHDAY"):
-        yield "on " + series(f"day {day}" if int(day) > 0 else f"the {_ORDINALS[int(day)]} day" for day in days)
-    if weekdays := parts.get("BYDAY"):
-        yield f"if that is {series(map(_weekday, weekdays), 'or')}" if days else f"on {series(map(_weekday, weekdays))}"
-    if "BYHOUR" in parts or "BYMINUTE" in parts:
-        minutes = parts.get("BYMINUTE", ["0"])
-        yield "at " + series(f"{int(hour):02}:{int(minute):02}" for hour in parts["BYHOUR"] for minute in minutes)
-
-
-def _weekday(text: str) -> str:
-    position, name = text[:-2], _WEEKDAYS[text[-2:]]
-    return f"the {_ORDINALS[int(position)]} {name}" if position else name
+def _recurrence(rule: Rule) -> Iterator[str]:
+    """Raises KeyError for what has no words."""
+    yield f"every {counted(rule.interval, _PERIODS[rule.frequency]).removeprefix('1 ')}"
+    if rule.months:
+        yield "in " + series(f"{date(2000, month, 1):%B}" for month in sorted(rule.months))
+    elif rule.month_days and rule.frequency is Frequency.YEARLY:
+        yield "in each month"
+    if days := sorted(rule.month_days):
+        yield "on " + series(f"day {day}" if day > 0 else f"the {_ORDINALS[day]} day" for day in days)
+    is_yearly = rule.frequency is Frequency.YEARLY and not rule.months
+    each = "each " if rule.frequency in (Frequency.MONTHLY, Frequency.YEARLY) and not days else ""
+    weekdays = [f"{each}{_WEEKDAYS[day]}" for day in sorted(rule.weekdays)]
+    weekdays += [
+        f"the {_ORDINALS[position]} {_WEEKDAYS[day]}{' of the year' * is_yearly}"
+        for position, day in sorted(rule.nth_weekdays)
+    ]
+    if weekdays:
+        yield f"if that is {series(weekdays, 'or')}" if days else f"on {series(weekdays)}"
+    yield "at " + series(time.isoformat().removesuffix(":00") for time in rule.times)
 
 
 def quoted(text: str) -> str:
