@@ -13,7 +13,9 @@ from lockflight.admission import guard
 from lockflight.admission.writers import Guard
 from lockflight.api.kinds import AUDIT_RECORD
 from lockflight.cli.process_sources import rbac_after_applying, read_files
+from lockflight.insight.documents.model import Table
 from lockflight.insight.strategy.controls import CONTROLS
+from lockflight.insight.strategy.history import describe_history
 from lockflight.operations.errors import ForbiddenError
 from tests.documents import ROOT as REPOSITORY
 from tests.integration.admission.attacks import ATTACKS
@@ -270,15 +272,54 @@ async def test_the_history_has_each_version_that_took_effect(company: Company) -
     await company.approve_rules()
     await company.edit_rule("Environment", "production", soak="3h")
     await company.edit_rule("Environment", "integration", timeout="5m")
-    rows = re.findall(r"^\| Environment lockflight-system/(.*) \|$", Auditor(company).written(), re.MULTILINE)
+    rows = re.findall(r"^\| Minimum rules for tier (.*) \|$", _history(company), re.MULTILINE)
     board = "carl (cab), cora (cab)"
-    assert [row.split(" | ")[:5] for row in rows] == [
-        ["integration", "2", "2027-02-04 10:00 CET", "nobody", "-"],
-        ["production", "3", "2027-02-01 10:00 CET", board, "2027-02-04 10:00 CET"],
-        ["production", "1", "2027-01-11 10:00 CET", board, "2027-01-11 10:00 CET"],
-        ["integration", "1", "2027-01-11 10:00 CET", "nobody", "-"],
+    assert [row.split(" | ")[:6] for row in rows] == [
+        ["Integration", "2", "2027-02-04 10:00 CET", "petra", "nobody", "-"],
+        # The second edit has no stamp of its own, and the creator is never listed as an editor.
+        [
+            "Production",
+            "3",
+            "2027-02-01 10:00 CET",
+            "petra; not known (platform or petra)",
+            board,
+            "2027-02-04 10:00 CET",
+        ],
+        ["Production", "1", "2027-01-11 10:00 CET", "platform", board, "2027-01-11 10:00 CET"],
+        ["Integration", "1", "2027-01-11 10:00 CET", "platform", "nobody", "-"],
     ]
-    assert re.search("24h.*2h", rows[1])
+    assert re.search("Soak time: It must .* for 2 hours, .* Before: It must .* for 24 hours, ", rows[1])
+
+
+def _history(company: Company) -> str:
+    return Auditor(company).written().rpartition("History of versions")[2]
+
+
+async def test_the_history_has_the_sentences_that_were_approved_but_no_values(company: Company) -> None:
+    await company.edit_rule("Environment", "production", soak="1h", autoRetries=2, values={"password": "hunter2"})
+    sentences = re.findall(r"(?:before|after): +(.*\.)$", await company.run("carl", "process approve"), re.MULTILINE)
+    await company.run("cora", "process approve")
+    history = _history(company)
+    assert [each in history for each in sentences] == [True] * 3
+    assert ("Values, password changed." in history, "hunter2" in history) == (True, False)
+    assert "| Minimum rules for tier Production | 2 | petra | carl (cab), cora (cab) |" in Auditor(company).written()
+
+
+@pytest.mark.parametrize(("edits", "said"), [(["1h"], "Before: It must"), (["2h", "1h"], "What changed is not known")])
+async def test_the_history_does_not_guess_what_has_moved_to_the_archive(
+    company: Company, edits: list[str], said: str
+) -> None:
+    for soak in edits:
+        await company.edit_rule("Environment", "production", soak=soak)
+    await company.approve_rules()
+    kept = [each for each in company.records() if each.spec.key == f"generation/{len(edits) + 1}"]
+    table = next(each for each in describe_history(kept, [ROOT], company.clock.now()) if isinstance(each, Table))
+    ((*_, changes),) = table.rows
+    assert said in changes
+
+
+async def test_it_says_what_cluster_administrators_can_remove(company: Company) -> None:
+    assert "Cluster administrators can remove all of these protections" in Auditor(company).written()
 
 
 async def test_the_history_has_a_moved_train_but_no_hold(company: Company) -> None:
@@ -286,8 +327,8 @@ async def test_the_history_has_a_moved_train_but_no_hold(company: Company) -> No
     await company.approve_rules()
     await company.run("jo", "train hold --reason 'No go'")
     await company.run("jo", "train unhold")
-    rows = re.findall(r"^\| (\w+) [\w-]+/[\w-]+ \| (\d) \|", Auditor(company).written(), re.MULTILINE)
-    assert rows == [("ReleaseCalendar", "2"), ("ReleaseCalendar", "1")]
+    rows = re.findall(r"^\| ([^|]+) \| (\d) \|", _history(company), re.MULTILINE)
+    assert rows == [("Calendar releases", "2"), ("Calendar releases", "1")]
 
 
 async def test_a_draft_has_the_same_controls_and_holders_but_knows_no_guard(company: Company) -> None:

@@ -24,7 +24,7 @@ async def test_it_has_the_rules_in_force_and_their_approvers_but_no_edit_that_wa
     written = _document(company)
     assert "before for 24 hours, verified" in written
     assert "before for 1 hour" not in written
-    assert "| Minimum rules for tier Production | 1 | carl (cab), cora (cab) | 2027-01-11 10:00 CET |" in written
+    assert "for tier Production | 1 | platform | carl (cab), cora (cab) | 2027-01-11 10:00 CET |" in written
     assert "Minimum rules for tier Production: version 1 stays in force until version 2 is approved." in written
     assert "| 2027.02 | Mon 2027-02-15 17:00 | Tue 2027-02-16 09:00 | Tue 2027-02-23 09:00 |" in written
     assert "from December 20 through January 3 of every year" in written
@@ -33,7 +33,7 @@ async def test_it_has_the_rules_in_force_and_their_approvers_but_no_edit_that_wa
     await company.approve_rules()
     written = _document(company, "-n", "payments")
     assert "before for 1 hour, verified" in written
-    assert "| Minimum rules for tier Production | 2 | carl (cab), cora (cab) | 2027-02-01" in written
+    assert "| Minimum rules for tier Production | 2 | petra | carl (cab), cora (cab) | 2027-02-01" in written
 
 
 async def test_rules_that_were_never_approved_are_not_presented_as_in_force(tmp_path: Path) -> None:
@@ -41,7 +41,7 @@ async def test_rules_that_were_never_approved_are_not_presented_as_in_force(tmp_
     await company.settle()
     written = _document(company)
     assert "The rules of production of payments are not approved" in written
-    assert "| Calendar releases | 1 | Not approved: it lacks 2 approvals from role cab |" in written
+    assert "| Calendar releases | 1 | platform | Not approved: it lacks 2 approvals from role cab |" in written
     assert "Pattern patch-upgrade" not in written
 
 

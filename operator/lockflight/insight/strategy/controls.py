@@ -130,6 +130,12 @@ def describe_controls(places: Sequence[Place]) -> Iterator[Block]:
         "them. A rollback returns to what ran there before, and an adoption takes over what already runs, so neither "
         "passes the tests again."
     )
+    yield text(
+        "Cluster administrators can remove all of these protections: the guard, the policies that protect decisions "
+        "and audit records, and Lockflight itself. Lockflight tests its policies every minute, and closes UAT and "
+        "production while one is missing or changed. Whoever replaces it also replaces that test, so only the "
+        "cluster's own audit log, and checkpoints of the audit trail that are kept elsewhere, show what they did."
+    )
     for group, title in _GROUPS.items():
         yield Heading(text=title)
         yield table(("No.", "Control", BREACH, "How"), (row for row in rows if row[0].startswith(f"{group}.")), "")

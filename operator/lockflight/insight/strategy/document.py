@@ -31,7 +31,7 @@ from lockflight.insight.documents.model import (
 from lockflight.insight.process.rules import Process, Stage, key_of
 from lockflight.insight.strategy import always
 from lockflight.insight.strategy.controls import describe_controls
-from lockflight.insight.strategy.history import describe_history
+from lockflight.insight.strategy.history import describe_history, writers_of
 from lockflight.insight.strategy.holders import Holders, describe_holders
 from lockflight.insight.strategy.installation import Installation
 from lockflight.insight.strategy.places import Place
@@ -321,36 +321,39 @@ class _Strategy:
                 "No rule needs an approval.",
             )
         else:
-            yield table(("Rule", "Version", "Approved by", "Approved on"), map(self._version, rules), "")
+            yield table(("Rule", "Version", "Written by", "Approved by", "Approved on"), map(self._version, rules), "")
             edits = (f"{self._title(each)}: {versions}." for each in rules if (versions := describe_versions(each)))
             if waiting := tuple(map(clean, edits)):
                 yield Heading(text="Edits that are not in force")
                 yield Listed(waiting)
             namespaces = {self._process.root, *self._stacks}
-            yield from describe_history(self._installation.records, namespaces, self._process.now)
+            titles = {
+                (str(each.kind), each.metadata.namespace, each.metadata.name): self._title(each) for each in rules
+            }
+            yield from describe_history(self._installation.records, namespaces, self._process.now, titles)
 
     def _needs(self, rule: Rule) -> Sequence[RoleCount]:
         return () if isinstance(rule, ChangeSystem) else self._process.rule_approvals.get(key_of(rule), ())
 
-    def _version(self, rule: Rule) -> tuple[str, int, str, datetime | None]:
-        title, version, status = self._title(rule), generation_in_force(rule), rule.status
+    def _version(self, rule: Rule) -> tuple[object, ...]:
+        version = generation_in_force(rule)
+        writers = writers_of(self._installation.records or (), rule.metadata.uid, version)
+        return self._title(rule), version, writers, *self._approval(rule)
+
+    def _approval(self, rule: Rule) -> tuple[str, datetime | None]:
+        status = rule.status
         if missing := self._unapproved.get((rule.kind, rule.metadata.namespace, rule.metadata.name)):
-            return title, version, f"Not approved: it lacks {people(missing)}", None
+            return f"Not approved: it lacks {people(missing)}", None
         sealed = [
             index for index in (status.in_force.approvals if status.in_force else ()) if index < len(status.approvals)
         ]
         if not sealed:
-            return title, version, "Not recorded" if self._needs(rule) else "It needs no approval", None
+            return "Not recorded" if self._needs(rule) else "It needs no approval", None
         entries = (status.approvals[index] for index in sealed)
         names = [
             f"{each.by}{f' for {each.on_behalf_of}' if each.on_behalf_of else ''} ({each.role})" for each in entries
         ]
-        return (
-            title,
-            version,
-            ", ".join(names),
-            max((each.at for each in status.observed if each.index in sealed), default=None),
-        )
+        return ", ".join(names), max((each.at for each in status.observed if each.index in sealed), default=None)
 
 
 def _why_unusable(pattern: StandardChange) -> str | None:

@@ -1,43 +1,53 @@
 """The versions that the rules have had, from the audit trail."""
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import Final
+from typing import Any, Final
 
-from lockflight.api.auditrecord import AuditAction, AuditRecord
+from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
+from lockflight.api.kinds import RULE_MODELS
 from lockflight.insight.audit import rule_version, versions_that_took_effect
 from lockflight.insight.documents.model import Block, Heading, table, text
-from lockflight.insight.strategy.words import counted
-from lockflight.policy.audit.chain import DELETED_RULE_KEY
+from lockflight.insight.process.rules import RuleKey
+from lockflight.insight.strategy.words import counted, series
+from lockflight.insight.views.rule import settings_between, without_edit
+from lockflight.policy.audit.chain import DELETED_RULE_KEY, STAYS_IN_FORCE
 
-_KINDS: Final = ("ChangeSystem", "Environment", "FreezeWindow", "ReleaseCalendar", "StandardChange")
+_SPECS: Final[Mapping[str, Any]] = {model.__name__: model.model_fields["spec"].annotation for model in RULE_MODELS}
 _MAX_VERSIONS: Final = 100
-_MAX_CHANGES: Final = 5
-_MAX_CHANGE_LENGTH: Final = 100
 _SECOND: Final = timedelta(seconds=1)
-
-_Version = tuple[AuditRecord, AuditRecord | None]
-"""With the record that has replaced it."""
+_UNKNOWN: Final = "not known"
 
 
 def describe_history(
-    records: Sequence[AuditRecord] | None, namespaces: Collection[str], now: datetime
+    records: Sequence[AuditRecord] | None,
+    namespaces: Collection[str],
+    now: datetime,
+    titles: Mapping[RuleKey, str] | None = None,
 ) -> Iterator[Block]:
-    """The versions of each rule of these namespaces that was edited or deleted, newest first."""
+    """The versions of each rule of these namespaces that was edited or deleted, newest first.
+
+    ``titles`` has the names that the rest of the document gives to rules.
+    """
     yield Heading(text="History of versions")
     if records is None:
         yield text("The earlier versions are unknown, because the audit trail was not read.")
         return
-    versions = sorted(_versions(records, namespaces, now), key=lambda each: (each[0].spec.at, each[0].spec.sequence))
-    rows = [row for each in reversed(versions[-_MAX_VERSIONS:]) if (row := _row(*each, records, now))]
+    edited = _edited_rules(records, namespaces, now)
+    newest = sorted((_position(each) for own in edited.values() for each in own), reverse=True)
+    rows = {
+        _position(record): ((titles or {}).get(name) or "{} {}/{}".format(*name), *row)
+        for name, own in edited.items()
+        for record, row in _rows(own, newest[:_MAX_VERSIONS][-1], records, now)
+    }
     if rows:
-        yield text("These rules were edited or deleted. Edits that never took effect are left out.")
+        yield text("These rules were edited or deleted. Edits that never took effect have no row of their own.")
     yield table(
-        ("Rule", "Version", "Written", "Approved by", "Approved on", "Changes"),
-        rows,
+        ("Rule", "Version", "Written", "Written by", "Approved by", "Approved on", "Changes"),
+        (rows[each] for each in newest if each in rows),
         "The audit trail shows no edit that has taken effect.",
     )
-    if earlier := len(versions[:-_MAX_VERSIONS]):
+    if earlier := len(newest[_MAX_VERSIONS:]):
         yield text(f"The audit trail also has {counted(earlier, 'earlier version')}.")
     first = {each.spec.stack: each.spec for each in sorted(records, key=lambda each: -each.spec.sequence)}
     if pruned := [each.instant for each in first.values() if each.sequence > 1]:
@@ -47,50 +57,87 @@ def describe_history(
         )
 
 
-def _versions(records: Sequence[AuditRecord], namespaces: Collection[str], now: datetime) -> Iterator[_Version]:
-    by_rule: dict[tuple[str, str, str], list[AuditRecord]] = {}
+def writers_of(records: Sequence[AuditRecord], uid: str, generation: int) -> str:
+    """Who wrote a version of a rule. That includes the writers of earlier edits that only took effect with it."""
+    own = {
+        each.spec.facts.get("generation"): each.spec
+        for each in records
+        if each.spec.action is AuditAction.RULES_CHANGED and each.spec.subject.uid == uid
+    }
+    if generation not in own:
+        return _UNKNOWN
+    replaced = own[generation].facts.get(STAYS_IN_FORCE, generation - 1)
+    writers = (_writer(own[each]) if each in own else _UNKNOWN for each in range(replaced + 1, generation + 1))
+    return "; ".join(dict.fromkeys(writers))
+
+
+def _writer(edit: AuditRecordSpec) -> str:
+    """The API server does not list a rule's creator among its editors, so the creator is always a possible one."""
+    possible = list(filter(None, (edit.facts.get("creator"), *(edit.facts.get("editors") or ()))))
+    if edit.by or len(possible) < 2:
+        return edit.by or _UNKNOWN
+    return f"{_UNKNOWN} ({series(possible, 'or')})"
+
+
+def _position(record: AuditRecord) -> tuple[str, int, str]:
+    return record.spec.at, record.spec.sequence, record.spec.stack
+
+
+def _edited_rules(
+    records: Sequence[AuditRecord], namespaces: Collection[str], now: datetime
+) -> dict[RuleKey, list[AuditRecord]]:
+    by_rule: dict[RuleKey, list[AuditRecord]] = {}
     for record in versions_that_took_effect(records, now):
         subject = record.spec.subject
         holds_train = subject.kind == "FreezeWindow" and "train" in (record.spec.facts.get("spec") or {})
-        if subject.kind in _KINDS and subject.namespace in namespaces and not holds_train:
+        if subject.kind in _SPECS and subject.namespace in namespaces and not holds_train:
             by_rule.setdefault((subject.kind, subject.namespace, subject.name), []).append(record)
-    for own in by_rule.values():
-        if len(own) > 1 or own[0].spec.facts.get("generation") != 1:
-            yield from zip(own, [*own[1:], None], strict=True)
+    return {name: own for name, own in by_rule.items() if len(own) > 1 or own[0].spec.facts.get("generation") != 1}
 
 
-def _row(
-    record: AuditRecord, successor: AuditRecord | None, records: Sequence[AuditRecord], now: datetime
-) -> tuple[object, ...] | None:
-    spec = record.spec
-    rule = f"{spec.subject.kind} {spec.subject.namespace}/{spec.subject.name}"
-    if spec.key == DELETED_RULE_KEY:
-        return rule, None, spec.instant, None, None, "It was deleted."
-    # Its approvals count as they stood when it was replaced.
-    until = now if successor is None else max(successor.spec.instant - _SECOND, spec.instant)
-    version = rule_version(record, records, until)
-    is_usable = version.is_in_force and (bool(version.approvers) or spec.subject.kind != "StandardChange")
-    if not is_usable and version.took_effect is None:
-        return None
-    approvals = [
-        each.spec.instant
-        for each in records
-        if each.spec.action is AuditAction.APPROVED
-        and (each.spec.subject.uid, each.spec.facts.get("generation")) == (spec.subject.uid, version.generation)
-        and each.spec.instant <= until
-    ]
-    approved_on = version.took_effect or max(approvals, default=None)
-    changes = [_shortened(each) for each in version.changes[:_MAX_CHANGES]]
-    changes += [f"and {more} more"] if (more := len(version.changes[_MAX_CHANGES:])) else []
-    return (
-        rule,
-        version.generation,
-        spec.instant,
-        version.approvers or "nobody",
-        approved_on if version.approvers else None,
-        "; ".join(changes) or "It was new.",
-    )
+def _rows(
+    own: Sequence[AuditRecord], oldest: tuple[str, int, str], records: Sequence[AuditRecord], now: datetime
+) -> Iterator[tuple[AuditRecord, tuple[object, ...]]]:
+    """A row for each of a rule's usable versions from position ``oldest`` on, compared with the one before."""
+    before = None
+    for record, successor in zip(own, [*own[1:], None], strict=True):
+        spec = record.spec
+        if _position(record) < oldest:
+            before = spec
+            continue
+        if spec.key == DELETED_RULE_KEY:
+            yield record, (None, spec.instant, _UNKNOWN, None, None, "It was deleted.")
+            continue
+        # Its approvals count as they stood when it was replaced.
+        until = now if successor is None else max(successor.spec.instant - _SECOND, spec.instant)
+        version = rule_version(record, records, until)
+        is_usable = version.is_in_force and (bool(version.approvers) or spec.subject.kind != "StandardChange")
+        if not is_usable and version.took_effect is None:
+            continue
+        approvals = [
+            each.spec.instant
+            for each in records
+            if each.spec.action is AuditAction.APPROVED
+            and (each.spec.subject.uid, each.spec.facts.get("generation")) == (spec.subject.uid, version.generation)
+            and each.spec.instant <= until
+        ]
+        approved_on = (version.took_effect or max(approvals, default=None)) if version.approvers else None
+        writers = writers_of(records, spec.subject.uid, version.generation or 0)
+        changes, before = _changes(spec, before), spec
+        yield record, (version.generation, spec.instant, writers, version.approvers or "nobody", approved_on, changes)
 
 
-def _shortened(change: str) -> str:
-    return change if len(change) <= _MAX_CHANGE_LENGTH else f"{change[: _MAX_CHANGE_LENGTH - 1]}…"
+def _changes(version: AuditRecordSpec, before: AuditRecordSpec | None) -> str:
+    """In the sentences that approvers read. Without the record of the version before, its own says what it changed."""
+    generation, new = version.facts.get("generation", 1), version.facts.get("spec") or {}
+    if generation == 1:
+        return "It was new."
+    if before is not None and before.subject.uid == version.subject.uid:
+        old = before.facts.get("spec") or {}
+    elif version.facts.get("diff") and version.facts.get(STAYS_IN_FORCE, generation - 1) == generation - 1:
+        old = without_edit(new, version.facts["diff"])
+    else:
+        return "What changed is not known, because the records that were read lack the version before it."
+    settings = settings_between(_SPECS[version.subject.kind], old, new)
+    said = (f"{each.label} changed" if each.is_left_out else str(each) for each in settings)
+    return " ".join(f"{each.removesuffix('.')}." for each in said) or "It is the same as the version before it."

@@ -61,7 +61,7 @@ def guarding_of(stage: Stage, stack: Sequence[Stage], installation: Installation
         return Guarding(doubt="the admission policies and namespaces were not read")
     bindings = [each for each in installation.policy_bindings if each["spec"].get("policyName") == _GUARD]
     if not bindings:
-        return Guarding(doubt="the API server shows no guard, but it may have loaded one from files")
+        return Guarding(doubt="the API server shows none; it may have loaded one from files")
     namespaces = _namespaces_of(stage, installation.namespaces)
     if not namespaces:
         return Guarding(doubt="it has no namespace yet")

@@ -104,9 +104,9 @@ def no_manual_changes(place: Place) -> Judgment:
     if guarding.gap:
         return Judgment(Breach.DETECTED if detection else Breach.NOT_CHECKED, f"{guarding.gap}. {unless_guarded}")
     how = (
-        "The guard in the API server refuses writes by hand, even an administrator's. Exempt are emergency access, "
-        "the routine work of on-call staff, grants of rights by those who may change the guard, and the programs and "
-        "writers that the installation names."
+        "The guard in the API server refuses writes by hand. Exempt are emergency access, the routine work of on-call "
+        "staff, grants of rights by those who may change the guard, and the programs and writers that the installation "
+        "names. It also refuses a cluster administrator's writes, but an administrator can remove it."
     )
     return Judgment(Breach.PREVENTED, how)
 

@@ -10,7 +10,7 @@ from pydantic import BaseModel
 from lockflight.api import reasons
 from lockflight.api.changerequest import Approval
 from lockflight.api.common import Schema, find
-from lockflight.api.environment import Environment
+from lockflight.api.environment import Environment, EnvironmentSpec
 from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.in_force import as_written, has_edit
 from lockflight.api.kinds import Rule
@@ -47,6 +47,8 @@ class Setting:
     """From the reference. It also says what applies if it is not set."""
     is_sentence: bool = field(default=False, kw_only=True)
     """Its lines are those of the process document."""
+    is_left_out: bool = field(default=False, kw_only=True)
+    """The process document does not show its content."""
 
     @property
     def _kept(self) -> set[str]:
@@ -127,8 +129,11 @@ def changed_settings(rule: Rule) -> list[Setting]:
     from lockflight.policy.gates.rules import last_approved_spec
 
     content = last_approved_spec(rule, None, approved=True, digest=rule.status.plan_digest)
-    old, new = json.loads(rule.status.approved_spec or "{}"), json.loads(content or "{}")
-    model = type(rule.spec)
+    return settings_between(type(rule.spec), json.loads(rule.status.approved_spec or "{}"), json.loads(content or "{}"))
+
+
+def settings_between(model: type[Schema], old: Mapping[str, Any], new: Mapping[str, Any]) -> list[Setting]:
+    """What differs between two stored specs of a rule, in the form of ``changed_settings``."""
     old_spec, new_spec = _parsed(model, old), _parsed(model, new)
     if new_spec is None or (old and old_spec is None):
         return [_setting(model, *each) for each in _differences(old, new, ())]
@@ -148,7 +153,7 @@ def changed_settings(rule: Rule) -> list[Setting]:
         if undone is None or _sentences(undone) != after:
             return False
         # Writing out a default changes nothing, except where it replaces what would be inherited.
-        return isinstance(rule, Environment) or undone.dump() != new_spec.dump()
+        return model is EnvironmentSpec or undone.dump() != new_spec.dump()
 
     unsaid = [each for each in _single_differences(old, new) if is_unsaid(*each[:2])]
     left_out = _differences(_left_out(model, old, ()), _left_out(model, new, ()), ())
@@ -209,6 +214,14 @@ def _with(content: Any, path: _Path, value: Any) -> Any:
     return {key: each for key, each in changed.items() if each is not _ABSENT}
 
 
+def without_edit(spec: Mapping[str, Any], differences: Sequence[Mapping[str, Any]]) -> Mapping[str, Any]:
+    """A spec as it was before the edit whose audit record has these differences."""
+    for row in differences:
+        steps = (step.replace("~1", "/").replace("~0", "~") for step in row["path"].split("/")[1:])
+        spec = _with(spec, tuple(steps), row.get("from", _ABSENT))
+    return spec
+
+
 def _left_out(model: type[BaseModel], content: Any, path: _Path) -> Any:
     """Only the fields that have no sentence. The entries of lists are under their names."""
     if is_left_out(model, path):
@@ -241,7 +254,8 @@ def _setting(spec: type[BaseModel], path: _Path, old: Any, new: Any) -> Setting:
     looks_the_same = old_text == new_text
     is_verbatim = looks_the_same or not _VERBATIM.isdisjoint(path[:-1])
     before, after = _lines(old, is_verbatim=is_verbatim), _lines(new, is_verbatim=is_verbatim)
-    return Setting(_label(path), tuple(before), tuple(after), "" if is_verbatim else _meaning(spec, path))
+    meaning = "" if is_verbatim else _meaning(spec, path)
+    return Setting(_label(path), tuple(before), tuple(after), meaning, is_left_out=is_left_out(spec, path))
 
 
 def _lines(value: Any, *, is_verbatim: bool) -> list[str]:
