@@ -90,6 +90,7 @@ SLOW = (
 
 BROAD = (
     # The whole engine in memory.
+    "tests/accounts/*",
     "tests/simulation/*",
     "tests/stored/*",
     "tests/workflow/*",

@@ -1,0 +1,113 @@
+"""Reads a change in each channel, as its reader would."""
+
+import html
+import json
+from collections.abc import Callable
+from dataclasses import fields
+from unittest.mock import patch
+
+from aiohttp.test_utils import TestClient, TestServer
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.kinds import BY_NAME
+from lockflight.cli import output
+from lockflight.connector import content
+from lockflight.policy.notifications import payloads
+from lockflight.policy.notifications.message import Message
+from lockflight.web.entrance import ProxyEntrance
+from lockflight.web.local import Access, connect
+from lockflight.web.objects import WATCHED, Objects
+from lockflight.web.server import application
+from lockflight.web.visit import Site
+from lockflight.workflow.notifications import requests
+from tests.accounts import passages
+from tests.accounts.table import Channel
+from tests.fakes.kube_api import READ, FakeUser, KubeApi
+from tests.unit.web.conftest import kubeconfig_for
+from tests.workflow.company import Company
+from tests.workflow.world import ROOT
+
+PAGES = "https://lockflight.example"
+LABEL = "account"
+"""Each change has its name in this label, so that no other change on the agenda can answer for it."""
+_BOARD_MEMBER = READ | {"patch changerequests"}
+_BOARD_MEMBER |= {f"{verb} approvalroles/{role}" for verb in ("approve", "review") for role in ("cab", "ecab")}
+_COMMANDS = {
+    Channel.DIFF: "diff {name}",
+    Channel.JSON: "diff {name} -o json",
+    Channel.RECORD: "report change {name}",
+    Channel.AGENDA: f"cab agenda -l {LABEL}={{name}}",
+    Channel.MINUTES: f"cab minutes -l {LABEL}={{name}}",
+    Channel.AUDIT: "audit show {name}",
+}
+_FORMATS: dict[Channel, Callable[[str], list[str]]] = {
+    Channel.JSON: passages.of_json,
+    Channel.PAGE: passages.of_html,
+    Channel.RECORD: passages.of_markdown,
+    Channel.MINUTES: passages.of_markdown,
+}
+
+
+def passages_of(channel: Channel, text: str) -> list[str]:
+    return _FORMATS.get(channel, passages.of_plain_text)(text)
+
+
+def wide_terminal():
+    """Within this block, a row of a table is one line."""
+    return patch.object(output, "WIDTH", 10_000)
+
+
+def before_question(printed: str) -> str:
+    """What a command has shown by the time at which it asks."""
+    shown, question, _ = printed.partition("[y/N]")
+    assert question, f"it did not ask:\n{printed}"
+    return shown.rpartition("\n")[0]
+
+
+async def read(company: Company, channel: Channel, namespace: str, name: str) -> str:
+    """Any channel but the commands that decide, which are read when somebody runs them."""
+    if channel is Channel.PAGE:
+        return await _page(company, f"/changes/{namespace}/{name}")
+    if channel is Channel.TICKET:
+        return _ticket(ChangeRequest.model_validate(company.cluster.raw("ChangeRequest", namespace, name)))
+    if channel in (Channel.NOTIFICATION, Channel.STACK_NOTIFICATION):
+        return _notification(company, namespace, name, in_stack=channel is Channel.STACK_NOTIFICATION)
+    with wide_terminal():
+        result = company.read(*_COMMANDS[channel].format(name=name).split(), namespace=namespace)
+    assert result.exit_code == 0, f"{channel} of {name}: {result.output}"
+    return result.stdout if channel is Channel.JSON else result.output
+
+
+def _notification(company: Company, namespace: str, name: str, *, in_stack: bool) -> str:
+    asked = [each for each in requests.decisions(company.process.deps, namespace) if each.name == name]
+    assert asked, f"nobody is asked to approve {name}"
+    items = tuple(each.seen_from(company.stack) if in_stack else each for each in asked)
+    return html.unescape(json.loads(payloads.slack(Message(items, items), PAGES).body)["text"])
+
+
+def _ticket(change: ChangeRequest) -> str:
+    """As if it were opened now."""
+    draft, attachment = content.draft(change, "key", PAGES), content.plan_attachment(change, "key")
+    values = ((each.name, getattr(draft, each.name)) for each in fields(draft))
+    return "\n".join((*(f"{name}: {value}" for name, value in values if value), attachment.content.decode()))
+
+
+async def _page(company: Company, path: str) -> str:
+    """For a member of the boards who has not decided."""
+    manifests = [each for each in company.cluster.all_raw() if each["kind"] != "AuditRecord"]
+    api, objects = KubeApi(*manifests, people={"token": FakeUser("reader", rights=_BOARD_MEMBER)}), Objects()
+    for (kind, _, _), manifest in api.objects.items():
+        if BY_NAME[kind].model in WATCHED:
+            objects.put(BY_NAME[kind], manifest)
+    now, kubeconfig = company.clock.now, company.folder / "kubeconfig"
+    async with api.serving():
+        kubeconfig.write_text(kubeconfig_for(api.url, "token"))
+        client = await connect(Access(kubeconfig=str(kubeconfig)), now)
+        site = application(Site(objects=objects, now=now, root=ROOT), ProxyEntrance(client, now))
+        try:
+            async with TestClient(TestServer(site), headers={"Authorization": "Bearer token"}) as browser:
+                answer = await browser.get(path)
+                assert answer.status == 200, await answer.text()
+                return await answer.text()
+        finally:
+            await client.close()
