@@ -1484,6 +1484,10 @@ spec:
                           maxLength: 71
                           pattern: ^sha256:[0-9a-f]{64}$
                           type: string
+                        predecessor:
+                          description: 'true: it happened to an earlier release, whose changes the release of this change
+                            contains.'
+                          type: boolean
                         promotion:
                           description: The Promotion in which it happened. It may be deleted.
                           maxLength: 253
@@ -1544,6 +1548,104 @@ spec:
                     description: Number of events not listed, apart from sign-offs.
                     format: int64
                     type: integer
+                  stages:
+                    description: The build and each deployment, oldest first. They stay when a promotion is deleted.
+                    items:
+                      description: 'One part of a release''s way: its build, or one deployment, with the tests and sign-offs
+                        that it got.'
+                      properties:
+                        at:
+                          description: When the release was created, or the deployment began.
+                          format: date-time
+                          pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                          type: string
+                        by:
+                          description: Who created the release or asked for the deployment.
+                          maxLength: 253
+                          type: string
+                        checks:
+                          description: Its tests and sign-offs.
+                          items:
+                            description: The result of one test, or one sign-off.
+                            properties:
+                              at:
+                                description: When, if that is known.
+                                format: date-time
+                                pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                                type: string
+                              by:
+                                description: Who reported it. Absent if Lockflight ran the test.
+                                maxLength: 253
+                                type: string
+                              comment:
+                                description: Their comment or reason, or the address of their report.
+                                maxLength: 1024
+                                type: string
+                              name:
+                                description: The evidence, verification, or step. For a sign-off, the role.
+                                maxLength: 253
+                                type: string
+                              result:
+                                description: Passed, Failed, Ignored, NoTests, Canceled, Pending, Missing, Waived, Withdrawn,
+                                  NotCounted, SignedOff, SignOffVoid, or SignOffMissing.
+                                maxLength: 16
+                                type: string
+                            required:
+                            - name
+                            - result
+                            type: object
+                          maxItems: 256
+                          type: array
+                        environment:
+                          description: Where it was deployed. Absent for the build.
+                          maxLength: 253
+                          type: string
+                        finishedAt:
+                          description: When the Promotion ended.
+                          format: date-time
+                          pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                          type: string
+                        moreChecks:
+                          description: Number of checks not listed.
+                          format: int64
+                          type: integer
+                        promotion:
+                          description: The Promotion that deployed it. Absent if that was deleted before its checks were
+                            read.
+                          maxLength: 253
+                          type: string
+                        promotionUID:
+                          description: UID of that Promotion.
+                          maxLength: 64
+                          type: string
+                        release:
+                          description: Name of the release.
+                          maxLength: 253
+                          type: string
+                        releaseDigest:
+                          description: Digest of the release at that time.
+                          maxLength: 71
+                          pattern: ^sha256:[0-9a-f]{64}$
+                          type: string
+                        result:
+                          description: Passed, Pending, NotPassed, or Adopted, which means that nothing was tested.
+                          enum:
+                          - Passed
+                          - Pending
+                          - NotPassed
+                          - Adopted
+                          type: string
+                        stack:
+                          description: Namespace of the release.
+                          maxLength: 253
+                          type: string
+                      required:
+                      - stack
+                      - release
+                      - result
+                      type: object
+                    maxItems: 96
+                    type: array
                   together:
                     description: spec.together as it was last seen, to notice a release that leaves the group.
                     items:
@@ -1551,6 +1653,10 @@ spec:
                       type: string
                     maxItems: 64
                     type: array
+                  train:
+                    description: The release train that it takes, or has last waited for.
+                    maxLength: 253
+                    type: string
                 type: object
                 x-kubernetes-map-type: atomic
               howToAcceptLoss:
@@ -1582,6 +1688,26 @@ spec:
                   maxLength: 253
                   type: string
                 maxItems: 1024
+                type: array
+              maySkip:
+                description: 'For an emergency that has not begun: the gates that the rules let it skip once approved.'
+                items:
+                  description: Gates that an emergency may bypass. Those that protect the content, permissions and target
+                    are not included.
+                  enum:
+                  - Soak
+                  - Cadence
+                  - ChangeWindow
+                  - ReviewDebt
+                  - SignOffs
+                  - Evidence
+                  - Order
+                  - Ticket
+                  - Metrics
+                  - Provenance
+                  - PauseBetweenClusters
+                  type: string
+                maxItems: 11
                 type: array
               missingApprovals:
                 description: The roles that are asked now, with the number of approvals that each still lacks.

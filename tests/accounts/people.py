@@ -18,6 +18,7 @@ from tests.accounts.table import (
     IN_CONTAINED_RELEASE,
     NEVER_ASKED_FOR,
     OTHER_REQUESTS,
+    ROUTINE_IN_TESTS,
     ROWS,
     WHERE_TO_READ,
     Channel,
@@ -65,6 +66,13 @@ class _Change:
     namespace: str
     releases: Sequence[str]
     contains: Sequence[str]
+    candidate: str | None = None
+
+
+def _is_routine(fact: Fact) -> bool:
+    """Whether it only happened in a test that each later release has to pass itself, so that nobody has to be told."""
+    row = fact.reason_for or fact.row
+    return row in ROUTINE_IN_TESTS and not re.search(r"\bproduction\b", f"{fact.environment} {fact.text}")
 
 
 class People:
@@ -129,7 +137,9 @@ class People:
         """A change was raised. It is about the way of its ``releases``, and the setbacks of those that it contains."""
         if releases is None:
             releases = [value for path, value in leaves(spec) if path in ("releaseRef.name", "releases.name")]
-        self._changes[change] = _Change(namespace or self.company.stack, releases, contains)
+        self._changes[change] = _Change(
+            namespace or self.company.stack, releases, contains, spec.get("replaces", {}).get("release")
+        )
         raw = self._raw(change)
         raw["metadata"].setdefault("labels", {})[channels.LABEL] = change
         self.company.cluster.put(raw)
@@ -169,6 +179,8 @@ class People:
         for fact in self.facts:
             if fact.about == name or (fact.about in change.releases and fact.outside != name):
                 yield fact
+            elif fact.about in change.contains and _is_routine(fact) and fact.about != change.candidate:
+                continue
             elif fact.about in change.contains and fact.row in IN_CONTAINED_RELEASE:
                 version = re.escape(fact.about.rpartition("-")[2])
                 statements = tuple((*each, version) for each in fact.statements)

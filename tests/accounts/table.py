@@ -320,6 +320,12 @@ IN_CONTAINED_RELEASE = {
     },
 }
 """The row that a setback has in the change of a later release, which contains the one that had it."""
+ROUTINE_IN_TESTS = {
+    "evidence.Failed",
+    "test.Failed",
+    *(f"event.{each}" for each in ("Failed", "BackedOut", "Aborted", "SignOffWithdrawn")),
+}
+"""Outside of production, these are told of a contained release only if that is the candidate of a late fix."""
 
 
 def _route(name: str, other_words: str) -> str:

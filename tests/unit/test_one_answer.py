@@ -88,3 +88,25 @@ def test_what_people_write_has_one_reader():
         *("policy/tools/settings/installation.py", "policy/access/kubeconfig.py"),
         "cli/adoption/yaml_edit.py",
     }
+
+
+def test_only_the_account_describes_a_change():
+    """A channel that reads these fields, or calls these functions, has begun a list of its own."""
+    channels = ("cli/", "connector/", "insight/", "policy/notifications/", "web/")
+    fields = ("expected_outcome", "implementer", "external_refs", "customers", "downtime", "justification")
+    readers = {name for each in fields for name in _readers_of(each) if name.startswith(channels)}
+    keep_released_keys = {"insight/documents/change.py", "insight/views/agenda.py", "insight/views/change.py"}
+    fills_a_form = {"web/pages/promote.py"}
+    assert readers <= keep_released_keys | fills_a_form
+
+    lists = ("route_rows", "undone_rows", "data_losses", "scan_rows", "custody_rows", "describe_replacements")
+    callers = {
+        name
+        for each in lists
+        for name in _files_with(f"{each}(", lambda node, each=each: getattr(node, "id", "") == each)
+        if name.startswith(channels)
+    }
+    # The record keeps a released key, the ticket notices news, and a row of the agenda has a few words of each.
+    others = {"insight/documents/change.py", "connector/content.py", "insight/views/brief.py"}
+    only_about_losses = {"cli/emergency.py", "policy/notifications/requests.py"}
+    assert callers <= others | only_about_losses

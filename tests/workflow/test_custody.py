@@ -385,7 +385,7 @@ async def test_those_who_decide_see_one_line_that_follows_the_facts_and_voids_no
     assert brief.what_changes(change)[-1] == line
     assert ("Custody for production", line) in agenda.facts_to_decide(change, ZoneInfo("UTC"))
     assert "not all commits are shown to be reviewed" in agenda.topics_of(change)
-    assert agenda.from_history(change) == (f"Custody for production: {line}",), "cab approve --yes leaves it out"
+    assert f"Custody for production: {line}" in agenda.from_history(change), "cab approve --yes leaves it out"
     assert line in content.draft(change, "key").description
     assert content.history_name(change) != content.history_name(unknown), "an open ticket gets a comment"
     assert line in content.history_comment(change)

@@ -46,7 +46,7 @@ async def test_the_bank_example_plays_a_quarter() -> None:
     assert [row["by"] for row in found["lending"]["missing"]] == ["2027-01-07T15:00:00Z", "2027-01-05T13:00:00Z"]
     assert found["lending"]["actBy"] == "2027-01-05T13:00:00Z"
     agenda = bank.read("cab", "agenda").stdout
-    assert "Tests and UAT: not passed: uat" in agenda
+    assert "Not passed: uat" in agenda
 
     # The board approves two changes in its meeting; both releases go live.
     for name in ("chg-payments", "chg-cards"):
@@ -102,7 +102,7 @@ async def test_the_bank_example_plays_a_quarter() -> None:
     by_hand = Finding("Deployment/payments-app", "env QUEUE_LIMIT was added", "hank", "7")
     await record_findings(bank.process.deps, environment, "payments", [by_hand])
     await bank.settle()
-    assert "unauthorized modification: Deployment/payments-app" in bank.read("cab", "agenda").stdout
+    assert "Found: Deployment/payments-app" in bank.read("cab", "agenda").stdout
 
     # Lending takes the next train. The board reviews everything.
     await bank.until("2027-01-26", 12)

@@ -46,7 +46,7 @@ async def test_approvers_and_auditors_see_the_failure_and_the_reason(fake: FakeW
     ):
         assert REPLACED in printed(fake, *command), command
     (request,) = change_requests(ChangeRequest.model_validate(await fake.raw("ChangeRequest", "chg-1")), None)
-    assert REPLACED in request.details
+    assert f"Replaced failures: {REPLACED}" in request.details
 
     await fake.approve("chg-1")
     await fake.settle()

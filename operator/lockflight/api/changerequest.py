@@ -16,6 +16,7 @@ from lockflight.api.ballots import (
 )
 from lockflight.api.change_records import (
     Activity,
+    Bypass,
     FindingStatus,
     Incident,
     Review,
@@ -664,6 +665,9 @@ class ChangeRequestStatus(Schema):
     )
     obstacles: Annotated[tuple[ClosedGate, ...], Field(max_length=MAX_OBSTACLES)] = Field(
         (), description="For an emergency that has not begun: the gates that its approval does not open."
+    )
+    may_skip: Annotated[tuple[Bypass, ...], Field(max_length=len(Bypass))] | None = Field(
+        None, description="For an emergency that has not begun: the gates that the rules let it skip once approved."
     )
     plan_digest_demanded: bool = Field(
         False, description="True for high risk in production: approvers must send the planDigest they reviewed."

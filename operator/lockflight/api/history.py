@@ -1,13 +1,15 @@
 """What happened to the releases of a change outside that change. The operator collects it for those who decide."""
 
 from enum import StrEnum
-from typing import Annotated, Final
+from typing import Annotated, Final, Literal
 
 from pydantic import Field
 
-from lockflight.api.common import Comment, Digest, Label, ObjectName, Schema, Time
+from lockflight.api.common import Comment, Digest, Label, ObjectName, Schema, Time, Uid
 
 MAX_EVENTS: Final = 64
+MAX_STAGES: Final = 96
+MAX_CHECKS: Final = 256
 
 
 class EventType(StrEnum):
@@ -61,6 +63,45 @@ class HistoryEvent(Schema):
     emergency: bool | None = Field(None, description="true: the rollback or removal had an emergency change.")
     train: ObjectName | None = Field(None, description="For a hold: the release train that it is for.")
     ended: bool | None = Field(None, description="true: the hold has ended.")
+    predecessor: bool | None = Field(
+        None, description="true: it happened to an earlier release, whose changes the release of this change contains."
+    )
+
+
+class CheckResult(Schema):
+    """The result of one test, or one sign-off."""
+
+    name: ObjectName = Field(description="The evidence, verification, or step. For a sign-off, the role.")
+    result: Annotated[str, Field(max_length=16)] = Field(
+        description="Passed, Failed, Ignored, NoTests, Canceled, Pending, Missing, Waived, Withdrawn, NotCounted, "
+        "SignedOff, SignOffVoid, or SignOffMissing."
+    )
+    by: ObjectName | None = Field(None, description="Who reported it. Absent if Lockflight ran the test.")
+    at: Time | None = Field(None, description="When, if that is known.")
+    comment: Comment | None = Field(None, description="Their comment or reason, or the address of their report.")
+
+
+class StageResult(Schema):
+    """One part of a release's way: its build, or one deployment, with the tests and sign-offs that it got."""
+
+    stack: ObjectName = Field(description="Namespace of the release.")
+    release: ObjectName = Field(description="Name of the release.")
+    release_digest: Digest | None = Field(None, description="Digest of the release at that time.")
+    environment: ObjectName | None = Field(None, description="Where it was deployed. Absent for the build.")
+    promotion: ObjectName | None = Field(
+        None, description="The Promotion that deployed it. Absent if that was deleted before its checks were read."
+    )
+    promotion_uid: Uid | None = Field(None, alias="promotionUID", description="UID of that Promotion.")
+    by: ObjectName | None = Field(None, description="Who created the release or asked for the deployment.")
+    at: Time | None = Field(None, description="When the release was created, or the deployment began.")
+    result: Literal["Passed", "Pending", "NotPassed", "Adopted"] = Field(
+        description="Passed, Pending, NotPassed, or Adopted, which means that nothing was tested."
+    )
+    finished_at: Time | None = Field(None, description="When the Promotion ended.")
+    checks: Annotated[tuple[CheckResult, ...], Field(max_length=MAX_CHECKS)] = Field(
+        (), description="Its tests and sign-offs."
+    )
+    more_checks: int | None = Field(None, description="Number of checks not listed.")
 
 
 class ChangeHistory(Schema):
@@ -69,6 +110,10 @@ class ChangeHistory(Schema):
     events: Annotated[tuple[HistoryEvent, ...], Field(max_length=MAX_EVENTS)] = Field(
         (), description="Oldest first. Apart from sign-offs, they stay when a change or a promotion is deleted."
     )
+    stages: Annotated[tuple[StageResult, ...], Field(max_length=MAX_STAGES)] | None = Field(
+        None, description="The build and each deployment, oldest first. They stay when a promotion is deleted."
+    )
+    train: ObjectName | None = Field(None, description="The release train that it takes, or has last waited for.")
     more_events: int | None = Field(None, description="Number of events not listed, apart from sign-offs.")
     incomplete: Annotated[str, Field(max_length=512)] | None = Field(
         None, description="What could not be read, so that events may be missing."

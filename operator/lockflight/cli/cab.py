@@ -91,6 +91,8 @@ def agenda(
             differences = app.command_in(namespace, "diff CHANGE")
             approval = app.command_in(namespace, f"cab approve --meeting {items.day} --role ROLE")
             output.note(f"for all differences: {differences}; to approve: {approval}{selected}")
+    for namespace in sorted(set(_namespaces(items.to_review)) - set(_namespaces(items.to_decide))):
+        output.note(f"for all that happened: {app.command_in(namespace, 'diff CHANGE')}")
     for rule in items.rules:
         name = f"{BY_NAME[rule.kind].short}/{rule.metadata.name}"
         output.note(f"to approve a rule: {app.command_in(rule.metadata.namespace, f'rule approve {name} --role ROLE')}")
@@ -103,17 +105,17 @@ def _namespaces(changes: Sequence[ChangeRequest]) -> list[str]:
 def _show(items: view.Agenda, now: datetime) -> None:
     for change in items.to_decide:
         output.heading(f"{change.metadata.namespace}/{change.metadata.name}: {change.spec.title}")
-        output.line(f"{change.spec.type.value} change: {change.spec.reason}", 2)
-        for name, text in view.facts_to_decide(change, items.zone):
+        output.line(f"{change.spec.type.value} change", 2)
+        for name, text in view.agenda_facts(change, items.zone):
             output.line(f"{name}: {text}", 2)
         click.echo()
     if items.to_review:
         output.heading("To ratify and to review")
-        rows = [
-            (c.metadata.name, c.spec.title, view.why_to_review(c, now, items.zone, items.all_rules))
-            for c in items.to_review
-        ]
-        output.show_table(output.table(["change", "title", "to do"], rows))
+        for change in items.to_review:
+            output.line(f"{change.metadata.namespace}/{change.metadata.name}: {change.spec.title}", 2)
+            output.line(view.review_tasks(change, now, items.zone, items.all_rules), 4)
+            for text in view.what_happened(change, items.zone):
+                output.line(text, 4)
         click.echo()
     if items.rules:
         output.heading("Rules and standard changes to approve")
@@ -178,9 +180,8 @@ def approve(
 ) -> None:
     """Approve the changes on the agenda, one by one, except those that are left out.
 
-    Shows each change and asks. Each approval is bound to the plan that was shown. With --yes, changes with a history,
-    such as a rejection, a condition, or a rollback, and those with missing reviews, signatures, or scans, or with
-    blocking or waived vulnerabilities are left out: approve those by name.
+    Shows each change and asks. Each approval is bound to the plan that was shown. With --yes, whatever has to be
+    discussed is left out, such as an emergency, a high risk, a setback, or a missing test: approve those by name.
     """
     items = _agenda(app, meeting, selector, root, everywhere=False)
     ratify = [change for change in items.to_review if owes_ratification(change)]

@@ -4,7 +4,6 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any
-from zoneinfo import ZoneInfo
 
 import click
 
@@ -18,6 +17,7 @@ from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import CliError, Command
 from lockflight.cli.decide import own_role_option
+from lockflight.cli.diff import read_change_diff, show_change_diff
 from lockflight.cli.objects import edit, first_problem, get, wait_for
 from lockflight.cli.options import (
     RoleType,
@@ -34,8 +34,7 @@ from lockflight.operations.decisions import Assessment, Decider, change_of
 from lockflight.operations.matters import REVIEW, review_warning
 from lockflight.operations.reading import zone_of_stack
 from lockflight.policy.changes.emergency import SETTLED_BY_REVIEW, acceptance
-from lockflight.policy.changes.story import story_of
-from lockflight.policy.terms.debts import debt_title, open_debts
+from lockflight.policy.terms.debts import open_debts
 
 
 @click.command(cls=Command)
@@ -122,7 +121,7 @@ def review(
     if drift is not None:
         assessment = replace(assessment, drift=drift.digest, reverts=True)
     if not app.as_data:
-        _show(change_request, zone_of_stack(app))
+        show_change_diff(read_change_diff(app, change_request), zone_of_stack(app))
         for line in drift_lines(drift) if drift else ():
             output.line(f"to revert: {line}", 2)
     _note_remaining_debts(change_request, accepts)
@@ -144,24 +143,6 @@ def _note_remaining_debts(change: ChangeRequest, accepts: Sequence[str]) -> None
             f"! {change.metadata.name} stays open until its skipped checks are made up for, and overdue ones block "
             f"other changes. To accept them permanently instead, review it in a role that ratifies, with{options}"
         )
-
-
-def _show(change: ChangeRequest, zone: ZoneInfo | None) -> None:
-    spec, status = change.spec, change.status
-    output.heading(f"{change.metadata.name}: {spec.title}")
-    if spec.incident:
-        output.line(f"incident {spec.incident.id}, {spec.incident.severity}", 2)
-    for text in story_of(change).warnings(zone):
-        output.line(text, 2)
-    for use in status.used_by:
-        output.line(
-            f"{use.environment}: {'finished' if use.finished else 'not finished'}, {output.when(use.at, zone)}", 2
-        )
-    for row in status.debts:
-        state_text = f"settled: {row.settled_by}" if row.settled_by else f"owed until {output.when(row.due_by, zone)}"
-        output.line(f"{debt_title(row)}: {state_text}", 2)
-    for finding in status.findings:
-        output.line(f"{finding.object}: {finding.what}{f' by {finding.changed_by}' if finding.changed_by else ''}", 2)
 
 
 def _edited(app: App, change: str, spec: Mapping[str, Any], result: str) -> None:

@@ -1,5 +1,6 @@
 """``diff``: what a change modifies."""
 
+from typing import Final
 from zoneinfo import ZoneInfo
 
 import click
@@ -15,11 +16,16 @@ from lockflight.cli.objects import get, list_all
 from lockflight.cli.options import change_argument
 from lockflight.insight.views import change as change_view
 from lockflight.insight.views.change import ChangeDiff, EnvironmentDiff
-from lockflight.insight.views.drift import FINDING_HEADERS, finding_rows
 from lockflight.operations.agenda import ServerListing, read_histories
 from lockflight.operations.builds import list_for_application
 from lockflight.operations.reading import zone_of_stack
+from lockflight.policy.account.course import review_acts
+from lockflight.policy.account.statements import Account, Part, Statement, Weight, by_label, within
 from lockflight.policy.plans.whole_difference import WholeDifference
+
+_SCREEN: Final = 25
+_MARKS: Final = {"Passed": "+", "Pending": "?", "NotPassed": "x", "Adopted": "-"}
+"""For the checklist. Each line says the same in words."""
 
 
 @click.command(cls=Command)
@@ -59,18 +65,35 @@ def _maybe_release(app: App, change: ChangeRequest) -> Release | None:
 
 
 def show_change_diff(change_diff: ChangeDiff, zone: ZoneInfo | None, *, whole: bool = False) -> None:
-    """Print the differences as text, with times in ``zone``. Unless ``whole``, a large difference is cut."""
-    output.heading(change_view.title(change_diff.change))
-    output.facts(change_view.facts(change_diff, zone))
+    """Print the account and the differences, with times in ``zone``. Unless ``whole``, a large difference is cut."""
+    change, account = change_diff.change, change_diff.account(zone)
+    cut = show_summary(account)
     for row in change_diff.environments:
         click.echo()
-        _show_environment(row, change_diff.change, whole=whole)
-    if findings := finding_rows(change_diff.change, zone):
-        output.show_table(output.table(FINDING_HEADERS, findings))
+        _show_environment(row, change, whole=whole)
     click.echo()
-    output.heading(change_view.approvals_title(change_diff.change))
-    for text in change_view.approvals(change_diff):
+    output.heading("Details")
+    # The summary of each plan is above its fields.
+    details = [each for each in account.details if each.part is not Part.PLAN]
+    output.facts(map(change_view.fact_of, (*cut, *by_label(details))))
+    click.echo()
+    output.heading(change_view.approvals_title(change))
+    for text in (*change_view.approvals(change_diff), *map(change_view.describe_act, review_acts(change))):
         output.line(text, 2)
+
+
+def show_summary(account: Account, max_lines: int | None = _SCREEN) -> list[Statement]:
+    """Print the first screen. Returns the statements that were cut to fit, for the caller to print in full."""
+    output.heading(change_view.title(account.change))
+    summary = by_label(account.summary)
+    shown, cut = within(summary, max_lines - 1) if max_lines else (summary, [])
+    for statement in shown:
+        fact = change_view.fact_of(statement)
+        mark = "!" if statement.weight is Weight.UNUSUAL else _MARKS.get(statement.result or "", " ")
+        output.line(f"{mark} {fact.label}: {fact.text}")
+        for text in fact.more:
+            output.line(text, 4)
+    return cut
 
 
 def _show_environment(row: EnvironmentDiff, change: ChangeRequest, *, whole: bool) -> None:

@@ -1,26 +1,24 @@
 """What people read in a ticket: its fields, the plan, and the change record."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from hashlib import sha256
 from typing import Final
 
 from lockflight.api.changerequest import ChangePlan, ChangeRequest
-from lockflight.api.common import ChangeType
 from lockflight.api.history import EventType
 from lockflight.insight.documents.change import change_record
 from lockflight.insight.documents.model import Material
 from lockflight.insight.views import change as view
 from lockflight.insight.views.immutable import describe_immutable
-from lockflight.policy.approvals.failures import describe_replacements
-from lockflight.policy.changes.removal_words import removal_effects
-from lockflight.policy.changes.removals import data_losses, removal_notes
-from lockflight.policy.changes.route_status import change_warnings, route_rows
-from lockflight.policy.changes.story import describe_strategy, story_of
+from lockflight.policy.account import account_of
+from lockflight.policy.account.request import NOT_STATED
+from lockflight.policy.account.statements import Account, Part
+from lockflight.policy.changes.removals import removal_notes
+from lockflight.policy.changes.route_status import change_warnings
+from lockflight.policy.changes.story import story_of
 from lockflight.policy.custody.line import custody_rows
 from lockflight.policy.plans.whole_difference import WholeChange
-from lockflight.policy.scans.summary import findings_to_discuss, scan_rows, scan_topics
-from lockflight.policy.terms.undone_text import undone_rows
-from lockflight.policy.terms.verdicts import format_utc
+from lockflight.policy.scans.summary import scan_topics
 from lockflight.ports.tickets import Attachment, Draft
 from lockflight.writers import html
 
@@ -36,11 +34,11 @@ _MAX_COMMENT: Final = 160
 def draft(change: ChangeRequest, key: str, pages_url: str | None = None) -> Draft:
     """The fields of the ticket for the current plan. ``pages_url`` is the address of the web pages."""
     meta, spec, risk, required = change.metadata, change.spec, change.status.risk, change.status.required_approvals
-    history = (*story_of(change).shortened(_MAX_CONCERNS, _MAX_COMMENT), *_answers(change))
+    account = account_of(change).with_short_history(_MAX_CONCERNS, _MAX_COMMENT)
     where = f"The whole plan is in the attachment {plan_name(key)}."
     if pages_url:
         where += f"\nThe change in Lockflight: {pages_url.rstrip('/')}/changes/{meta.namespace}/{meta.name}"
-    lines = (line if len(line) <= MAX_LINE else f"{line[:MAX_LINE]}…" for line in _facts(change, history))
+    lines = (line if len(line) <= MAX_LINE else f"{line[:MAX_LINE]}…" for line in _facts(account))
     return Draft(
         key=key,
         type=spec.type,
@@ -50,7 +48,7 @@ def draft(change: ChangeRequest, key: str, pages_url: str | None = None) -> Draf
         risk=risk.effective if risk else None,
         start=spec.schedule.start if spec.schedule else None,
         end=spec.schedule.end if spec.schedule else None,
-        rollback_plan="\n".join(_rollback_plan(change)),
+        rollback_plan="\n".join(_rollback_plan(account)),
         unauthorized=spec.unauthorized is not None,
         roles=tuple(need.role for need in required) if required else None,
         difference="\n".join(_differences(change)).strip(),
@@ -59,8 +57,8 @@ def draft(change: ChangeRequest, key: str, pages_url: str | None = None) -> Draf
 
 def plan_attachment(change: ChangeRequest, key: str) -> Attachment:
     """All that an approval is about, with the whole difference."""
-    facts = _facts(change, (*story_of(change).warnings(), *_answers(change)))
-    lines = [change.spec.title, "", *facts, "", f"Reason: {change.spec.reason}", "", *_rollback_plan(change)]
+    account = account_of(change)
+    lines = [change.spec.title, "", *_facts(account), "", f"Reason: {change.spec.reason}", "", *_rollback_plan(account)]
     text = "\n".join([*lines, *_differences(change), ""])
     return Attachment(plan_name(key), "text/plain", text.encode(errors="replace"), for_approvers=True)
 
@@ -88,13 +86,9 @@ def history_name(change: ChangeRequest) -> str | None:
 
 def history_comment(change: ChangeRequest) -> str:
     """For what happens after the ticket was opened. Its fields and its attachment stay as people may have read them."""
-    history = story_of(change).shortened(2 * _MAX_CONCERNS, _MAX_COMMENT)
-    lines = (*history, *_answers(change), *_findings(change), *_custody(change), *change_warnings(change))
+    account = account_of(change).with_short_history(2 * _MAX_CONCERNS, _MAX_COMMENT)
+    lines = (each.line[:MAX_LINE] for each in (*account.unusual, *account.key(Part.WAY)))
     return "\n".join(("Before you decide: this is what has happened so far. The plan is the same.", *lines))
-
-
-def _findings(change: ChangeRequest) -> Iterator[str]:
-    return (" ".join(line.split())[:MAX_LINE] for line in findings_to_discuss(change)[:_MAX_CONCERNS])
 
 
 def record_attachment(change: ChangeRequest, material: Material, name: str) -> Attachment:
@@ -112,48 +106,16 @@ def plan_line(environment: str, digest: str) -> str:
     return f"Plan for {environment}: {digest}"
 
 
-def _facts(change: ChangeRequest, history: Iterable[str]) -> Iterator[str]:
-    meta, spec, status = change.metadata, change.spec, change.status
-    impact, incident, override = spec.impact, spec.incident, spec.freeze_override
-    facts = (
-        ("Change", f"{meta.namespace}/{meta.name}, generation {meta.generation}"),
-        ("Digest of the change", status.plan_digest),
-        ("Type", "Unauthorized" if spec.unauthorized else spec.type.value),
-        ("Removes" if spec.removes and not spec.removal else "Subject", status.subject),
-        *(("Action", line) for line in (removal_effects(spec.release, spec.removal) if spec.removal else ())),
-        *data_losses(change),
-        *undone_rows(change),
-        *(("History", line) for line in history),
-        ("Activity", spec.activity and spec.activity.description),
-        ("Environments", ", ".join(spec.environments)),
-        ("Created by", meta.creator),
-        ("Schedule", spec.schedule and f"{format_utc(spec.schedule.start)} to {format_utc(spec.schedule.end)}"),
-        (
-            "Standard change",
-            spec.type is ChangeType.STANDARD and spec.standard_change_ref and spec.standard_change_ref.name,
-        ),
-        ("Incident", incident and f"{incident.id} ({incident.severity})"),
-        *route_rows(change),
-        ("Hotfix for", spec.hotfix and spec.hotfix.defect),
-        ("Exception from freezes", override and f"{', '.join(override.windows)}: {override.justification}"),
-        *(("Temporary access", f"{each.level} in {each.environment} for {each.duration}") for each in spec.access),
-        ("Accepts drift in", ", ".join(each.environment for each in spec.accept_drift)),
-        ("Not passed", status.not_passed),
-        ("Sign-offs", ". ".join(story_of(change).sign_offs)),
-        ("Replaced failures", ". ".join(describe_replacements(change))),
-        *scan_rows(change),
-        ("Risk", status.risk and "; ".join((status.risk.effective.value, *status.risk.reasons))),
-        ("Assessment", spec.risk and spec.risk.assessment),
-        ("Impact on security", impact and impact.security),
-        ("Impact on customers", impact and impact.customers),
-        ("Expected downtime", impact and impact.downtime),
-        *((f"Changes in {plan.environment}", plan.summary) for plan in status.plans),
-        *view.coverage_rows(status.covers),
-        *custody_rows(change),
-        *(("Found", f"{finding.object}: {finding.what}") for finding in status.findings),
-    )
-    # On one line, so that nobody's text can pass for another fact.
-    return (f"{name}: {' '.join(str(value).split())}" for name, value in facts if value)
+def _facts(account: Account) -> Iterator[str]:
+    """The account, in the order of importance, because a description may be cut. Other fields have the rest."""
+    change = account.change
+    meta, spec = change.metadata, change.spec
+    yield f"Change: {meta.namespace}/{meta.name}, generation {meta.generation}"
+    yield from [f"Digest of the change: {change.status.plan_digest}"] if change.status.plan_digest else []
+    yield f"Type: {'Unauthorized' if spec.unauthorized else spec.type.value}"
+    for each in (*account.summary, *account.details):
+        if each.part is not Part.WAY_BACK and each.label not in ("Reason", "Ticket") and each.text != NOT_STATED:
+            yield f"{each.label}: {each.whole}"
 
 
 def _answers(change: ChangeRequest) -> Iterator[str]:
@@ -167,11 +129,9 @@ def _custody(change: ChangeRequest) -> list[str]:
     return [f"{name}: {line}" for name, line in custody_rows(change)]
 
 
-def _rollback_plan(change: ChangeRequest) -> Iterator[str]:
-    if plan := change.spec.rollback_plan:
-        until = f", until {format_utc(plan.until)}" if plan.until else ""
-        yield f"Rollback: {describe_strategy(plan.strategy)} ({plan.strategy}){until}"
-        yield from (f"{number}. {step}" for number, step in enumerate(plan.steps, 1))
+def _rollback_plan(account: Account) -> Iterator[str]:
+    for each in account.of(Part.WAY_BACK) if account.change.spec.rollback_plan else ():
+        yield from (f"{each.label}: {each.text}", *each.more)
 
 
 def _differences(change: ChangeRequest) -> Iterator[str]:

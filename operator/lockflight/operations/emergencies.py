@@ -107,14 +107,18 @@ def _change_for(request: Emergency) -> tuple[str, ChangeRequestSpec]:
     release, target, action, incident = request.release, request.target, request.action, request.incident
     _check_severity(incident, target)
     release_name, environment = release.metadata.name, target.metadata.name
-    verb = {Action.DEPLOY: "bring", Action.ROLLBACK: "back to", Action.REMOVE: "remove"}[action]
+    what = {
+        Action.DEPLOY: f"deploy {release_name} to {environment}",
+        Action.ROLLBACK: f"roll {environment} back to {release_name}",
+        Action.REMOVE: f"remove {release_name} from {environment}",
+    }[action]
     reason = request.reason or incident["id"]
     past = {"windows": list(request.freezes), "justification": reason} if request.freezes else None
     try:
         spec = ChangeRequestSpec.model_validate(
             {
                 "type": ChangeType.EMERGENCY,
-                "title": f"{incident['id']}: {verb} {release_name} in {environment}"[:256],
+                "title": f"{incident['id']}: {what}"[:256],
                 "reason": reason,
                 "incident": incident,
                 "release_ref": Ref(name=release_name),
@@ -177,7 +181,8 @@ def _ensure_change(app: Session, name: str, spec: ChangeRequestSpec, action: Act
     except AlreadyExistsError:
         existing = get(app, ChangeRequest, name)
     # Earlier versions stated no impact on security, and the command has to be repeatable across an upgrade.
-    ignored = {"incident": None} | ({"impact": None} if existing.spec.impact is None else {})
+    # The title only repeats other fields, and earlier versions have worded it differently.
+    ignored = {"incident": None, "title": ""} | ({"impact": None} if existing.spec.impact is None else {})
     if action is not Action.DEPLOY and spec.rollback_plan and spec.rollback_plan.strategy is Strategy.ROLL_FORWARD:
         # Its drafted plan names what ran when it was raised.
         ignored["rollback_plan"] = None

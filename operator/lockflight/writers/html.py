@@ -68,7 +68,7 @@ _LONG = 24
 def write(document: Document) -> str:
     """The document as a whole page."""
     style = _STYLE + (_PROSE_STYLE if document.is_prose else "")
-    cover = "\n".join(_block(document.cover)) if document.cover else ""
+    cover = "\n".join(_block(document.cover_page)) if document.cover_page else ""
     body = "\n".join(_sections(document))
     return (
         '<!doctype html>\n<html lang="en">\n<head>\n<meta charset="utf-8">\n'

@@ -18,7 +18,7 @@ _COLUMN: Final = 42
 def write(document: Document) -> str:
     """The document, with a line break at its end."""
     lines = [f"# {_escaped(document.title)}", "", _escaped(document.subtitle), ""]
-    lines += [*_block(document.cover), ""] if document.cover else []
+    lines += [*_block(document.cover_page), ""] if document.cover_page else []
     if document.is_prose:
         lines += ["## Contents", "", *(f"- {_link(section.title)}" for section in document.sections), ""]
     for section in document.sections:

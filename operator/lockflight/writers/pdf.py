@@ -88,8 +88,8 @@ def write(document: Document, time: datetime, font: Path | None = None) -> bytes
     pdf.set_lang("en")
     pdf.set_xmp_metadata(_metadata(pdf.shown(document.title), time))
     pdf.add_page()
-    if document.cover is not None:
-        pdf.cover(document.title, document.subtitle, document.cover)
+    if document.cover_page is not None:
+        pdf.cover(document.title, document.subtitle, document.cover_page)
         pdf.add_page()
     else:
         pdf.words(document.title, 15, bold=True)
@@ -97,7 +97,7 @@ def write(document: Document, time: datetime, font: Path | None = None) -> bytes
     if document.is_prose:
         pdf.insert_toc_placeholder(lambda _, outline: pdf.contents(outline))
     for index, section in enumerate(document.sections):
-        if document.cover is not None and index == 1 and not document.is_prose:
+        if document.cover_page is not None and index == 1 and not document.is_prose:
             # The first one explains how to read the document.
             pdf.add_page()
         pdf.heading(section.title, _room(section) + (30 if document.is_prose else 0))

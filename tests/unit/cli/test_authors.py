@@ -67,7 +67,7 @@ def test_an_answer_asks_the_board_again() -> None:
     run(api, "change", "answer", "chg-1042", "--comment", "Done")
     (after,) = change_requests(stored(api), None)
     assert (after.id != before.id, "dora" in after.not_for) == (True, False)
-    assert "deferred by dora: Load test?; answered by alice: Done" in after.details
+    assert "Deferred by dora: Load test?\nAnswer of alice to a deferral: Done" in "\n".join(after.details)
 
     api.objects["ChangeRequest", STACK, "chg-1042"]["status"]["approvals"].append(APPROVED | {"by": "dora"})
     assert [each.id for each in change_requests(stored(api), None)] == [after.id], "the others are not asked once more"

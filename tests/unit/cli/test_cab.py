@@ -90,12 +90,12 @@ def test_approve_skips_the_exceptions_and_binds_each_approval_to_its_plan() -> N
     assert "chg-8: cannot be decided yet" in result.stderr
 
 
-def test_approve_warns_about_what_is_not_ready() -> None:
+def test_approve_without_asking_leaves_out_what_is_not_ready() -> None:
     found = api(change("chg-1"), change("chg-2", notPassed="uat"))
     result = run(found, "cab", "approve", "--role", "cab", "--yes")
-    assert (result.exit_code, len(approvals(found, "chg-1")), len(approvals(found, "chg-2"))) == (0, 1, 1)
-    assert "chg-2: not ready. Has not passed uat. To leave it out, add --except chg-2" in result.stderr
-    assert "chg-1: not ready" not in result.stderr
+    assert (result.exit_code, len(approvals(found, "chg-1")), len(approvals(found, "chg-2"))) == (0, 1, 0)
+    assert "chg-2: left out, to be discussed. Not passed: uat. To approve it: " in result.stderr
+    assert "chg-1: left out" not in result.stderr
 
 
 def test_an_exception_that_is_not_on_the_agenda_is_an_error() -> None:
@@ -176,7 +176,7 @@ def test_the_agenda_has_conflicts_freezes_and_impact() -> None:
     for text in (
         "Conflicts: chg-9 in production, 2026-11-24 11:00 to 12:00 UTC, which goes first; next free slot: 2026-11-24",
         "Freezes: root/year-end (Year end) in production, 2026-11-24 11:00 UTC until lifted; NOTHING CAN START",
-        "Tests and UAT: not passed: uat",
+        "Not passed: uat",
         "Expected downtime: 5m",
         "Impact on security: opens port 8443",
     ):

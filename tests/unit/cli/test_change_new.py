@@ -148,7 +148,7 @@ def test_a_change_can_confirm_a_hotfix() -> None:
     result = run(api, "change", "new", *args, "--name", "chg-9")
     spec = api.objects["ChangeRequest", STACK, "chg-9"]["spec"]
     assert (spec["type"], spec["hotfix"]) == ("Normal", {"defect": "PAY-512"})
-    assert "hotfix: PAY-512" in result.stdout
+    assert "! hotfix for: PAY-512" in result.stdout
     said = ("--title", "x", "--reason", "y")
     assert run(api, "change", "create", *args, *said, "--name", "chg-10").exit_code == 0
     assert api.objects["ChangeRequest", STACK, "chg-10"]["spec"]["hotfix"] == {"defect": "PAY-512"}

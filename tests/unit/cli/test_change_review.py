@@ -15,8 +15,8 @@ def test_debts_are_shown_and_accepted_with_the_review() -> None:
     api = FakeApi(owing)
     result = run(api, "change", "review", "chg-77", *SAID, "--accept", "Evidence")
     assert result.exit_code == 0, result.output
-    assert "Evidence: owed until 2026-11-29 11:00 UTC" in result.stdout
-    assert "SignOffs of uat: settled: passed uat" in result.stdout
+    assert "(gate Evidence): still owed, due by 2026-11-29 11:00 UTC" in result.stdout
+    assert "sign-offs in uat (gate SignOffs): settled: passed uat" in result.stdout
     (entry,) = api.objects["ChangeRequest", STACK, "chg-77"]["status"]["review"]
     assert (entry["accepts"], entry["outcome"], entry["by"]) == (["Evidence"], "Successful", "alice")
 

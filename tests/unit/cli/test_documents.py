@@ -13,6 +13,7 @@ from lockflight.api.auditrecord import AuditAction, AuditSubject, record_name
 from lockflight.api.kinds import Kind
 from lockflight.cli.client import Manifest
 from lockflight.cli.commands import CliError
+from lockflight.insight.documents.model import Facts, Table, _block
 from lockflight.policy.audit.chain import AuditEntry, genesis, head_of, next_record
 from tests.unit.cli.fakes import DIGEST, OTHER, STACK, FakeApi, change, data, environment, obj, promotion, release, run
 from tests.unit.cli.reading import html_cells, html_tags, markdown_cells, pdf_text, squeezed
@@ -138,6 +139,7 @@ def _expected(kind: str, name: str) -> list[str]:
     """Every text of the document, as its model has it."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("lockflight.cli.old_fields.REPORTS", ())  # Only the data has old labels.
+        patch.setattr("lockflight.insight.documents.model._block", lambda block: _block(_as_printed(block)))
         said = data(run(_history(), "report", kind, name, "-o", "json"))
     found = [said["title"], said["subtitle"]]
     for section in said["sections"]:
@@ -145,6 +147,12 @@ def _expected(kind: str, name: str) -> list[str]:
         for block in section["blocks"]:
             found += _texts(block)
     return found
+
+
+def _as_printed(block):
+    if isinstance(block, Facts):
+        return Facts(block.rows)
+    return Table(block.headers, block.rows) if isinstance(block, Table) else block
 
 
 def _texts(block: dict[str, Any]) -> list[str]:

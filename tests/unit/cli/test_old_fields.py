@@ -32,7 +32,10 @@ def test_a_digest_is_whole_under_its_old_label() -> None:
     api = FakeApi(environment("production", "Production"), release("2.4.0"), change(planDigest=DIGEST))
     sections = data(run(api, "report", "change", "chg-1042", "-o", "json"))["sections"]
     facts = next(section for section in sections if section["title"] == "Approved plan")["blocks"][0]["facts"]
-    assert facts == {"Digest of the approved plan": DIGEST[:19], "Plan digest, which approvals bind to": DIGEST}
+    assert (facts["Digest of the approved plan"], facts["Plan digest, which approvals bind to"]) == (
+        DIGEST[:19],
+        DIGEST,
+    )
 
 
 def test_a_printed_object_has_both_names_and_the_stored_one_only_the_new() -> None:

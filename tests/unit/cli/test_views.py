@@ -33,7 +33,7 @@ def test_evidence_that_does_not_count_is_marked() -> None:
     results = [{"type": kind, "result": "Passed"} for kind in ("unit-tests", "static-analysis")]
     api = FakeApi(change(), release("2.4.0", {"obstacles": [obstacle]}, evidence=results))
     text = run(api, "diff", "chg-1042").stdout
-    assert "unit-tests Passed by an unknown user, DOES NOT COUNT, static-analysis Passed by an unknown user\n" in text
+    assert "x evidence: unit-tests Passed, static-analysis Passed, NOT ACCEPTED: evidence unit-tests does not" in text
 
 
 def test_the_board_shows_running_releases_and_open_promotions() -> None:
@@ -370,16 +370,15 @@ def test_diff_shows_the_plan_that_is_approved() -> None:
     assert ignored.startswith("bob (cab) ")
     assert shown == (
         "chg-1042: Payments 2.4.0 (Normal, Authorize)\n"
+        "  what: payments-2.4.0 to production\n"
         "  reason: Refund limits\n"
-        "  raised by: jo\n"
-        "  release: payments-2.4.0, digest aaaaaaaaaaaa\n"
-        "  source: 4f0c main by jo@example.com\n"
-        "  evidence: unit-tests Passed by an unknown user\n"
-        "  accepted evidence: in production: unit-tests Passed by ci\n"
-        "  passed: uat\n"
-        "  rollback: Return to the release that ran before\n"
+        "! plan changed: after the approval of bob\n"
+        "+ evidence: unit-tests Passed\n"
+        "+ in uat: passed; its tests and sign-offs are not known here: its promotion was not found\n"
+        "  risk: not assessed yet\n"
+        "  rollback: Return to the release that ran before (HelmRollback)\n"
         "    1. helm rollback payments-app\n"
-        f"  plan digest: {OTHER}\n"
+        "  schedule: no fixed time\n"
         "\n"
         f"production: 2.3.0 runs there (payments-2.3.0), plan {DIGEST}\n"
         "  payments-app: chart aaaa\n"
@@ -390,6 +389,18 @@ def test_diff_shows_the_plan_that_is_approved() -> None:
         "  and 7 more, which are not stored in the change's status\n"
         "  Fields marked (differs each time) get a new value every time the chart is rendered.\n"
         "  Secret values, by digest: aaaaaaaaaaaa -> aaaaaaaaaaaa (recorded, not binding)\n"
+        "\n"
+        "Details\n"
+        "  source: 4f0c main by jo@example.com\n"
+        "  release: payments-2.4.0, digest aaaaaaaaaaaa\n"
+        "  gate Evidence in production: unit-tests Passed by ci\n"
+        "  impact on security: not stated\n"
+        "  impact on customers: not stated\n"
+        "  expected downtime: not stated\n"
+        f"  plan digest: {OTHER}\n"
+        "  built: by an unknown user on 2026-11-24 11:00 CET\n"
+        "  created by (authenticated): jo\n"
+        "  created: 2026-11-24 11:00 CET\n"
         "\n"
         "Approvals: 0/2 cab\n"
         "  cab: Approved by alice\n"

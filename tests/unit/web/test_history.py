@@ -9,7 +9,7 @@ from lockflight.api.history import MAX_EVENTS
 from lockflight.policy.changes.past import Past
 from tests.fakes.kube_api import READ, FakeUser, KubeApi, Manifest
 from tests.unit.web.bank import at, change, digest, promotion, release
-from tests.unit.web.conftest import BASE, Open
+from tests.unit.web.conftest import BASE, FORM, Open
 from tests.unit.web.test_deciding import sections
 
 REJECTION = "Rejected by alice: No <b>load</b> test"
@@ -82,3 +82,12 @@ def test_of_too_many_events_the_rejections_stay() -> None:
     changes = [ChangeRequest.model_validate(each) for each in manifests]
     history = Past(changes, (), ()).history(changes[-1])
     assert (history.events[0].type, len(history.events), history.more_events) == ("Rejected", MAX_EVENTS, 27)
+
+
+async def test_what_has_to_be_discussed_is_not_approved_by_a_form_from_before(api: KubeApi, opened: Open) -> None:
+    raw = api.get("ChangeRequest", "ledger", "loans-2")
+    ticked = f"ledger/loans-2/{raw['metadata']['generation']}/{raw['status']['planDigest']}"
+    form = {"change": ticked, "role": "cab", "decision": "Approved", "send": "yes"}
+    answer = await (await opened("bob")).post(f"{BASE}/cab", data=form, headers=FORM)
+    assert "left out, because it has to be discussed" in await answer.text()
+    assert api.get("ChangeRequest", "ledger", "loans-2")["status"]["approvals"] == []

@@ -63,7 +63,8 @@ async def test_approvers_are_warned_of_a_failed_analysis_and_its_query_stays_tex
     promotion["status"]["soak"] = [analysis("errors", "Failed", "0.3", query='up{job="</pre><script>"}')]
     api.put(promotion)
     browser = await opened("alice")
-    assert "errors (soak in uat) failed" in await text(browser, "/changes/payments/chg-1042")
+    warnings = (await text(browser, "/changes/payments/chg-1042")).partition("Tests and sign-offs")[0]
+    assert "Metrics errors (soak in uat): Failed" in warnings
     assert "</pre><script>" not in await (await browser.get(f"{BASE}/changes/payments/chg-1042")).text()
 
 

@@ -72,7 +72,7 @@ def test_approving_the_agenda_in_the_wrong_namespace_names_the_right_one() -> No
     assert (refused.exit_code, server.writes) == (1, [])
     for words in commands_in(refused.stderr):
         assert run(server, *words[1:], "--yes", clock=AtTheBank()).exit_code == 0
-    assert ("append", "chg-1042") in server.writes
+    assert ("append", "chg-1051") in server.writes
 
 
 def test_whoever_cannot_see_other_stacks_is_told_to_name_one() -> None:

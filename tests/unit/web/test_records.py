@@ -132,7 +132,7 @@ async def test_the_board_sees_waived_findings(shown: Shown, where: str) -> None:
     waiting = next(deepcopy(each) for each in bank() if each["metadata"]["name"] == "chg-1042")
     waiting["status"]["scans"] = [SUMMARIES["waived"]]
     found = await shown([waiting], where)
-    assert "has waived vulnerabilities" in found
+    assert ("has waived vulnerabilities" if where == "/cab" else "Before you decide Vulnerabilities in") in found
     assert "waived: CVE-1 until 2027-01-01 00:00Z by tess as qa" in found
 
 

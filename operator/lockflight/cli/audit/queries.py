@@ -1,7 +1,7 @@
 """``audit``: queries for auditors, legal holds, and restoring the trail from its archive."""
 
 from collections import deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
@@ -11,6 +11,7 @@ from zoneinfo import ZoneInfo
 import click
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.cli import old_fields, output
 from lockflight.cli.app import App, command_options, pass_app
@@ -23,7 +24,8 @@ from lockflight.cli.audit.records import (
     parse_period,
     quarter_or_days,
 )
-from lockflight.cli.commands import CliError, Group, NotFoundError
+from lockflight.cli.commands import CliError, ForbiddenError, Group, NotFoundError
+from lockflight.cli.objects import get
 from lockflight.cli.options import environment_option, parse_time, root_option
 from lockflight.cli.writers.files import Delivery, deliver, document_options
 from lockflight.insight.audit import records_of_change, rule_version, rules_on
@@ -301,12 +303,36 @@ def show(app: App, change: str, root: str, archive: Archive | None) -> None:
     if ratifiers := [name for uid in changes for name in ratifications.by(uid)]:
         output.line(f"Ratified by: {', '.join(ratifiers)}")
     zone = zone_of_stack(app, root) or ZoneInfo("UTC")
+    _show_account(app, change, changes, zone)
     output.show_table(output.table(view.RECORD_HEADERS, [view.record_row(r, zone, ratifications) for r in matching]))
     for applied in (r for r in matching if r.spec.action is AuditAction.APPLIED):
         output.heading(f"Basis of {applied.spec.subject.name} ({applied.metadata.name})")
         for text in view.basis(applied, ratifications):
             output.line(text, 2)
     _noted({app.namespace: chains.get(app.namespace, [])})
+
+
+def _show_account(app: App, name: str, recorded_uids: Collection[str], zone: ZoneInfo) -> None:
+    """The records of a change do not have the way of its release. The change does, if the reader can get it."""
+    from lockflight.cli.diff import read_change_diff, show_summary
+    from lockflight.insight.views.change import fact_of
+    from lockflight.policy.account.statements import Part
+
+    try:
+        change = get(app, ChangeRequest, name)
+        # The name may have been given to another change since.
+        is_recorded = change.metadata.uid in recorded_uids or bool(change.status.used_by)
+        account = read_change_diff(app, change).account(zone) if is_recorded else None
+    except (ForbiddenError, NotFoundError):
+        account = None
+    if account is None:
+        command = app.command(f"report change {name}")
+        output.note(f"the change itself was not read, so its request, tests, and sign-offs are not shown: {command}")
+        return
+    click.echo()
+    show_summary(account, max_lines=None)
+    output.facts(map(fact_of, (each for each in account.details if each.part in (Part.PEOPLE, Part.TIME))))
+    click.echo()
 
 
 @audit.command()

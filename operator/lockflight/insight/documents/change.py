@@ -1,7 +1,10 @@
 """The change record: request, decisions, deployments, and outcome."""
 
-from lockflight.api.changerequest import ChangeRequest, Impact
-from lockflight.api.environment_rules import TemporaryAccess
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.promotion import Promotion
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.audit import records_of_change
 from lockflight.insight.documents.gaps import gaps_of_change
@@ -14,6 +17,7 @@ from lockflight.insight.documents.model import (
     Listed,
     Material,
     Section,
+    Table,
     attestations,
     clean,
     decisions,
@@ -25,158 +29,196 @@ from lockflight.insight.documents.model import (
     section,
     sign_offs,
     table,
+    text,
     trail,
     verification,
+    without_columns,
     without_commands,
 )
 from lockflight.insight.documents.tools import artifacts
-from lockflight.insight.views.change import coverage_rows, diff_command
+from lockflight.insight.views.change import diff_command
 from lockflight.insight.views.drift import running_now
-from lockflight.policy.approvals.failures import describe_replacements
-from lockflight.policy.changes.removal_words import removal_effects
-from lockflight.policy.changes.removals import data_losses
-from lockflight.policy.changes.review import stated_security_impact
-from lockflight.policy.changes.route_status import route_rows
+from lockflight.policy.account import account_of
+from lockflight.policy.account.course import course_of
+from lockflight.policy.account.outcome import describe_use
+from lockflight.policy.account.request import NOT_STATED
+from lockflight.policy.account.statements import Account, Part, Statement, Weight, by_label
 from lockflight.policy.custody.line import custody_rows
-from lockflight.policy.scans.summary import scan_rows
-from lockflight.policy.terms.undone_text import undone_rows
 
 
 def change_record(change: ChangeRequest, m: Material, pattern: StandardChange | None = None) -> Document:
-    """The change record of ``change``. ``pattern`` is the StandardChange that it follows."""
-    uses = {use.promotion_uid for use in change.status.used_by}
-    name = change.metadata.name
-    promotions = [
-        p
-        for p in m.promotions
-        if p.metadata.uid in uses or (p.metadata.namespace == change.metadata.namespace and p.status.change == name)
+    """The change record of ``change``. ``pattern`` is the StandardChange that it follows.
+
+    Its first page is enough to check the change. The rest has the details, and the digests come last.
+    """
+    meta, spec = change.metadata, change.spec
+    release = next((each for each in m.releases if each.metadata.name == spec.release), None)
+    fates = m.fates.of_change(change)
+    account = account_of(change, m.zone, release=release, promotions=m.promotions, fates=fates, pattern=pattern)
+    under_change = {use.promotion_uid for use in change.status.used_by}
+    own = [
+        each
+        for each in m.promotions
+        if each.metadata.uid in under_change
+        or (each.metadata.namespace, each.status.change) == (meta.namespace, meta.name)
     ]
-    records = None if m.records is None else records_of_change(m.records, change.metadata.namespace, name)
-    return document(
-        f"Change {name}: {change.spec.title}",
+    on_its_way = under_change | {stage.promotion_uid for stage in account.stages}
+    tested = [each for each in m.promotions if each.metadata.uid in on_its_way]
+    records = None if m.records is None else records_of_change(m.records, meta.namespace, meta.name)
+    record = document(
+        f"Change {meta.name}: {spec.title}",
         m.subtitle,
         not_included(m, gaps_of_change(m, change, records or ())),
-        section("Summary", _summary(change, m), involved(m, [change])),
-        section("Request", _request_facts(change, m)),
-        section("Impact and risk", _impact(change, pattern), _risk(change), _conflicts(change), _freezes(change)),
-        section("Rollback plan", *_way_back(change)),
+        section("Summary", _summary(account, m), involved(m, [change])),
+        section("Exceptions", _facts(account.unusual) if account.unusual else text(_no_exceptions(account))),
+        section("Who did what", _course(account, tested, m)),
+        section("Request", _request(account)),
+        section("Impact and risk", *_risk(account), _conflicts(change), _freezes(change)),
+        section("Rollback plan", *_way_back(account)),
         section("Approved plan", *_plans(change)),
-        section("Decisions", _submissions(change), decisions([change])),
-        section(
-            "Deployments",
-            deployments(m, promotions, "Nothing was deployed under this change."),
-            artifacts(promotions),
-            _uses(change),
-        ),
-        section("Verification", verification(promotions), attestations(promotions), sign_offs(promotions)),
-        measurements(m, [change.spec.release] if change.spec.release else [], promotions),
+        section("Decisions", _submissions(change), without_columns(decisions([change]), "Plan")),
+        section("Deployments", deployments(m, own, _no_deployments(change)), artifacts(own), _uses(change)),
+        section("Verification", *_verification(account, tested)),
+        measurements(m, [spec.release] if spec.release else [], own),
         _emergency(change),
         _findings(change),
         section("Review", _review(change)),
         trail(records, m.records),
+        section("Digests", _digests(account)),
         zone=m.zone,
     )
+    return replace(record, opens_with_summary=True)
 
 
-def _summary(change: ChangeRequest, m: Material) -> Facts:
+def _facts(statements: Iterable[Statement]) -> Facts:
+    return facts(*((each.label, each.whole) for each in by_label(statements)))
+
+
+def _with_released(block: Facts, *released: tuple[str, object]) -> Facts:
+    """For programs, the block keeps the keys and values of earlier versions, wherever people now read these facts."""
+    return replace(block, for_programs=facts(*released).rows)
+
+
+def _summary(account: Account, m: Material) -> Facts:
+    change = account.change
     spec, status = change.spec, change.status
-    return facts(
+    shown = facts(
         ("Type", f"{spec.type.value}: {MEANING[spec.type]}"),
         ("Phase", status.phase.value if status.phase else "New"),
-        ("Action", "Remove: the application is uninstalled" if spec.removes and not spec.removal else None),
-        ("Action", "; ".join(removal_effects(spec.release, spec.removal)) if spec.removal else None),
-        ("Environments", [m.where(e) for e in spec.environments]),
-        ("Release", _brings(change, m)),
-        *(
-            (f"{fate.release} in {fate.environment}", fate.explain(m.zone))
-            for fate in m.fates.of_change(change)
-            if fate.is_taken_back
-        ),
+        *_facts(account.key(Part.REQUEST, Part.CONTENT)).rows,
+        ("Risk", account.risk if status.risk else None),
         # Nobody can approve afterwards what was changed without permission: it is reviewed.
         ("Approvals", status.approvals_summary if spec.unauthorized is None else None),
+        *_facts(account.key(Part.OUTCOME)).rows,
         ("Open", without_commands(status.waits_for)),
-        *data_losses(change),
-        *undone_rows(change),
-        ("Replaced failures", describe_replacements(change)),
-        *scan_rows(change),
-        ("Unauthorized", "yes: detected by Lockflight, without an approved change" if spec.unauthorized else None),
         ("Running", running_now(change, m.environments) or None),
-        ("On hold", spec.hold.reason if spec.hold else None),
-        ("Canceled", spec.cancel.reason if spec.cancel else None),
+    )
+    return _with_released(
+        shown,
+        ("Environments", [m.where(each) for each in spec.environments]),
+        ("Release", _brings(change, m)),
+        *_facts([*account.unusual, *account.key(Part.WAY)]).rows,
+        *((f"{each.release} in {each.environment}", each.explain(m.zone)) for each in m.fates.of_change(change)
+          if each.is_taken_back),
         ("Generation", change.metadata.generation),
         ("UID", change.metadata.uid),
+    )  # fmt: skip
+
+
+def _no_exceptions(account: Account) -> str:
+    if account.change.status.history is None:
+        return "None is known. The version of Lockflight that handled this change kept no history of its release."
+    return "There are none."
+
+
+def _no_deployments(change: ChangeRequest) -> str:
+    if change.status.used_by:
+        return "Its promotions have left the cluster."
+    return "Nothing was deployed under this change."
+
+
+def _course(account: Account, promotions: Sequence[Promotion], m: Material) -> Block:
+    rows = [
+        (
+            act.at or "not recorded",
+            act.what,
+            f"{act.who} ({act.role})" if act.role else act.who,
+            ": ".join(filter(None, (act.terms, act.comment))),
+        )
+        for act in course_of(account, promotions, (record.spec for record in m.records or ()))
+    ]
+    return table(("When", "Step", "Who", "Result or comment"), rows, "")
+
+
+def _request(account: Account) -> Facts:
+    spec = account.change.spec
+    schedule, override, activity, incident = spec.schedule, spec.freeze_override, spec.activity, spec.incident
+    shown = facts(("Title", spec.title), *_facts(account.of(Part.REQUEST, Part.PEOPLE, Part.TIME, Part.CONTENT)).rows)
+    use = account.change.status.change_system
+    return _with_released(
+        shown,
+        ("Scheduled from", schedule and schedule.start),
+        ("Scheduled until", schedule and schedule.end),
+        ("Incident", incident and f"{incident.id}, {incident.severity.value}, opened {clean(incident.opened_at)}"),
+        ("Activity", activity and f"{activity.kind.value}, {activity.duration}: {activity.description}"),
+        ("Freeze exceptions requested", override and override.windows),
+        ("Justification", override and override.justification),
+        ("Reverts drift", spec.revert_drift and spec.revert_drift.drift),
+        ("Accepts drift", [f"{each.environment} {each.drift}" for each in spec.accept_drift]),
+        ("Ticket", use and f"{use.name} {use.ticket or 'none'} {use.url or ''}".strip()),
+        *custody_rows(account.change),
     )
+
+
+def _risk(account: Account) -> tuple[Facts, Facts]:
+    """The impact, and then the risk."""
+    spec, risk, statements = account.change.spec, account.change.status.risk, account.of(Part.RISK)
+    of_risk = [each for each in statements if each.label in ("Risk", "Computed from", "Declared", "Assessment")]
+    impact = _facts(each for each in statements if each not in of_risk)
+    return (
+        _with_released(impact, ("Impact", NOT_STATED if spec.impact is None else None)),
+        _with_released(_facts(of_risk), ("Risk", risk and risk.effective), ("Computed", risk and risk.computed)),
+    )
+
+
+def _way_back(account: Account) -> tuple[Block, ...]:
+    plan = account.change.spec.rollback_plan
+    shown = facts(*((each.label, each.text) for each in account.of(Part.WAY_BACK)))
+    released = ("Strategy", plan.strategy.value if plan else NOT_STATED), ("Until", plan and plan.until)
+    return _with_released(shown, *released), Listed(tuple(map(clean, plan.steps if plan else ())))
+
+
+def _plans(change: ChangeRequest) -> tuple[Block, ...]:
+    status = change.status
+    rows = [(p.environment, p.digest, p.summary, p.risk.value if p.risk else None) for p in status.plans]
+    bound_to = facts(("Binding", status.plan_digest and "Approvals count only for exactly these plans."))
+    return (
+        _with_released(bound_to, ("Digest of the approved plan", status.plan_digest)),
+        without_columns(table(("Environment", "Plan", "Changes", "Risk"), rows, "There is no plan."), "Plan"),
+        *_fields(change),
+    )
+
+
+def _verification(account: Account, promotions: Sequence[Promotion]) -> Iterator[Block]:
+    """The entries in the promotions that are at hand, and the checklist, which also knows those that are not."""
+    entries = (verification(promotions), attestations(promotions), without_columns(sign_offs(promotions), "Plan"))
+    yield from (block for block in entries if isinstance(block, Table))
+    yield _facts(each for each in account.of(Part.WAY) if each.weight is not Weight.UNUSUAL)
+
+
+def _digests(account: Account) -> Block:
+    change = account.change
+    rows = [(f"Release {stage.release}", stage.release_digest) for stage in account.stages]
+    rows += [(f"Plan of the change for {plan.environment}", plan.digest) for plan in change.status.plans]
+    rows += [(f"Plan of the {describe_use(change, use)}", use.plan_digest) for use in change.status.used_by]
+    rows.append(("All plans of the change together, to which approvals are bound", change.status.plan_digest))
+    return table(("Digest of", "Digest"), dict.fromkeys(row for row in rows if row[1]), "There are none.")
 
 
 def _brings(change: ChangeRequest, m: Material) -> str | None:
     if change.spec.releases is not None:
         return ", ".join(f"{row.stack}/{row.name}" for row in change.spec.releases)
     return f"{change.spec.release} ({m.version(change.spec.release)})" if change.spec.release else None
-
-
-def _request_facts(change: ChangeRequest, m: Material) -> Facts:
-    spec, meta = change.spec, change.metadata
-    schedule, incident, activity = spec.schedule, spec.incident, spec.activity
-    return facts(
-        ("Title", spec.title),
-        ("Reason", spec.reason),
-        ("Expected outcome", spec.expected_outcome),
-        ("Requested by (as stated)", spec.requested_by),
-        ("Created by (authenticated)", meta.creator),
-        ("Edited by (authenticated)", sorted(meta.editors)),
-        ("Created", meta.creation_timestamp),
-        ("Implementer", spec.implementer),
-        ("Scheduled from", schedule.start if schedule else None),
-        ("Scheduled until", schedule.end if schedule else None),
-        ("Activity", f"{activity.kind.value}, {activity.duration}: {activity.description}" if activity else None),
-        ("Standard change", f"follows {spec.standard_change_ref.name}" if spec.standard_change_ref else None),
-        *route_rows(change),
-        ("Hotfix for", spec.hotfix.defect if spec.hotfix else None),
-        (
-            "Incident",
-            f"{incident.id}, {incident.severity.value}, opened {clean(incident.opened_at)}" if incident else None,
-        ),
-        ("Freeze exceptions requested", spec.freeze_override.windows if spec.freeze_override else None),
-        ("Justification", spec.freeze_override.justification if spec.freeze_override else None),
-        (
-            "Temporary access",
-            [f"{a.level} in {a.environment} for {a.duration}: {_access_names(a)}" for a in spec.access],
-        ),
-        ("Reverts drift", spec.revert_drift.drift if spec.revert_drift else None),
-        ("Accepts drift", [f"{row.environment} {row.drift}" for row in spec.accept_drift]),
-        ("Ticket", _ticket(change)),
-        ("References", [f"{r.system} {r.id} {r.url or ''}".strip() for r in spec.external_refs]),
-        *(coverage_rows(change.status.covers) if change.status.covers else [("Scope", _scope(change, m))]),
-        *custody_rows(change),
-    )
-
-
-def _ticket(change: ChangeRequest) -> str | None:
-    use = change.status.change_system
-    return f"{use.name} {use.ticket or 'none'} {use.url or ''}".strip() if use is not None else None
-
-
-def _access_names(access: TemporaryAccess) -> str:
-    return ", ".join(f"{subject.kind} {subject.name}" for subject in access.subjects)
-
-
-def _scope(change: ChangeRequest, m: Material) -> list[str]:
-    release = next((r for r in m.releases if r.metadata.name == change.spec.release), None)
-    return [f"{item.id} {item.title}" for item in release.spec.scope] if release else []
-
-
-def _impact(change: ChangeRequest, pattern: StandardChange | None) -> Facts | None:
-    impact = change.spec.impact or Impact()
-    # For a standard change, the board stated it when it approved the pattern.
-    security = stated_security_impact(change) or (pattern.spec.security_impact if pattern is not None else None)
-    if change.spec.impact is None and security is None:
-        return facts(("Impact", "not stated"))
-    return facts(
-        ("Impact on security", security or "not stated"),
-        ("Impact on customers", impact.customers or "not stated"),
-        ("Expected downtime", impact.downtime or "not stated"),
-        ("Services", impact.services),
-    )
 
 
 def _conflicts(change: ChangeRequest) -> Block | None:
@@ -190,34 +232,6 @@ def _freezes(change: ChangeRequest) -> Block | None:
     rows = [(f.freeze, f.reason, f.environment, f.start, f.end, f.closes_schedule) for f in change.status.freezes]
     headers = ("Freeze during the schedule", "Reason", "Environment", "From", "Until", "Leaves no time")
     return table(headers, rows, "") if rows else None
-
-
-def _risk(change: ChangeRequest) -> Facts:
-    declared, computed = change.spec.risk, change.status.risk
-    stated = declared is not None and declared.impact is not None and declared.likelihood is not None
-    return facts(
-        ("Risk", computed.effective.value if computed else None),
-        ("Computed", computed.computed.value if computed else None),
-        ("Computed from", computed.reasons if computed else None),
-        ("Declared", f"impact {declared.impact}, likelihood {declared.likelihood}" if declared and stated else None),
-        ("Assessment", declared.assessment if declared else None),
-    )
-
-
-def _way_back(change: ChangeRequest) -> tuple[Block, ...]:
-    plan = change.spec.rollback_plan
-    if plan is None:
-        return (facts(("Strategy", "not stated")),)
-    return facts(("Strategy", plan.strategy.value), ("Until", plan.until)), Listed(tuple(map(clean, plan.steps)))
-
-
-def _plans(change: ChangeRequest) -> tuple[Block, ...]:
-    rows = [(p.environment, p.digest, p.summary, p.risk.value if p.risk else None) for p in change.status.plans]
-    return (
-        facts(("Digest of the approved plan", change.status.plan_digest)),
-        table(("Environment", "Plan", "Changes", "Risk"), rows, "There is no plan."),
-        *_fields(change),
-    )
 
 
 def _fields(change: ChangeRequest) -> tuple[Block, ...]:
@@ -242,7 +256,8 @@ def _submissions(change: ChangeRequest) -> Block | None:
 
 def _uses(change: ChangeRequest) -> Block | None:
     rows = [(u.environment, u.at, u.plan_digest, u.freezes, u.finished) for u in change.status.used_by]
-    return table(("Used in", "At", "Deployed plan", "Freeze exceptions", "Completed"), rows, "") if rows else None
+    headers = ("Used in", "At", "Deployed plan", "Freeze exceptions", "Completed")
+    return without_columns(table(headers, rows, ""), "Deployed plan") if rows else None
 
 
 def _emergency(change: ChangeRequest) -> Section | None:

@@ -74,10 +74,12 @@ def with_cover(  # noqa: PLR0913
             "which can be verified on any computer (lockflight audit verify-pack)."
         ),
     )
-    sections = [*([] if guide is None or document.is_prose else [guide]), *document.sections]
+    cover, guides = replace(cover, rows=cover_rows), [] if guide is None or document.is_prose else [guide]
+    sections = [*document.sections] if document.opens_with_summary else [*guides, *document.sections]
+    last = [Section("About this document", (cover,)), *guides] if document.opens_with_summary else []
     if signatures:
         rows = tuple((role, _LINE, _LINE, _LINE) for role in signatures)
-        lines = Section("Signatures", (Table(("Role", "Name", "Date", SIGNATURE), rows),))
-        appendix = next((n for n, part in enumerate(sections) if part.title.startswith("Appendix")), len(sections))
-        sections.insert(appendix, lines)
-    return replace(document, sections=tuple(sections), cover=replace(cover, rows=cover_rows))
+        last.append(Section("Signatures", (Table(("Role", "Name", "Date", SIGNATURE), rows),)))
+    appendix = next((n for n, part in enumerate(sections) if part.title.startswith("Appendix")), len(sections))
+    sections[appendix:appendix] = last
+    return replace(document, sections=tuple(sections), cover=cover)

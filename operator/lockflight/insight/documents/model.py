@@ -4,6 +4,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
+from itertools import compress
 from typing import Any, Final, Self
 from zoneinfo import ZoneInfo
 
@@ -34,6 +35,8 @@ class Facts:
     """Names with their values. Empty ones are omitted."""
 
     rows: tuple[tuple[str, str], ...]
+    for_programs: tuple[tuple[str, str], ...] = field(default=(), kw_only=True)
+    """Only in JSON and YAML, where they replace the rows of their names."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +45,8 @@ class Table:
 
     headers: tuple[str, ...]
     rows: tuple[tuple[str, ...], ...]
+    for_programs: "Table | None" = field(default=None, kw_only=True)
+    """What JSON and YAML have instead: the same rows with further columns."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,8 +138,15 @@ class Document:
     sections: tuple[Section, ...]
     cover: Facts | None = None
     """What the cover says, beside title and subtitle; None: there is no cover."""
+    opens_with_summary: bool = field(default=False, kw_only=True)
+    """Its first page is for checking it at a glance, so what a cover would say follows its content."""
     is_prose: bool = field(default=False, kw_only=True)
     """It is read from the beginning, and explains itself: contents, upright pages, and no guide to records."""
+
+    @property
+    def cover_page(self) -> Facts | None:
+        """The cover, unless the document opens with its summary."""
+        return None if self.opens_with_summary else self.cover
 
     def data(self) -> dict[str, Any]:
         """The document as data for JSON and YAML."""
@@ -155,7 +167,9 @@ class Document:
 def _block(block: Block) -> dict[str, Any]:
     match block:
         case Facts(rows):
-            return {"facts": dict(rows)}
+            return {"facts": dict((*rows, *block.for_programs))}
+        case Table(for_programs=Table() as whole):
+            return _block(whole)
         case Table(headers, rows):
             return {"table": [dict(zip(headers, row, strict=True)) for row in rows]}
         case Paragraph(text):
@@ -226,6 +240,15 @@ def table(headers: Sequence[str], rows: Iterable[Sequence[object]], empty: str) 
     return Table(tuple(headers), cells) if cells else Paragraph(clean(empty))
 
 
+def without_columns(block: Block, *headers: str) -> Block:
+    """A table that people read without these columns. Programs still get them."""
+    if not isinstance(block, Table):
+        return block
+    is_shown = [header not in headers for header in block.headers]
+    rows = tuple(tuple(compress(row, is_shown)) for row in block.rows)
+    return Table(tuple(compress(block.headers, is_shown)), rows, for_programs=block)
+
+
 def text(words: object) -> Paragraph:
     """A sentence."""
     return Paragraph(clean(words))
@@ -265,15 +288,21 @@ def _changed(block: Block, text_of: Callable[[str], str]) -> Block:
     """The block with every text replaced."""
     match block:
         case Facts(rows):
-            return Facts(tuple((name, text_of(value)) for name, value in rows))
-        case Table(headers, rows):
-            return Table(headers, tuple(tuple(map(text_of, row)) for row in rows))
+            shown, unshown = ((((name, text_of(value)) for name, value in each)) for each in (rows, block.for_programs))
+            return Facts(tuple(shown), for_programs=tuple(unshown))
+        case Table():
+            return _changed_table(block, text_of)
         case Paragraph(words):
             return Paragraph(text_of(words))
         case Listed(items):
             return Listed(tuple(map(text_of, items)))
         case _:
             return block
+
+
+def _changed_table(block: Table, text_of: Callable[[str], str]) -> Table:
+    rows = tuple(tuple(map(text_of, row)) for row in block.rows)
+    return Table(block.headers, rows, for_programs=block.for_programs and _changed_table(block.for_programs, text_of))
 
 
 def _size(block: Facts | Listed) -> int:

@@ -3,7 +3,6 @@
 from collections.abc import Iterator
 from typing import Final
 
-from lockflight.api.change_records import Bypass
 from lockflight.api.changesystem import ChangeSystemSpec
 from lockflight.api.environment import ChangeControl, Independence, NormalChange, StandardControl
 from lockflight.api.environment_rules import EmergencyControl
@@ -22,22 +21,9 @@ from lockflight.insight.strategy.words import (
     series,
     statements,
 )
+from lockflight.policy.account.request import SKIPPED as SKIPPED
 from lockflight.policy.approvals.required import merge_role_counts
 
-SKIPPED: Final = {
-    Bypass.CADENCE: "the release train",
-    Bypass.CHANGE_WINDOW: "change windows",
-    Bypass.SOAK: "the soak time",
-    Bypass.SIGN_OFFS: "sign-offs",
-    Bypass.ORDER: "later test environments",
-    Bypass.EVIDENCE: "test results that are missing",
-    Bypass.REVIEW_DEBT: "what is overdue from earlier emergencies",
-    Bypass.TICKET: "the ticket",
-    Bypass.METRICS: "metrics that have no value",
-    Bypass.PROVENANCE: "signatures that are missing",
-    Bypass.PAUSE_BETWEEN_CLUSTERS: "the pause between clusters",
-}
-"""What an emergency skips with each gate."""
 _ROUTES: Final = {
     RouteKind.TRAIN: "the candidate of a train",
     RouteKind.STANDARD: "a standard change",

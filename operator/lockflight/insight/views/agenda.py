@@ -7,30 +7,26 @@ from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
-from lockflight.api.common import ChangeType, RiskLevel
-from lockflight.api.environment_rules import RATIFICATION, REVIEW
+from lockflight.api.common import RiskLevel
 from lockflight.api.kinds import Rule as Rule
 from lockflight.api.standardchange import StandardChange
-from lockflight.insight.documents.model import Document, Facts, clean, document, section, table
+from lockflight.insight.documents.model import Document, Facts, clean, document, section, table, text
 from lockflight.insight.views.brief import history_beside_topics
-from lockflight.insight.views.change import conflicts, coverage_rows, dump_history, freezes, schedule_of, subject
+from lockflight.insight.views.change import conflicts, dump_history, freezes, subject
 from lockflight.insight.views.drift import running_now
 from lockflight.insight.views.rule import changed_settings, rejection_of
-from lockflight.policy.approvals.failures import describe_replacements
-from lockflight.policy.changes.answers import standing_deferrals
+from lockflight.policy.account import account_of
+from lockflight.policy.account.request import HIGH_RISK as HIGH_RISK
+from lockflight.policy.account.request import NO_SCHEDULE as NO_SCHEDULE
+from lockflight.policy.account.request import NOT_STATED
+from lockflight.policy.account.statements import Part, by_label
 from lockflight.policy.changes.asked import is_too_early
 from lockflight.policy.changes.emergency import owes_ratification
-from lockflight.policy.changes.removals import LOSSES, data_losses, describe_removals
-from lockflight.policy.changes.route_status import change_warnings, describe_lateness, has_own_route, route_rows
 from lockflight.policy.changes.story import describe_rollback_plan, story_of
-from lockflight.policy.custody.line import custody_rows, custody_to_discuss, custody_topics
 from lockflight.policy.gates.rules import changes_since_approval
-from lockflight.policy.scans.summary import findings_to_discuss, scan_rows, scan_topics
 from lockflight.policy.terms.debts import open_debts
-from lockflight.policy.terms.undone_text import awaiting_acceptance, undone_rows
+from lockflight.policy.terms.undone_text import awaiting_acceptance
 
-HIGH_RISK: Final = "high risk"
-NO_SCHEDULE: Final = "no fixed time"
 _TO_DECIDE: Final = (None, ChangePhase.NEW, ChangePhase.ASSESS, ChangePhase.AUTHORIZE, ChangePhase.ON_HOLD)
 
 
@@ -93,43 +89,33 @@ def is_to_decide(change: ChangeRequest, day: date, zone: ZoneInfo) -> bool:
     return is_open and (schedule is None or schedule.end.astimezone(zone).date() >= day)
 
 
-def facts_to_decide(change: ChangeRequest, zone: ZoneInfo) -> Iterator[tuple[str, str]]:
+def agenda_facts(change: ChangeRequest, zone: ZoneInfo) -> Iterator[tuple[str, str]]:
     """Everything that the board needs to decide on a change, as names and texts."""
-    spec, status = change.spec, change.status
-    impact = spec.impact
-    yield "What", subject(change)
-    yield from data_losses(change)
-    yield from undone_rows(change)
-    yield from route_rows(change)
-    story = story_of(change)
-    if warnings := story.warnings(zone):
-        yield "History", ". ".join(warnings)
-    for plan in status.plans:
-        yield f"Changes in {plan.environment}", plan.summary or "not planned yet"
-    yield from coverage_rows(status.covers)
-    yield from custody_rows(change)
-    yield from scan_rows(change)
-    if status.risk is not None:
-        reasons = f": {'; '.join(status.risk.reasons)}" if status.risk.reasons else ""
-        yield "Risk", f"{status.risk.effective.value}{reasons}"
-    if spec.risk is not None and spec.risk.assessment:
-        yield "Assessment", spec.risk.assessment
-    yield "Schedule", schedule_of(change, zone) or NO_SCHEDULE
-    yield "Conflicts", conflicts(change, zone)
-    yield "Freezes", freezes(change, zone)
-    if spec.release or spec.releases:
-        yield "Tests and UAT", f"not passed: {status.not_passed}" if status.not_passed else "all environments passed"
-    if story.sign_offs:
-        yield "Sign-offs", ". ".join(story.sign_offs)
-    if status.replaced_failures:
-        yield "Replaced failures", ". ".join(describe_replacements(change))
-    yield "Expected downtime", (impact.downtime if impact else None) or "not stated"
-    yield "Affected customers", (impact.customers if impact else None) or "not stated"
-    yield "Impact on security", (impact.security if impact else None) or "not stated"
-    yield "Rollback", describe_rollback_plan(spec.rollback_plan)
-    yield "Approvals", status.approvals_summary or "none required"
-    if status.waits_for:
-        yield "Waits for", status.waits_for
+    account = account_of(change, zone)
+    details = (each for each in account.details if each.part is not Part.PEOPLE)
+    yield from ((each.label, each.whole) for each in by_label((*account.summary, *details)))
+    yield "Approvals", change.status.approvals_summary or "none required"
+    if change.status.waits_for:
+        yield "Waits for", change.status.waits_for
+
+
+def facts_to_decide(change: ChangeRequest, zone: ZoneInfo) -> Iterator[tuple[str, str]]:
+    """The ``agenda_facts`` for programs, which keep the names and the values that earlier versions gave them."""
+    spec, status, facts = change.spec, change.status, dict(agenda_facts(change, zone))
+    tests = f"not passed: {status.not_passed}" if status.not_passed else "all environments passed"
+    released = {
+        "Risk": status.risk and ": ".join(filter(None, (status.risk.effective, "; ".join(status.risk.reasons)))),
+        "Schedule": facts.get("Schedule", NO_SCHEDULE),
+        "Conflicts": conflicts(change, zone),
+        "Freezes": freezes(change, zone),
+        "Tests and UAT": (spec.release or spec.releases) and tests,
+        "Sign-offs": ". ".join(story_of(change).sign_offs),
+        "Expected downtime": facts.get("Expected downtime", NOT_STATED),
+        "Affected customers": facts.get("Impact on customers", NOT_STATED),
+        "Impact on security": facts.get("Impact on security", NOT_STATED),
+        "Rollback": describe_rollback_plan(spec.rollback_plan),
+    }
+    yield from (facts | {name: value for name, value in released.items() if value}).items()
 
 
 def earliest_start(change: ChangeRequest) -> datetime | None:
@@ -138,23 +124,23 @@ def earliest_start(change: ChangeRequest) -> datetime | None:
 
 
 def why_to_review(change: ChangeRequest, now: datetime, zone: ZoneInfo, rules: Iterable[Rule] = ()) -> str:
+    """The ``review_tasks``, followed by what happened."""
+    return "; ".join((review_tasks(change, now, zone, rules), *what_happened(change, zone)))
+
+
+def review_tasks(change: ChangeRequest, now: datetime, zone: ZoneInfo, rules: Iterable[Rule] = ()) -> str:
     """What the board still has to do about a change that was carried out. ``rules`` say what runs."""
-    parts = []
-    if change.spec.unauthorized is not None:
-        findings = [
-            f"{f.object}: {f.what}{f' (by {f.changed_by})' if f.changed_by else ''}" for f in change.status.findings
-        ]
-        parts.append(f"unauthorized modification: {'; '.join(findings) or change.spec.reason}")
-        parts += filter(None, [running_now(change, rules)])
-    if owes_ratification(change):
-        parts.append("emergency change: ratify it")
-    if owed := dict.fromkeys(row.gate for row in open_debts(change) if row.gate not in (RATIFICATION, REVIEW)):
-        parts.append(f"owes {', '.join(owed)}")
-    due = [row.due_by for row in open_debts(change) if row.due_by is not None]
-    if due:
-        first = min(due)
-        parts.append(f"{'overdue since' if first < now else 'due'} {first.astimezone(zone):%Y-%m-%d}")
-    return "; ".join([*(parts or ["review the result"]), *story_of(change).warnings(zone)])
+    tasks = ["unauthorized modification", running_now(change, rules)] if change.spec.unauthorized else []
+    tasks += ["emergency change: ratify it"] if owes_ratification(change) else []
+    if due := min((each.due_by for each in open_debts(change)), default=None):
+        tasks.append(f"{'overdue since' if due < now else 'due'} {due.astimezone(zone):%Y-%m-%d}")
+    return "; ".join(filter(None, tasks)) or "review the result"
+
+
+def what_happened(change: ChangeRequest, zone: tzinfo) -> list[str]:
+    """For whoever ratifies or reviews: why it was carried out and when, and all that was unusual."""
+    account = account_of(change, zone)
+    return [each.line for each in (*account.key(Part.OUTCOME, Part.REQUEST), *account.unusual)]
 
 
 def rule_name(rule: Rule) -> str:
@@ -181,9 +167,9 @@ def describe_rule_differences(rule: Rule) -> tuple[str, ...]:
 
 def _fields(spec: Mapping[str, Any], prefix: str) -> Iterator[str]:
     for name, value in spec.items():
-        text = ", ".join(map(str, value)) if isinstance(value, list | tuple) else value
+        words = ", ".join(map(str, value)) if isinstance(value, list | tuple) else value
         if name != "title":
-            yield f"{prefix}{name}: {text}"
+            yield f"{prefix}{name}: {words}"
 
 
 def dump_agenda(items: Agenda) -> dict[str, object]:
@@ -249,53 +235,24 @@ def risk(change: ChangeRequest) -> str:
 
 def to_discuss(change: ChangeRequest) -> tuple[str, ...]:
     """Why the board should discuss a change instead of deciding on it together with others."""
-    return (*topics_of(change), *history_beside_topics(change).topics())
+    return account_of(change).topics
 
 
 def from_history(change: ChangeRequest, zone: tzinfo = UTC) -> tuple[str, ...]:
-    """What happened before that nobody may approve without having seen it."""
-    checks = (*describe_replacements(change), *custody_to_discuss(change), *findings_to_discuss(change))
-    return (*story_of(change).topics(zone), *checks, *route_topics(change), *_undone_topics(change))
-
-
-def _undone_topics(change: ChangeRequest) -> Iterator[str]:
-    return (text for _, text in undone_rows(change))
-
-
-def route_topics(change: ChangeRequest) -> tuple[str, ...]:
-    """That it is late, and why its tests say less than usual."""
-    late = [f"late: {describe_lateness(change.spec.replaces)}"] if change.spec.replaces else []
-    return (*late, *change_warnings(change))
+    """The statements that have to be discussed, in full."""
+    return tuple(each.line for each in account_of(change, zone).statements if each.topics)
 
 
 def topics_of(change: ChangeRequest) -> tuple[str, ...]:
     """The part of ``to_discuss`` that is about the change as it is now, for pages that show its history next to it."""
-    spec, status = change.spec, change.status
-    topics = [HIGH_RISK] if is_high_risk(change) else []
-    topics += dict.fromkeys(topic for plan in status.plans for topic, _ in describe_removals(plan.removals, LOSSES))
-    if spec.type is ChangeType.EMERGENCY:
-        topics.append("emergency")
-    elif status.route is not None and has_own_route(change) and spec.replaces is None:
-        topics.append(status.route.message)
-    topics += (*route_topics(change), *_undone_topics(change))
-    if any(e.decision == "Approved" and e.plan_digest != status.plan_digest for e in status.approvals):
-        topics.append("its plan changed after an approval")
-    if status.not_passed:
-        topics.append(f"has not passed {status.not_passed}")
-    topics += map(str, standing_deferrals(change))
-    if spec.accept_drift:
-        topics.append("overwrites a change by hand")
-    if status.replaced_failures:
-        topics.append(f"{', '.join(dict.fromkeys(each.check for each in status.replaced_failures))} failed at first")
-    topics += custody_topics(change)
-    topics += scan_topics(change)
-    if status.conflicts:
-        topics.append(f"conflicts with {', '.join(dict.fromkeys(row.change for row in status.conflicts))}")
-    if any(row.closes_schedule for row in status.freezes):
-        topics.append("a freeze covers its schedule")
-    if spec.freeze_override is not None:
-        topics.append(f"requests an exception from {', '.join(spec.freeze_override.windows)}")
-    return tuple(topics)
+    past = history_beside_topics(change).warnings()
+    return tuple(topic for topic in to_discuss(change) if topic not in past)
+
+
+def route_topics(change: ChangeRequest) -> tuple[str, ...]:
+    """That it is late, and why its tests say less than usual."""
+    statements = (each for each in account_of(change).unusual if each.label in ("Late", "Warnings"))
+    return tuple(topic for each in statements for topic in each.topics)
 
 
 def is_high_risk(change: ChangeRequest) -> bool:
@@ -309,7 +266,7 @@ def agenda_document(items: Agenda, now: datetime, stacks: str) -> Document:
     overview = [
         (
             c.metadata.name, c.spec.title, c.spec.type.value,
-            c.status.risk.effective.value if c.status.risk else None,
+            account_of(c).risk,
             earliest_start(c) or NO_SCHEDULE,
             len(c.status.conflicts) or "none", any(f.closes_schedule for f in c.status.freezes),
             c.status.approvals_summary,
@@ -320,7 +277,7 @@ def agenda_document(items: Agenda, now: datetime, stacks: str) -> Document:
     details = [
         section(
             f"{c.metadata.name}: {c.spec.title}",
-            Facts(tuple((name, clean(value)) for name, value in facts_to_decide(c, zone))),
+            Facts(tuple((name, clean(value)) for name, value in agenda_facts(c, zone))),
         )
         for c in items.to_decide
     ]
@@ -336,5 +293,6 @@ def agenda_document(items: Agenda, now: datetime, stacks: str) -> Document:
         section("To ratify and to review", table(("Change", "Title", "What", "To do"), reviews, "Nothing.")),
         section("Rules and standard changes to approve", table(("Rule", "Approvals", "Changes"), rules, "None.")),
         *details,
+        section("More", text("The page of each change has the rest, and so has: lockflight -n STACK diff CHANGE")),
         zone=zone,
     )

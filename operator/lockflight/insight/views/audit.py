@@ -466,7 +466,10 @@ def _who(record: AuditRecord) -> str:
     spec = record.spec
     if spec.by:
         return spec.by
-    editors = spec.facts.get("editors") if spec.action is AuditAction.RULES_CHANGED else spec.facts.get("oneOf")
+    editors = spec.facts.get("oneOf")
+    if spec.action is AuditAction.RULES_CHANGED and spec.facts.get("editors"):
+        # The API server does not list a rule's creator among its editors, so the creator is always a possible one.
+        editors = [*filter(None, [spec.facts.get("creator")]), *spec.facts["editors"]]
     if not editors:
         return "operator"
     return f"one of {', '.join(editors)}" if len(editors) > 1 else str(editors[0])
@@ -528,7 +531,9 @@ def _what_was_decided(record: AuditRecord) -> str:
         case AuditAction.RELEASE_REJECTED:
             return f"{facts.get('release')} in {facts.get('environment')}: change {facts.get('changeName')}"
         case AuditAction.REVIEWED:
-            return f"{facts.get('outcome')}: {facts.get('summary')}"
+            accepted = f", accepts that it skipped {_cell(facts['accepts'])}" if facts.get("accepts") else ""
+            reverts = ", asks to revert it" if facts.get("revertDrift") else ""
+            return f"{facts.get('outcome')}{accepted}{reverts}: {facts.get('summary')}"
         case AuditAction.APPROVED if facts.get("acceptsLossOf"):
             accepted = f"as {facts.get('role')}, accepts the loss of {_cell(facts['acceptsLossOf'])}"
             return ": ".join(filter(None, (accepted, facts.get("comment"))))
@@ -553,7 +558,8 @@ def _basis_in_decisions(applied: AuditRecord, ratifications: Ratifications) -> I
     facts = applied.spec.facts
     change = facts.get("change") or {}
     for index, entry in enumerate(change.get("approvals") or ()):
-        word = ratifications.word(str(change.get("uid")), entry, index, str(entry.get("decision")))
+        choice = "Deferred" if entry.get("deferred") else str(entry.get("decision"))
+        word = ratifications.word(str(change.get("uid")), entry, index, choice)
         groups = f" [{', '.join(entry['groups'])}]" if entry.get("groups") else ""
         relayed = f", relayed from the ticket for {entry.get('onBehalfOf')}" if entry.get("ticket") else ""
         yield f"{describe_decision(word, str(entry.get('by')))} as {entry.get('role')}{groups}{relayed}"

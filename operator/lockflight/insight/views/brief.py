@@ -9,6 +9,8 @@ from lockflight.api.changerequest import ChangePlan, ChangeRequest, FieldChange
 from lockflight.api.coverage import Coverage
 from lockflight.api.history import EventType
 from lockflight.insight.views.headline import Tone, needs
+from lockflight.policy.account.outcome import untold_setbacks
+from lockflight.policy.account.request import risk_reasons as risk_reasons
 from lockflight.policy.approvals.failures import describe_replacements
 from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.asked import roles_asked
@@ -132,16 +134,6 @@ def _limited(lines: Sequence[str], *, is_partial: bool = False) -> list[str]:
     return [*lines[: MAX_LINES - 1], "and more: see all fields"]
 
 
-def risk_reasons(change: ChangeRequest) -> list[str]:
-    """Why the risk is what it is."""
-    risk, plans = change.status.risk, change.status.plans
-    if risk is None:
-        return []
-    computed = plans[0].risk_reasons if len(plans) == 1 and plans[0].risk_reasons else risk.reasons
-    is_declared = risk.declared is not None and risk.declared.rank > risk.computed.rank
-    return [*([f"declared {risk.effective.value} by the requester"] if is_declared else []), *computed]
-
-
 def history(change: ChangeRequest) -> Story:
     """What happened before, with all decisions on the change itself that are not plain approvals."""
     return story_of(change)
@@ -161,9 +153,7 @@ def history_beside_topics(change: ChangeRequest) -> Story:
 
 def taken_back_since(change: ChangeRequest, fates: Fates) -> list[Fate]:
     """The rollbacks of what it deployed that its history lacks: that is no longer written once the change has ended."""
-    told = {concern.event.promotion for concern in story_of(change).concerns}
-    taken_back = (fate for fate in fates.of_change(change) if fate.is_taken_back)
-    return [fate for fate in taken_back if fate.ended_by is None or fate.ended_by.metadata.name not in told]
+    return untold_setbacks(fates.of_change(change), story_of(change))
 
 
 def replaced(change: ChangeRequest) -> tuple[str, ...]:

@@ -2,10 +2,11 @@
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime, tzinfo
+from datetime import UTC, tzinfo
 from itertools import groupby
 
 from lockflight.api import reasons
+from lockflight.api.analysis import AnalysisState
 from lockflight.api.changerequest import ChangePlan, ChangeRequest, FieldChange
 from lockflight.api.common import Schema
 from lockflight.api.coverage import Coverage
@@ -15,37 +16,32 @@ from lockflight.api.history import ChangeHistory
 from lockflight.api.promotion import GateStatus, Outcome, Phase, PlanStatus, Promotion
 from lockflight.api.release import Release
 from lockflight.api.services import Departure
-from lockflight.insight.ratifications import decision_words
 from lockflight.insight.views.drift import drift_in, drift_lines
 from lockflight.insight.views.immutable import describe_immutable
 from lockflight.insight.views.measurements import Series, dump_series, series_of_release, summary_of
-from lockflight.insight.views.wording import Fact, one_line, short, when
-from lockflight.policy.approvals.conditions import condition_of, remark_of
-from lockflight.policy.approvals.coverage import describe_authors, describe_comparison, describe_work_items
+from lockflight.insight.views.wording import Fact, one_line, short
+from lockflight.policy.account import account_of
+from lockflight.policy.account.content import coverage_statements
+from lockflight.policy.account.course import Act, decision_acts
+from lockflight.policy.account.request import conflicts as conflicts
+from lockflight.policy.account.request import freezes_in_schedule
+from lockflight.policy.account.request import period as period
+from lockflight.policy.account.request import schedule_of as schedule_of
+from lockflight.policy.account.request import subject as subject
+from lockflight.policy.account.statements import Account, Part, Statement, by_label, detail, unusual
 from lockflight.policy.approvals.decisions import change_approvals
-from lockflight.policy.approvals.failures import describe_replacements
-from lockflight.policy.approvals.required import is_among
-from lockflight.policy.changes.answers import answers_to
 from lockflight.policy.changes.bulk import with_all_targets
 from lockflight.policy.changes.obstacles import describe_closed_gates
 from lockflight.policy.changes.past import decision_events, in_order
 from lockflight.policy.changes.ratifications import describe_decision
-from lockflight.policy.changes.removal_words import removal_effects, removal_verb
-from lockflight.policy.changes.removals import data_losses, removal_notes
-from lockflight.policy.changes.review import stated_security_impact
-from lockflight.policy.changes.route_status import route_rows
-from lockflight.policy.changes.story import describe_strategy, story_of
-from lockflight.policy.changes.tickets import relayed_from, shown_ticket
+from lockflight.policy.changes.removals import removal_notes
+from lockflight.policy.changes.story import story_of
 from lockflight.policy.changes.unauthorized import change_application
-from lockflight.policy.custody.line import custody_rows
+from lockflight.policy.environments.fates import Fate, Fates
 from lockflight.policy.plans.whole_difference import WholeChange, WholeDifference, unpack
-from lockflight.policy.scans.summary import scan_rows
-from lockflight.policy.terms.git_links import without_login
 from lockflight.policy.terms.persons import BUILT_IN, Persons, persons_of
 from lockflight.policy.terms.rights import AssumedRights
 from lockflight.policy.terms.services import describe_absence, service_of
-from lockflight.policy.terms.status_text import describe_versions
-from lockflight.policy.terms.undone_text import undone_rows
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,6 +65,8 @@ class EnvironmentDiff:
     """Whether ``running`` is in another place than the one that the change is about."""
     absence: Departure | None = field(default=None, kw_only=True)
     """How the application has left, if it has."""
+    is_used: bool = field(default=False, kw_only=True)
+    """Whether the change was carried out there, so that its old values are no longer those that run."""
 
     @property
     def secrets(self) -> str | None:
@@ -94,6 +92,36 @@ class ChangeDiff:
     """The analyses of the release, in all environments."""
     needs_no_evidence: frozenset[str] = frozenset()
     """The environments in ``counted_evidence`` where the gate does not apply."""
+    promotions: tuple[Promotion, ...] = field(default=(), kw_only=True, repr=False)
+    fates: tuple[Fate, ...] = field(default=(), kw_only=True)
+    """What became of the deployments under the change."""
+
+    def account(self, zone: tzinfo | None) -> Account:
+        """The account of the change, with what only the objects of its stack tell. Times are in ``zone``."""
+        account = account_of(
+            self.change, zone, release=self.release, promotions=self.promotions, fates=self.fates, persons=self.persons
+        )
+        return replace(account, statements=(*account.statements, *self._from_stack()))
+
+    def _from_stack(self) -> Iterator[Statement]:
+        change, status = self.change, self.change.status
+        is_ahead = not status.used_by and change.spec.unauthorized is None
+        for drifted in (each for each in self.environments if each.drift and is_ahead):
+            yield unusual(Part.CONTENT, "Drift", f"what runs in {drifted.name} was changed by hand")
+        for series in self.measured:
+            statement = unusual if series.analysis.state is AnalysisState.FAILED else detail
+            yield statement(Part.WAY, "Metrics", summary_of(series).text)
+        for name, text in self.counted_evidence.items():
+            if name in change.spec.environments and name not in self.needs_no_evidence:
+                yield detail(Part.WAY, f"Gate Evidence in {name}", text)
+        if self.release is not None:
+            yield detail(Part.CONTENT, "Release", f"{change.spec.release}, digest {short(self.release.status.digest)}")
+        elif change.spec.release:
+            yield unusual(Part.CONTENT, "Release", f"{change.spec.release}, which is not in the cluster")
+        if change.spec.unauthorized is None:
+            yield detail(
+                Part.TIME, "Plan digest", status.plan_digest or f"none yet: {status.waits_for or 'not planned'}"
+            )
 
     def dump(self) -> Mapping[str, object]:
         """The same as data for programs."""
@@ -131,13 +159,18 @@ def change_diff(
                 by_cluster=_differing_clusters(environment, application) if environment else {},
                 is_elsewhere=bool(change.spec.left_in or (environment and running and environment.has_moved(running))),
                 absence=service_of(environment, release or application).absence if environment else None,
+                is_used=any(use.environment == name and use.finished for use in change.status.used_by),
             )
         )
     gates = _evidence_gates(release, promotions) if release else {}
     evidence = {name: gate.message for name, gate in gates.items()}
     exempt = frozenset(name for name, gate in gates.items() if gate.outcome is Outcome.NOT_APPLICABLE)
     measured = series_of_release(change.spec.release or "", promotions)
-    return ChangeDiff(change, release, tuple(rows), evidence, persons_of(environments.values()), measured, exempt)
+    fates = Fates((change, release, *environments.values(), *promotions)).of_change(change) if uses else ()
+    persons = persons_of(environments.values())
+    return ChangeDiff(
+        change, release, tuple(rows), evidence, persons, measured, exempt, promotions=tuple(promotions), fates=fates
+    )
 
 
 def _evidence_gates(release: Release, promotions: Sequence[Promotion]) -> Mapping[str, GateStatus]:
@@ -172,50 +205,18 @@ def title(change: ChangeRequest) -> str:
     return f"{change.metadata.name}: {change.spec.title} ({change.spec.type.value}, {phase})"
 
 
-def facts(change_diff: ChangeDiff, zone: tzinfo | None = None, *, brief: bool = False) -> Iterator[Fact]:
-    """What to know before deciding, except for the differences. Times are in the time zone ``zone``.
+def fact_of(statement: Statement) -> Fact:
+    """A statement as a terminal prints it."""
+    label = statement.label[0].lower() + statement.label[1:]
+    return Fact(label, statement.text, statement.more, statement.url)
 
-    ``brief`` leaves out obstacles, history, metrics, and the releases that it covers: the page shows them elsewhere.
-    """
-    change = change_diff.change
-    spec, status = change.spec, change.status
-    yield from () if brief else obstacles(change)
-    yield from (Fact(topic.lower(), names) for topic, names in data_losses(change))
-    yield from (Fact(topic.lower(), text) for topic, text in undone_rows(change))
-    yield from () if brief else history_facts(change, zone)
-    yield from (Fact(name.lower(), text) for name, text in route_rows(change))
-    yield Fact("reason", spec.reason)
-    yield Fact("raised by", f"{change.metadata.creator or spec.requested_by or 'unknown'}{_claimed(change)}")
-    if schedule := schedule_of(change, zone):
-        yield Fact("schedule", schedule)
-    if status.conflicts:
-        yield Fact("conflicts", conflicts(change, zone))
-    if status.freezes or spec.freeze_override:
-        yield Fact("freezes", freezes(change, zone))
-    yield from _ticket(change)
-    for ref in spec.external_refs:
-        yield Fact(ref.system, ref.id, url=ref.url)
-    if spec.unauthorized is not None:
-        # Nothing is planned, so there is no release, risk, or rollback plan.
-        return
-    yield from _release(change_diff)
-    yield from _replaced_failures(change_diff)
-    yield from () if brief else (Fact(name.lower(), text) for name, text in scan_rows(change))
-    yield from () if brief else map(summary_of, change_diff.measured)
-    yield from () if brief else coverage_facts(status.covers)
-    yield from () if brief else (Fact(name.lower(), line) for name, line in custody_rows(change))
-    if spec.hotfix:
-        yield Fact("hotfix", spec.hotfix.defect)
-    yield from _risk(change)
-    yield from _impact(change)
-    plan = spec.rollback_plan
-    if plan is None:
-        yield Fact("rollback", "not documented")
-    else:
-        until = f", until {when(plan.until, zone)}" if plan.until else ""
-        steps = tuple(f"{number}. {step}" for number, step in enumerate(plan.steps, 1))
-        yield Fact("rollback", f"{describe_strategy(plan.strategy)}{until}", steps)
-    yield Fact("plan digest", status.plan_digest or f"none yet: {status.waits_for or 'not planned'}")
+
+def facts(change_diff: ChangeDiff, zone: tzinfo | None = None, *, brief: bool = False) -> Iterator[Fact]:
+    """The whole account, with times in ``zone``. ``brief`` leaves out the way of the release, and what it contains."""
+    account = change_diff.account(zone)
+    statements = (*account.summary, *account.details)
+    shown = (each for each in statements if not (brief and each.part in (Part.WAY, Part.CONTENT)))
+    return map(fact_of, by_label(shown))
 
 
 def history_facts(change: ChangeRequest, zone: tzinfo | None) -> Iterator[Fact]:
@@ -233,25 +234,6 @@ def dump_history(change: ChangeRequest) -> dict[str, object]:
     return {**history.dump(), "events": [event.dump() for event in events]}
 
 
-def schedule_of(change: ChangeRequest, zone: tzinfo | None) -> str:
-    """Its schedule and its train; empty if it has neither."""
-    schedule, train = change.spec.schedule, change.status.train
-    parts = [period(schedule.start, schedule.end, zone)] if schedule else []
-    if train is not None:
-        parts.append(f"with train {train.name}, from {train.start.astimezone(zone):%Y-%m-%d %H:%M %Z}")
-    return ", ".join(parts)
-
-
-def _ticket(change: ChangeRequest) -> Iterator[Fact]:
-    use, ticket = change.status.change_system, shown_ticket(change)
-    if use is not None and ticket is not None:
-        state = f", {ticket.reading.state}" if ticket.reading else ""
-        problems = tuple(each.message for each in (ticket.problem, ticket.warning) if each is not None)
-        yield Fact("ticket", f"{ticket.number or ticket.id} in {use.name}{state}", problems, url=use.url)
-    elif use is not None and use.needs_ticket:
-        yield Fact("ticket", f"not opened in {use.name} yet")
-
-
 def obstacles(change: ChangeRequest) -> list[Fact]:
     """What would still hold an emergency after its approval, with the ways past it."""
     return [Fact("also held by", text, ways_past) for text, ways_past in describe_closed_gates(change)]
@@ -259,145 +241,20 @@ def obstacles(change: ChangeRequest) -> list[Fact]:
 
 def coverage_facts(covers: Iterable[Coverage]) -> Iterator[Fact]:
     """For each environment: the releases since the running one, with authors, work items, and commits."""
-    for each in covers:
-        yield Fact(f"releases for {each.environment}", describe_versions(each))
-        if each.authors:
-            yield Fact(f"authors for {each.environment}", describe_authors(each))
-        if each.work_items or each.lacks_work_items:
-            count = len(each.work_items) + each.more_work_items
-            yield Fact(f"work items for {each.environment}", str(count), tuple(describe_work_items(each)))
-        for comparison in each.comparisons:
-            yield Fact(f"commits for {each.environment}", f"{comparison.base}...{comparison.head}", url=comparison.url)
+    return map(fact_of, coverage_statements(covers))
 
 
 def coverage_rows(covers: Iterable[Coverage]) -> Iterator[tuple[str, str]]:
-    """The same as names and texts, for agendas and reports."""
-    for each in covers:
-        rows = {
-            "Releases": describe_versions(each),
-            "Authors": describe_authors(each),
-            "Work items": "; ".join(describe_work_items(each)),
-            "Commits": " ".join(map(describe_comparison, each.comparisons)),
-        }
-        yield from ((f"{name} for {each.environment}", text) for name, text in rows.items() if text)
-
-
-def period(start: datetime, end: datetime | None, zone: tzinfo | None) -> str:
-    """A period in a time zone."""
-    begins = start.astimezone(zone)
-    if end is None:
-        return f"{begins:%Y-%m-%d %H:%M %Z} until lifted"
-    ends = end.astimezone(zone)
-    end_text = f"{ends:%H:%M %Z}" if begins.date() == ends.date() else f"{ends:%Y-%m-%d %H:%M %Z}"
-    return f"{begins:%Y-%m-%d %H:%M} to {end_text}"
-
-
-def conflicts(change: ChangeRequest, zone: tzinfo | None) -> str:
-    """Other changes at the same time, and the next free slot."""
-    rows = [
-        f"{c.change} in {c.environment}, {period(c.start, c.end, zone)}{', which goes first' if c.goes_first else ''}"
-        for c in change.status.conflicts
-    ]
-    slot = change.status.next_free_slot
-    if rows and slot is not None:
-        rows.append(f"next free slot: {period(slot.start, slot.end, zone)}")
-    return "; ".join(rows) or "none"
+    """The same as names and texts."""
+    return ((each.label, each.whole) for each in by_label(coverage_statements(covers)))
 
 
 def freezes(change: ChangeRequest, zone: tzinfo | None) -> str:
-    """The freezes during the schedule."""
-    rows = [
-        f"{f.freeze} ({f.reason}) in {f.environment}, {period(f.start, f.end, zone)}"
-        f"{'; NOTHING CAN START IN THIS SCHEDULE' if f.closes_schedule else ''}"
-        for f in change.status.freezes
-    ]
-    override = change.spec.freeze_override
+    """The freezes during the schedule, and those from which it asks to be exempt."""
+    texts, override = [*freezes_in_schedule(change, zone)], change.spec.freeze_override
     if override is not None:
-        rows.append(f"exception requested from {', '.join(override.windows)}: {override.justification}")
-    return "; ".join(rows) or "none in the schedule"
-
-
-def _claimed(change: ChangeRequest) -> str:
-    requested_by = change.spec.requested_by
-    return f", for {requested_by}" if requested_by and requested_by != change.metadata.creator else ""
-
-
-def _release(change_diff: ChangeDiff) -> Iterator[Fact]:
-    release, spec = change_diff.release, change_diff.change.spec
-    activity = spec.activity
-    if activity is not None:
-        touched = ", ".join(activity.applications) or "all applications"
-        text = f"{activity.kind.value} of {touched}, takes {activity.duration}"
-        yield Fact("activity", text, tuple(activity.description.splitlines()))
-        return
-    if spec.releases:
-        for row in spec.releases:
-            yield Fact("release", f"{row.name} of stack {row.stack}")
-        return
-    if release is None:
-        yield Fact("release", f"{spec.release}, which is not in the cluster" if spec.release else "none")
-        return
-    yield Fact("release", f"{release.metadata.name}, digest {short(release.status.digest)}")
-    source = release.spec.source
-    if source:
-        parts = [
-            part
-            for part in (without_login(source.repository or ""), source.revision, source.branch, source.tag)
-            if part
-        ]
-        yield Fact("source", f"{' '.join(parts)}{' by ' + ', '.join(source.authors) if source.authors else ''}")
-    if (removal := change_diff.change.spec.removal) is not None:
-        yield Fact("action", "; ".join(removal_effects(release.metadata.name, removal)))
-    if release.spec.replace:
-        yield Fact("may replace", ", ".join(release.spec.replace))
-    if release.spec.adopts:
-        yield Fact("adopted", f"it describes what ran in {release.spec.adopts} before Lockflight, and was not tested")
-    elif release.spec.take_over:
-        yield Fact(
-            "takes over",
-            "objects that already run or that another application has let go, in each new component",
-        )
-    yield Fact("evidence", ", ".join(_describe_evidence(release, change_diff.persons)) or "none")
-    counted, exempt = change_diff.counted_evidence, change_diff.needs_no_evidence
-    if accepted := [f"in {name}: {text}" for name, text in counted.items() if name not in exempt]:
-        yield Fact("accepted evidence", "; ".join(accepted))
-    yield Fact("passed", ", ".join(p.name for p in release.status.environments if p.signed) or "nothing yet")
-    if change_diff.change.status.not_passed:
-        yield Fact("not passed", change_diff.change.status.not_passed)
-
-
-def _describe_evidence(release: Release, persons: Persons) -> Iterator[str]:
-    creator, source = release.metadata.creator or "an unknown user", release.spec.source
-    own = " (an author of this release)" if source and is_among(creator, source.authors, persons) else ""
-    for claim in release.spec.evidence:
-        objection = f"evidence {claim.type} does not count"
-        is_ignored = any(obstacle.message.startswith(objection) for obstacle in release.status.obstacles)
-        yield f"{claim.type} {claim.result} by {creator}{own}{', DOES NOT COUNT' if is_ignored else ''}"
-    for attested in release.status.evidence:
-        if not attested.findings:
-            yield f"{attested.type} {attested.result} by {attested.by}"
-
-
-def _replaced_failures(change_diff: ChangeDiff) -> Iterator[Fact]:
-    if replaced := describe_replacements(change_diff.change, change_diff.release):
-        yield Fact("replaced failures", f"{len(replaced)} result(s) failed at first", replaced)
-
-
-def _risk(change: ChangeRequest) -> Iterator[Fact]:
-    risk, declared_risk = change.status.risk, change.spec.risk
-    if risk is not None:
-        declared = f", declared {risk.declared.value}" if risk.declared else ""
-        yield Fact("risk", f"{risk.effective.value} (computed {risk.computed.value}{declared})", tuple(risk.reasons))
-    if declared_risk and declared_risk.assessment:
-        yield Fact("assessment", declared_risk.assessment)
-
-
-def _impact(change: ChangeRequest) -> Iterator[Fact]:
-    impact = change.spec.impact
-    if impact is not None:
-        yield Fact("impact on security", stated_security_impact(change) or "not stated")
-        yield Fact("affected customers", impact.customers or "not stated")
-        yield Fact("expected downtime", impact.downtime or "not stated")
+        texts.append(f"exception requested from {', '.join(override.windows)}: {override.justification}")
+    return "; ".join(texts) or "none in the schedule"
 
 
 # What it would modify
@@ -448,6 +305,8 @@ def drift_note(row: EnvironmentDiff) -> str:
 
 def field_headers(row: EnvironmentDiff) -> tuple[str, ...]:
     """``FIELD_HEADERS``. After a change by hand, the old values are only those that were promoted."""
+    if row.is_used:
+        return *FIELD_HEADERS[:2], "before", "after"
     return tuple("promoted" if row.drift and header == "running" else header for header in FIELD_HEADERS)
 
 
@@ -536,17 +395,16 @@ def approvals_title(change: ChangeRequest) -> str:
     return f"Approvals: {change.status.approvals_summary or 'none yet'}"
 
 
+def describe_act(act: Act) -> str:
+    """Such as "cab: Approved by alice: Looks good"."""
+    decision = ", ".join(filter(None, (describe_decision(act.what, act.who), act.terms)))
+    return ": ".join(filter(None, (act.role, decision, act.comment)))
+
+
 def approvals(change_diff: ChangeDiff) -> Iterator[str]:
     """Each decision so far, then why some do not count."""
     change = change_diff.change
-    for index, (approval, word) in enumerate(zip(change.status.approvals, decision_words(change), strict=True)):
-        on_behalf_text = f" for {approval.on_behalf_of}" if approval.on_behalf_of else ""
-        condition = f', under the condition "{text}"' if (text := condition_of(approval)) else ""
-        comment = f": {remark}" if (remark := remark_of(approval)) else ""
-        source = relayed_from(change, approval)
-        who = f"{approval.on_behalf_of}, {source}" if source else f"{approval.by or '?'}{on_behalf_text}"
-        yield f"{approval.role}: {describe_decision(word, who)}{condition}{comment}"
-        yield from (f"Answered by {answer.by}: {answer.comment}" for answer in answers_to(change, index))
+    yield from (describe_act(act) for act in decision_acts(change) if act.what != "Submitted")
     if change.status.required_approvals or change.status.uncounted_approvals:
         yield from (f"does not count: {each.message}" for each in change.status.uncounted_approvals or ())
         return
@@ -610,6 +468,20 @@ def _dump(change_diff: ChangeDiff) -> Mapping[str, object]:
         "route": _dump_one(status.route),
         "replaces": _dump_one(change.spec.replaces),
         "approvals": _dump_all(status.approvals),
+        "submissions": _dump_all(status.submissions),
+        "review": _dump_all(status.review),
+        "spec": spec.dump(),
+        "account": [dump_statement(each) for each in change_diff.account(UTC).statements],
+    }
+
+
+def dump_statement(statement: Statement) -> dict[str, str]:
+    """A statement as data for programs. Its label and its text are wording, which may change."""
+    return {
+        "part": statement.part.value,
+        "weight": statement.weight.value,
+        "label": statement.label,
+        "text": statement.whole,
     }
 
 
@@ -637,17 +509,3 @@ def _dump_one(model: Schema | None) -> object:
 
 def _dump_all(models: Iterable[Schema] | None) -> list[object]:
     return [model.dump() for model in models or ()]
-
-
-def subject(change: ChangeRequest) -> str:
-    """What the change is about, and where."""
-    spec = change.spec
-    environments = ", ".join(spec.environments)
-    if spec.activity is not None:
-        return f"{spec.activity.kind.value} in {environments}: {spec.activity.description}"
-    if spec.unauthorized is not None:
-        return f"{spec.unauthorized.application} in {environments}"
-    rows = ", ".join(f"{row.stack}/{row.name}" for row in spec.releases or ())
-    if spec.removes:
-        return f"{removal_verb(spec.removal)} {spec.release} from {environments}"
-    return f"{rows or spec.release} to {environments}"

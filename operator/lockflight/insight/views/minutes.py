@@ -19,6 +19,8 @@ from lockflight.insight.population import decider
 from lockflight.insight.ratifications import decision_words
 from lockflight.insight.views.agenda import Agenda, Rule, is_to_decide, rule_name
 from lockflight.insight.views.rule import rejection_of
+from lockflight.policy.account import account_of
+from lockflight.policy.account.statements import Part, by_label
 from lockflight.policy.approvals.conditions import condition_of, remark_of
 from lockflight.policy.changes.asked import roles_required
 from lockflight.policy.changes.ratifications import describe_decision
@@ -191,6 +193,7 @@ def minutes_document(
             covered_table(changes.values()),
             _removed_decisions(items),
         ),
+        _subjects({**changes, **{each.change.metadata.uid: each.change for each in reviewed}}.values(), zone),
         section(
             "Comments",
             table(("Change or rule", "Recorded", "Decision", "By", "Comment"), comments, "There are no comments."),
@@ -204,7 +207,7 @@ def minutes_document(
                         r.at,
                         r.change.metadata.name,
                         r.change.spec.title,
-                        r.entry.outcome.value,
+                        r.entry.outcome.value + ", asks to revert it" * bool(r.entry.revert_drift),
                         r.entry.role,
                         r.entry.by,
                         ", ".join(r.entry.accepts),
@@ -224,6 +227,17 @@ def minutes_document(
         ),
         zone=zone,
     )
+
+
+def _subjects(changes: Iterable[ChangeRequest], zone: ZoneInfo) -> Section | None:
+    """What each change was about, and what was unusual. That is as of today, like its state."""
+    rows = []
+    for change in changes:
+        account = account_of(change, zone)
+        statements = by_label((*account.key(Part.REQUEST), *account.unusual))
+        rows += [(change.metadata.name, each.label, each.whole) for each in statements]
+        rows += [(change.metadata.name, "Risk", account.risk)] if change.status.risk else []
+    return section("What it was about", table(("Change", "Subject", "As of today"), rows, "")) if rows else None
 
 
 def _removed_decisions(items: Agenda) -> Paragraph | None:

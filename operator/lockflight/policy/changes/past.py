@@ -14,17 +14,20 @@ from typing import Final
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.change_records import ReviewOutcome
 from lockflight.api.changerequest import Approval, ChangeRequest
-from lockflight.api.history import MAX_EVENTS, ChangeHistory, EventType, HistoryEvent
+from lockflight.api.common import Reason
+from lockflight.api.history import MAX_EVENTS, ChangeHistory, EventType, HistoryEvent, StageResult
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.tickets import TicketApproval
 from lockflight.policy.approvals.conditions import condition_of
+from lockflight.policy.changes.stages import failed_tests, for_status, stages_of, standing_sign_offs
 from lockflight.policy.environments.fates import Fate, Fates
 from lockflight.policy.terms.progress import failed_watch
 
 _MAX_NAME: Final = 253
 _UNDATED: Final = datetime.max.replace(tzinfo=UTC)
 _HOLDS: Final = (EventType.HELD, EventType.TRAIN_HELD)
+_MAY_END: Final = (EventType.HELD, EventType.CONDITION)
 _DECISIONS: Final = {"Rejected": EventType.REJECTED, "Deferred": EventType.DEFERRED}
 _SIGN_OFFS: Final = {
     "Approved": EventType.SIGNED_OFF,
@@ -82,7 +85,7 @@ class Past:
         others = {other.metadata.uid: other for other in related if other.metadata.uid != change.metadata.uid}
         recorded, events = list(recorded), [*_holds(change), *current]
         for other in others.values():
-            events += (*decision_events(other), *_bad_reviews(other), *_holds(other))
+            events += (*decision_events(other), *bad_reviews(other), *_holds(other))
         for name in releases_of(change):
             events += self._of_release(name, removes=change.spec.removes)
         if (replaces := change.spec.replaces) is not None:
@@ -101,7 +104,16 @@ class Past:
         # Of two accounts of one event, the later one counts.
         accounts = (*recorded, *remembered, *events)
         distinct = {identity: event for event in accounts if (identity := _identity(event)) not in own}
-        return _limited(_without_vague(list(distinct.values()))).with_fields(together=change.spec.together or None)
+        history = _limited(_without_vague(list(distinct.values())))
+        return history.with_fields(
+            together=change.spec.together or None, stages=self._stages(change), train=_train(change)
+        )
+
+    def _stages(self, change: ChangeRequest) -> tuple[StageResult, ...] | None:
+        names = releases_of(change)
+        releases = [self._releases[name] for name in names if name in self._releases]
+        promotions = [each for name in names for each in self._promotions.get(name, ())]
+        return for_status(stages_of(change, releases, promotions)) or None
 
     def _can_tell_end(self, event: HistoryEvent, changes: Iterable[ChangeRequest]) -> bool:
         """Whether it is a hold in an object that still exists: deleting that ends none."""
@@ -119,8 +131,7 @@ class Past:
         if removes:
             return
         if release is not None and release.hold is not None:
-            by = stamped(release.metadata.last_editor) if release.spec.hold else None
-            yield HistoryEvent(type=EventType.HELD, stack=name[0], release=name[1], by=by, comment=release.hold.reason)
+            yield hold_event(release, release.hold)
         environments = [each.spec.environment_ref.name for each in promotions]
         environments += (passage.name for passage in (release.status.environments if release else ()))
         for environment in dict.fromkeys(environments):
@@ -131,6 +142,15 @@ class Past:
         for fate in self._fates.setbacks(*name, environment):
             if fate.ended_by is not None and fate.ended_by is not fate.promotion:
                 yield rollback_event(name[0], fate, fate.ended_by)
+
+
+def _train(change: ChangeRequest) -> str | None:
+    """``status.train`` says when the change may start, so it is gone once the change was used or has ended."""
+    status = change.status
+    if status.train is not None:
+        return status.train.name
+    is_over = bool(status.used_by) or (status.phase is not None and status.phase.ended)
+    return status.history.train if status.history and is_over else None
 
 
 def lacks_history(change: ChangeRequest) -> bool:
@@ -155,6 +175,13 @@ def with_history(change: ChangeRequest, past: Past, unread: Collection[str] = ()
 def stamped(user: str | None) -> str | None:
     """A name from an annotation can be longer than a status allows."""
     return user[:_MAX_NAME] if user else None
+
+
+def hold_event(release: Release, hold: Reason) -> HistoryEvent:
+    """That the release is on hold."""
+    meta = release.metadata
+    by = stamped(meta.last_editor) if release.spec.hold else None
+    return HistoryEvent(type=EventType.HELD, stack=meta.namespace, release=meta.name, by=by, comment=hold.reason)
 
 
 # Events in a change
@@ -186,7 +213,7 @@ def decision_events(change: ChangeRequest) -> list[HistoryEvent]:
 
 def _has_something_to_tell(change: ChangeRequest) -> bool:
     """Most changes do not. Leaving them out keeps many changes for one release from being compared in pairs."""
-    return any((*decision_events(change), *_bad_reviews(change), *_holds(change), *_lasting(change)))
+    return any((*decision_events(change), *bad_reviews(change), *_holds(change), *_lasting(change)))
 
 
 def event_in_change(change: ChangeRequest, event_type: EventType) -> HistoryEvent:
@@ -209,7 +236,8 @@ def _confirmer(change: ChangeRequest, index: int) -> str | None:
     return next(map(_decider, confirmations), None)
 
 
-def _bad_reviews(change: ChangeRequest) -> Iterator[HistoryEvent]:
+def bad_reviews(change: ChangeRequest) -> Iterator[HistoryEvent]:
+    """Its reviews with any outcome but success."""
     seen_at = {each.index: each.at for each in change.status.observed_reviews}
     for index, review in enumerate(change.status.review):
         if review.outcome is not ReviewOutcome.SUCCESSFUL:
@@ -240,7 +268,12 @@ def _remembered(change: ChangeRequest, others: Iterable[ChangeRequest]) -> Itera
         of_releases = (event for event in _lasting(other) if (event.stack, event.release) in releases)
         yield from (event for event in of_releases if event.type is not EventType.TRAIN_HELD)
     group = change.spec.together or ()
-    yield from (each for each in _lasting(change) if each.type is not EventType.LEFT_GROUP or each.release not in group)
+    for each in _lasting(change):
+        is_back_in_group = each.type is EventType.LEFT_GROUP and each.release in group
+        # Until the change is used, these are read anew, because the earlier release may be resumed.
+        is_read_anew = each.predecessor and each.type in _MAY_END and not change.status.used_by
+        if not (is_back_in_group or is_read_anew):
+            yield each
 
 
 # Events in a promotion
@@ -287,7 +320,7 @@ def _failures(promotion: Promotion) -> Iterator[HistoryEvent]:
         yield _in_promotion(promotion, _FAILURES[status.phase]).with_fields(
             at=status.finished_at,
             clusters=tuple(wave.cluster for wave in status.waves if wave.state in ("Failed", "RolledBack")) or None,
-            comment=execution.failure if execution else None,
+            comment=(execution.failure if execution else None) or failed_tests(promotion) or None,
         )
     if (watch := failed_watch(promotion)) is not None:
         clusters = (watch.cluster,) if watch.cluster else None
@@ -298,8 +331,7 @@ def _sign_offs(promotion: Promotion, release: Release | None) -> Iterator[Histor
     """All objections, and the sign-offs that count for the content that the release has now."""
     status = promotion.status
     is_same_content = release is not None and status.release_digest in (None, release.status.digest)
-    latest = {(entry.by, entry.role): index for index, entry in enumerate(status.sign_offs)}
-    standing = set(latest.values()) - {each.index for each in status.uncounted_sign_offs or ()}
+    standing = standing_sign_offs(promotion)
     for index, entry in enumerate(status.sign_offs):
         if entry.decision != "Approved" or (is_same_content and index in standing):
             has_ended_it = entry.decision == "Rejected" and status.phase is Phase.REJECTED

@@ -59,6 +59,10 @@ class Concern:
     def title(self, zone: tzinfo | None = UTC, now: datetime | None = None) -> str:
         """Such as "Rejected by alice". A rollback has the words of all other pages, and so its time."""
         event = self.event
+        if event.predecessor:
+            return (
+                f"Contains {event.release}. {replace(self, event=event.with_fields(predecessor=None)).title(zone, now)}"
+            )
         if self.has_time_in_title and event.at is not None:
             fate = Fate(event.environment or "", event.release or "", "", State(event.type.value), event.at)
             fate = replace(fate, by=event.by, is_automatic=bool(event.automatic), is_emergency=bool(event.emergency))
@@ -75,8 +79,12 @@ class Concern:
 
     @property
     def needs_discussion(self) -> bool:
-        """The hold of a whole train says nothing about one release on it."""
-        return self.event.type is not EventType.TRAIN_HELD
+        """The hold of a whole train says nothing about one release on it.
+
+        Nor does a tester's "no" to an earlier release: the next one is the usual answer, and needs its own sign-off.
+        """
+        is_answered = self.event.predecessor and self.event.type is EventType.SIGN_OFF_REJECTED
+        return self.event.type is not EventType.TRAIN_HELD and not is_answered
 
     @property
     def has_time_in_title(self) -> bool:

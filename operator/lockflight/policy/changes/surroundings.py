@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
+from typing import Final
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.freezewindow import FreezeWindow
@@ -9,8 +10,11 @@ from lockflight.api.history import EventType, HistoryEvent
 from lockflight.api.release import Release
 from lockflight.api.release_record import AdverseEvent
 from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.policy.approvals.failures import evidence_failures
 from lockflight.policy.calendar.aboard import is_drop, place_of, stops_in_force
-from lockflight.policy.changes.past import stamped
+from lockflight.policy.changes.past import bad_reviews, hold_event, stamped
+
+_ROUTINE_IN_TESTS: Final = (EventType.FAILED, EventType.BACKED_OUT, EventType.ROLLED_BACK)
 
 
 def train_holds(
@@ -61,18 +65,47 @@ def covered_versions(change: ChangeRequest, release: Release) -> set[str]:
     return {version for each in covers for version in each.versions} - {release.spec.version}
 
 
+def predecessor_setbacks(
+    change: ChangeRequest,
+    release: Release,
+    siblings: Iterable[Release],
+    events: Iterable[AdverseEvent],
+    changes: Iterable[ChangeRequest] = (),
+) -> Iterator[HistoryEvent]:
+    """What speaks against the earlier releases that this one brings along.
+
+    ``events`` are those of its application, and ``changes`` those of the earlier releases. What merely failed a test
+    is left out: among hundreds of builds some always do, and this release has to pass the same tests itself. Only a
+    late fix tells that, too, about its candidate, because it is the reason for being late.
+    """
+    candidate = change.spec.replaces.release if change.spec.replaces else None
+    covered, stack = covered_versions(change, release), release.metadata.namespace
+    by_digest = {each.status.digest: each for each in siblings}
+    for each in events:
+        if each.lifted or each.release_digest == release.status.digest:
+            continue
+        earlier = by_digest.get(each.release_digest)
+        name = earlier.metadata.name if earlier else each.event.release or ""
+        # Of a release that was deleted, only the name tells the version.
+        version = earlier.spec.version if earlier else name.removeprefix(f"{each.application}-")
+        is_routine = each.event.type in _ROUTINE_IN_TESTS and not each.in_production and name != candidate
+        if version not in covered or is_routine:
+            continue
+        event = each.event.with_fields(stack=stack, release=name, plan_digest=None)
+        is_rejection = event.type is EventType.REJECTED
+        yield event.with_fields(**{"type": EventType.PREDECESSOR_REJECTED} if is_rejection else {"predecessor": True})
+    others = [review for each in changes for review in bad_reviews(each)]
+    for earlier in (each for each in by_digest.values() if each.spec.version in covered):
+        others += [hold_event(earlier, earlier.hold)] if earlier.hold else []
+        for failure in evidence_failures(earlier) if earlier.metadata.name == candidate else ():
+            failed = HistoryEvent(type=EventType.FAILED, stack=stack, release=candidate)
+            others.append(failed.with_fields(comment=f"evidence {failure.type}, says {failure.by or 'its build'}"))
+    yield from (each.with_fields(predecessor=True) for each in others)
+
+
 def rejected_predecessors(
     change: ChangeRequest, release: Release, siblings: Iterable[Release], events: Iterable[AdverseEvent]
 ) -> Iterator[HistoryEvent]:
-    """The rejections among the ``events`` of its application that are about what it brings along."""
-    covered, by_digest = covered_versions(change, release), {each.status.digest: each for each in siblings}
-    for each in events:
-        if each.event.type is not EventType.REJECTED or each.release_digest == release.status.digest:
-            continue
-        rejected = by_digest.get(each.release_digest)
-        name = rejected.metadata.name if rejected else each.event.release or ""
-        # Of a release that was deleted, only the name tells the version.
-        version = rejected.spec.version if rejected else name.removeprefix(f"{each.application}-")
-        if version in covered:
-            place = {"stack": release.metadata.namespace, "release": name}
-            yield each.event.with_fields(type=EventType.PREDECESSOR_REJECTED, plan_digest=None, **place)
+    """The rejections among the ``predecessor_setbacks``."""
+    setbacks = predecessor_setbacks(change, release, siblings, events)
+    return (each for each in setbacks if each.type is EventType.PREDECESSOR_REJECTED)

@@ -1,9 +1,9 @@
 """Decisions that objects are waiting for, as items of messages."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
-from itertools import islice
+from itertools import groupby, islice
 from typing import Final
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
@@ -16,13 +16,16 @@ from lockflight.api.kinds import BY_NAME
 from lockflight.api.kinds import Rule as Rule
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
+from lockflight.policy.account import account_of
+from lockflight.policy.account.content import is_in_stack
+from lockflight.policy.account.request import subject
+from lockflight.policy.account.statements import HISTORY, Account, Part, Weight
 from lockflight.policy.approvals.coverage import describe_comparison, describe_work_items
 from lockflight.policy.approvals.decisions import reviews
-from lockflight.policy.approvals.failures import describe_replacements, replaced_failures
+from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.approvals.replaced import describe_replacement
 from lockflight.policy.approvals.required import barred_from_reviewing, editors_of, same_person
 from lockflight.policy.calendar.meetings import Meeting
-from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.asked import decide_by
 from lockflight.policy.changes.back_out import back_out_until
 from lockflight.policy.changes.decision_request import DecisionRequest
@@ -34,14 +37,10 @@ from lockflight.policy.changes.lifecycle import (
     asked_to_sign_off,
     roles_asked,
 )
-from lockflight.policy.changes.obstacles import HEADING, describe_closed_gates
-from lockflight.policy.changes.removals import data_losses
 from lockflight.policy.changes.review import review_command_for
 from lockflight.policy.changes.review import reviewing_role as reviewing_role
-from lockflight.policy.changes.route_status import route_rows, route_warnings
-from lockflight.policy.changes.story import story_of
+from lockflight.policy.changes.route_status import route_warnings
 from lockflight.policy.notifications.message import Item, item_id, plain
-from lockflight.policy.scans.summary import scan_rows
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.debts import describe_debt, open_debts
 from lockflight.policy.terms.persons import BUILT_IN, Persons
@@ -55,12 +54,10 @@ DUE_SOON: Final = timedelta(days=1)
 REMINDER: Final = timedelta(days=7)
 """How often a review is requested again."""
 REVIEW_REQUESTED: Final = "change.reviewRequested"
-_MAX_SCANS: Final = 3
 _MAX_LINE: Final = 1200
 """Long enough for a link, or for the message of a gate with its command."""
 _MAX_WORK_ITEMS: Final = 20
 """How many work items a request lists. Its page has the others."""
-_MAX_DATA_OBJECTS: Final = 5
 _MAX_REPLACED: Final = 5
 _MAX_CONCERNS: Final = 5
 _MAX_COMMENT: Final = 200
@@ -88,7 +85,7 @@ def change_requests(change: ChangeRequest, release: Release | None, meetings: It
             name=meta.name,
             at=meta.creation_timestamp or _LONG_AGO,
             title=plain(f"{decision.capitalize()} {meta.name}: {change.spec.title}"),
-            details=_about_change(change, request, meeting),
+            details=_about_change(change, release, request, meeting),
             page=("changes", meta.namespace, meta.name),
             command=f"lockflight -n {meta.namespace} approve {meta.name} --role {request.role}",
             role=request.role,
@@ -100,7 +97,8 @@ def change_requests(change: ChangeRequest, release: Release | None, meetings: It
             data={"planDigest": status.plan_digest or ""},
             lists={"obstacles": [gate.dump() for gate in status.obstacles]},
             details_by_stack={
-                row.stack: _about_change(change, request, meeting, row.stack) for row in change.spec.releases or ()
+                row.stack: _about_change(change, release, request, meeting, row.stack)
+                for row in change.spec.releases or ()
             },
         )
 
@@ -189,43 +187,47 @@ def _unable(change: ChangeRequest, role: str) -> frozenset[str]:
 
 
 def _about_change(
-    change: ChangeRequest, request: DecisionRequest, meeting: Meeting | None, stack: str | None = None
+    change: ChangeRequest,
+    release: Release | None,
+    request: DecisionRequest,
+    meeting: Meeting | None,
+    stack: str | None = None,
 ) -> tuple[str, ...]:
     """Of a bulk change, only what it releases in ``stack``, if that is given."""
-    spec, risk = change.spec, change.status.risk
-    rows = [row for row in spec.releases or () if stack in (None, row.stack)]
-    releases = ", ".join(f"{row.stack}/{row.name}" for row in rows) or spec.release
-    if spec.activity is not None:
-        releases = spec.activity.kind.value
-    level = risk.effective.value if risk else "unknown"
-    text = f"{releases} in {', '.join(spec.environments)}, {spec.type.value} change, risk: {level}"
-    covers = [each for each in change.status.covers if stack is None or each.environment.startswith(f"{stack}/")]
+    account = account_of(change, release=release, stack=stack)
+    covers = [each for each in change.status.covers if is_in_stack(each.environment, stack)]
     brought = (line for each in covers for line in _brought(each, max(1, _MAX_WORK_ITEMS // len(covers))))
     return (
-        plain(text),
+        plain(f"{subject(change, stack)}, {change.spec.type.value} change, risk: {account.risk}", _MAX_LINE),
         _missing(request, "approval") + (f" (CAB meeting {meeting.name})" if meeting else ""),
-        *(plain(f"{topic}: {names}", _MAX_LINE) for topic, names in data_losses(change, _MAX_DATA_OBJECTS, stack)),
-        *_undone(change, stack),
-        *(plain(str(deferral), _MAX_LINE) for deferral in standing_deferrals(change) if deferral.answers),
-        # The warnings of a bulk change may be about other stacks.
-        *(plain(f"{name}: {value}", _MAX_LINE) for name, value in route_rows(change) if stack is None),
-        *_history(change, stack),
+        *_lines(account, (Part.OUTCOME, Part.REQUEST, Part.WAY, Part.WAY_BACK, Part.TIME)),
         *ticket_link(change),
-        *_replaced(describe_replacements(change, stack=stack)),
-        *(plain(f"{name}: {text}", _MAX_LINE) for name, text in islice(scan_rows(change, stack), _MAX_SCANS)),
-        *_obstacles(change),
         *brought,
     )
 
 
+def _lines(account: Account, parts: Collection[Part]) -> Iterator[str]:
+    """All that is unusual, and the key statements of these parts. Of many with one label, the page has the rest."""
+    summary = account.with_short_history(_MAX_CONCERNS, _MAX_COMMENT).summary
+    shown = (each for each in summary if each.weight is Weight.UNUSUAL or (each.part in parts and each.label != "What"))
+    for label, group in groupby(shown, key=lambda each: each.label):
+        statements = list(group)
+        limit = len(statements) if label == HISTORY else _MAX_CONCERNS
+        for each in statements[:limit]:
+            yield plain(replace(each, more=()).line, _MAX_LINE)
+            yield from (f"  {plain(text, _MAX_LINE)}" for text in each.more[:_MAX_CONCERNS])
+            yield from [f"  and {len(each.more) - _MAX_CONCERNS} more"] if each.more[_MAX_CONCERNS:] else []
+        yield from [f"{label}: and {len(statements) - limit} more"] if statements[limit:] else []
+
+
 def _history(change: ChangeRequest, stack: str | None = None, *, without_conditions: bool = False) -> list[str]:
-    """What happened before, and who signed off. ``without_conditions`` leaves out those of the change itself."""
-    story = story_of(change, stack)
+    """What has happened, and how its release has fared. ``without_conditions`` leaves out the change's own."""
+    account = account_of(change, stack=stack)
     if without_conditions:
+        story = account.story
         others = (each for each in story.concerns if not (each.is_own and each.event.type is EventType.CONDITION))
-        story = replace(story, concerns=tuple(others))
-    lines = (*story.shortened(_MAX_CONCERNS, _MAX_COMMENT), *story.sign_offs[:_MAX_CONCERNS])
-    return [plain(line, _MAX_LINE) for line in lines]
+        account = replace(account, story=replace(story, concerns=tuple(others)))
+    return list(_lines(account, (Part.OUTCOME, Part.WAY)))
 
 
 def ticket_link(change: ChangeRequest) -> Iterator[str]:
@@ -251,14 +253,6 @@ def _what_is_new(covers: Coverage | None, release: Release | None) -> list[str]:
         lines += [plain(f"- {item.id} {item.title or ''}") for item in scope[:_MAX_WORK_ITEMS]]
         lines += [f"- and {len(scope) - _MAX_WORK_ITEMS} more"] if len(scope) > _MAX_WORK_ITEMS else []
     return ["What is new:", *lines] if lines else []
-
-
-def _obstacles(change: ChangeRequest) -> Iterator[str]:
-    if change.status.obstacles:
-        yield f"{HEADING}:"
-    for obstacle, ways_past in describe_closed_gates(change):
-        yield plain(f"- {obstacle}", _MAX_LINE)
-        yield from (f"  {plain(text, _MAX_LINE)}" for text in ways_past)
 
 
 def _replaced(descriptions: Sequence[str]) -> Iterator[str]:
@@ -327,7 +321,7 @@ def sign_off_requests(
     """The sign-offs and reported results that a promotion is waiting for. ``url`` is where people try the release."""
     meta, status = promotion.metadata, promotion.status
     environment, plan = promotion.spec.environment_ref.name, status.plan.digest if status.plan else ""
-    subject = (
+    version = (
         f"{status.application or promotion.spec.release_ref.name} {release.spec.version if release else ''}".strip()
     )
     waiting_since = status.verified_at or status.deployed_at or meta.creation_timestamp or _LONG_AGO
@@ -341,7 +335,7 @@ def sign_off_requests(
                 kind=promotion.kind,
                 name=meta.name,
                 at=waiting_since,
-                title=plain(f"Sign off {subject} in {environment}"),
+                title=plain(f"Sign off {version} in {environment}"),
                 details=(
                     "It is deployed there and has passed its checks.",
                     *([plain(f"Try it: {url}", _MAX_LINE)] if url else []),
@@ -371,7 +365,7 @@ def sign_off_requests(
                 kind=promotion.kind,
                 name=meta.name,
                 at=waiting_since,
-                title=plain(f"Report the result of {name}: {subject} in {environment}"),
+                title=plain(f"Report the result of {name}: {version} in {environment}"),
                 page=("promotions", meta.namespace, meta.name),
                 command=f"lockflight -n {meta.namespace} attest {meta.name} --step {name} --role {role} "
                 "--result RESULT",

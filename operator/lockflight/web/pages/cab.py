@@ -168,15 +168,16 @@ async def decide(visit: Visit) -> web.Response:
     form = await visit.request.post()
     ticked = _ticked(form)
     errors = ticked[0].given.errors
+    objects = await visit.objects(await visit.stacks())
+    changes = [objects.get(ChangeRequest, each.namespace, each.name) for each in ticked]
+    existing = [each for each, change in zip(ticked, changes, strict=True) if change is not None]
+    rows = list(zip(existing, read_histories(objects, list(filter(None, changes))), strict=True))
+    # Something may have happened since the agenda, or the list to confirm, was shown.
+    is_approval = ticked[0].given.decision == "Approved"
+    left_out = [each for each, change in rows if is_approval and view.to_discuss(change)]
     if "send" not in form or errors:
-        objects = await visit.objects(await visit.stacks())
-        changes = [objects.get(ChangeRequest, each.namespace, each.name) for each in ticked]
-        existing = [each for each, change in zip(ticked, changes, strict=True) if change is not None]
-        rows = list(zip(existing, read_histories(objects, list(filter(None, changes))), strict=True))
         if not rows:
             raise web.HTTPNotFound(text="None of these changes exists where you may read changes: reload the agenda.")
-        # Something may have happened since the agenda was shown.
-        is_approval = ticked[0].given.decision == "Approved"
         unsent = Unsent.of(form, errors if "send" in form else None)
         return visit.page(
             "cab_look.html",
@@ -185,13 +186,15 @@ async def decide(visit: Visit) -> web.Response:
             view=view,
             brief=brief,
             rows=rows,
-            left_out=[each for each, change in rows if is_approval and view.from_history(change)],
+            left_out=left_out,
             given=ticked[0].given,
             unsent=unsent,
         )
     at_once = asyncio.Semaphore(_AT_ONCE)
 
     async def send(each: Ticked) -> Result:
+        if each in left_out:
+            return Result(each, "left out, because it has to be discussed: open the change to decide on it")
         async with at_once:
             try:
                 await decisions.send(visit, CHANGE_REQUEST, each.namespace, each.name, "approvals", each.given)

@@ -7,7 +7,6 @@ from typing import Final
 
 from aiohttp import web
 
-from lockflight.api.analysis import AnalysisState
 from lockflight.api.change_records import Bypass, ReviewOutcome
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.environment import Environment
@@ -16,10 +15,9 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.insight.decisions import drift_of_record
 from lockflight.insight.ratifications import RATIFIED, decision_words
-from lockflight.insight.strategy.changes import SKIPPED
 from lockflight.insight.views import brief, measurements
 from lockflight.insight.views import change as view
-from lockflight.insight.views.agenda import HIGH_RISK, risk, topics_of
+from lockflight.insight.views.agenda import risk
 from lockflight.insight.views.change import subject
 from lockflight.insight.views.drift import FINDING_HEADERS, drift_lines, finding_rows
 from lockflight.operations.agenda import read_histories
@@ -32,6 +30,9 @@ from lockflight.operations.matters import (
     offered_outcomes,
     review_warning,
 )
+from lockflight.policy.account.course import review_acts
+from lockflight.policy.account.request import SKIPPED
+from lockflight.policy.account.statements import HISTORY, Part, by_label
 from lockflight.policy.changes.answers import rejecting_entry
 from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.emergency import owes_ratification
@@ -68,7 +69,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
     is_in_review = change.status.phase is ChangePhase.REVIEW
     matter = await decisions.matter_of(visit, change, APPROVALS)
     own_index = matter.last_index(visit.person.name)
-    fates = objects.fates(stacks).of_change(change) if is_in_review else ()
+    fates = objects.fates(stacks).of_change(change) if change.status.used_by else ()
     return visit.page(
         "change.html",
         status=status,
@@ -80,13 +81,15 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         what=subject(change),
         risk=risk(change),
         found=material,
-        taken_back=brief.taken_back_since(change, objects.fates(stacks)) if change.status.used_by else [],
-        facts=[fact for fact in view.facts(material, visit.zone, brief=True) if fact.label != "risk"],
+        account=replace(material, fates=fates).account(visit.zone),
+        Part=Part,
+        by_label=by_label,
+        history_label=HISTORY,
         view=view,
         brief=brief,
         measured=material.measured,
         measurements=measurements,
-        warnings=[] if is_in_review or change.status.used_by else _warnings(material),
+        reviews=[view.describe_act(act) for act in review_acts(change)],
         finding_headers=FINDING_HEADERS,
         findings=finding_rows(change, visit.zone),
         panel=await decisions.panel(visit, stack, asked_to_approve(change, material.release), matter),
@@ -124,13 +127,6 @@ def _is_being_rejected(change: ChangeRequest) -> bool:
     """Whether it has a rejection that the operator has not seen yet, which will end it."""
     is_unseen = len(change.status.observed) < len(change.status.approvals)
     return is_unseen and change.status.phase is ChangePhase.AUTHORIZE and rejecting_entry(change) is not None
-
-
-def _warnings(material: view.ChangeDiff) -> list[str]:
-    """What nobody should miss who reads only the top of the page."""
-    drifted = [f"what runs in {each.name} was changed by hand" for each in material.environments if each.drift]
-    unhealthy = [f"{each.title} failed" for each in material.measured if each.analysis.state is AnalysisState.FAILED]
-    return [*(topic for topic in topics_of(material.change) if topic != HIGH_RISK), *drifted, *unhealthy]
 
 
 async def find_change(visit: Visit) -> ChangeRequest:

@@ -1,10 +1,12 @@
 """Find out what would still hold an emergency after its approval, so that everybody learns about all of it at once."""
 
+from collections.abc import Iterable
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
 
 from lockflight.api import reasons
+from lockflight.api.change_records import Bypass
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Ref
 from lockflight.api.environment import Environment
@@ -13,6 +15,7 @@ from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.emergency import is_emergency
 from lockflight.policy.changes.risk import used_environments
+from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.promotion.after_approval import closed_after_approval
 from lockflight.policy.terms.versions import runs_higher_version
 from lockflight.ports.errors import PortError
@@ -28,30 +31,44 @@ RECHECK_INTERVAL: Final = timedelta(minutes=1)
 
 
 async def set_obstacles(deps: Deps, change: ChangeRequest) -> tuple[ChangeRequest, datetime | None]:
-    """The change with ``status.obstacles``, and when to check again. Only emergencies that have not begun have any."""
+    """The change with ``status.obstacles`` and ``status.maySkip``, and when to check again.
+
+    Only emergencies that have not begun have any.
+    """
     release = deps.store.get(Release, change.metadata.namespace, change.spec.release) if is_emergency(change) else None
     ended = change.status.phase is not None and change.status.phase.ended
     names = [name for name in change.spec.environments if name not in used_environments(change)]
     if release is None or ended or not names:
-        return change.with_fields(status=change.status.with_fields(obstacles=())), None
-    obstacles = [gate for name in names for gate in await _closed_gates(deps, change, release, name)]
-    status = change.status.with_fields(obstacles=tuple(obstacles[:MAX_OBSTACLES]))
+        return change.with_fields(status=change.status.with_fields(obstacles=(), may_skip=None)), None
+    obstacles, may_skip = list[ClosedGate](), set[Bypass]()
+    for name in names:
+        closed, skippable = await _after_approval(deps, change, release, name)
+        obstacles += closed
+        may_skip.update(skippable)
+    in_order = tuple(gate for gate in Bypass if gate in may_skip)
+    status = change.status.with_fields(obstacles=tuple(obstacles[:MAX_OBSTACLES]), may_skip=in_order or None)
     return change.with_fields(status=status), deps.clock.now() + RECHECK_INTERVAL
 
 
-async def _closed_gates(deps: Deps, change: ChangeRequest, release: Release, name: str) -> tuple[ClosedGate, ...]:
+async def _after_approval(
+    deps: Deps, change: ChangeRequest, release: Release, name: str
+) -> tuple[Iterable[ClosedGate], Iterable[Bypass]]:
+    """The gates of one environment that stay closed, and those that its rules let an emergency skip."""
     environment = deps.store.get(Environment, change.metadata.namespace, name)
     if environment is None:
         # The change reports that as a problem of its plan.
-        return ()
+        return (), ()
     try:
         s = (await gatherer.gather_cached(deps, _promotion(deps, change, release, environment))).snapshot
     except PortError as error:
         message = f"the gates cannot be evaluated: {error}"[:1024]
-        return (ClosedGate(environment=name, gate=reasons.BINDING, reason=reasons.CANNOT_EVALUATE, message=message),)
+        closed = ClosedGate(environment=name, gate=reasons.BINDING, reason=reasons.CANNOT_EVALUATE, message=message)
+        return (closed,), change.status.may_skip or ()
     # The store does not have the new plan of the change yet.
     clusters = tuple(replace(each, changes=(change,)) for each in s.other_clusters)
-    return closed_after_approval(replace(s, changes=(change,), other_clusters=clusters), deps.clock.now())
+    terms = emergency_terms(s.effective.spec.change_control) if s.effective else None
+    planned = replace(s, changes=(change,), other_clusters=clusters)
+    return closed_after_approval(planned, deps.clock.now()), terms.bypass if terms else ()
 
 
 def _promotion(deps: Deps, change: ChangeRequest, release: Release, environment: Environment) -> Promotion:

@@ -28,7 +28,7 @@ from lockflight.policy.changes.surroundings import (
     covered_versions,
     former_companions,
     lost_companions,
-    rejected_predecessors,
+    predecessor_setbacks,
     train_holds,
 )
 from lockflight.policy.terms.companions import is_open
@@ -63,7 +63,7 @@ async def with_past(deps: Deps, change: ChangeRequest, status: ChangeRequestStat
         if not change.spec.removes and await _needs_trail(deps, change, releases):
             # Of two accounts of one event, the later one counts.
             recorded = [*await _recorded_events(deps, planned, releases), *recorded]
-        current += await _rejected_predecessors(deps, planned, releases)
+        current += await _predecessor_setbacks(deps, planned, releases)
     except PortError as error:
         problem = truncate(f"the audit trail cannot be read: {error}", 512)
     history = _past(deps, change, releases).history(planned, recorded, current).with_fields(incomplete=problem)
@@ -98,7 +98,7 @@ def _lost_companions(deps: Deps, change: ChangeRequest) -> Iterator[HistoryEvent
         yield from lost_companions(change, applications, _stops(deps, stack), deps.clock.now())
 
 
-async def _rejected_predecessors(deps: Deps, change: ChangeRequest, releases: Sequence[Release]) -> list[HistoryEvent]:
+async def _predecessor_setbacks(deps: Deps, change: ChangeRequest, releases: Sequence[Release]) -> list[HistoryEvent]:
     """Raises PortError."""
     found: list[HistoryEvent] = []
     for release in () if change.spec.removes or change.status.used_by else releases:
@@ -111,11 +111,13 @@ async def _rejected_predecessors(deps: Deps, change: ChangeRequest, releases: Se
                 each for each in deps.store.siblings(stack, application).values() if each.spec.version in covered
             ]
         # The objects may be ahead of the audit trail.
+        changes: list[ChangeRequest] = []
         for each in siblings:
-            if deps.store.by_index(ChangeRequest, Index.CHANGES_NAMING, stack, each.metadata.name):
+            if own := deps.store.by_index(ChangeRequest, Index.CHANGES_NAMING, stack, each.metadata.name):
+                changes += own
                 with deps.store.without_tracking():
                     events |= {event.id: event for event in shown_events(deps, each)}
-        found += rejected_predecessors(change, release, siblings, events.values())
+        found += predecessor_setbacks(change, release, siblings, events.values(), changes)
     return found
 
 

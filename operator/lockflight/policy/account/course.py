@@ -1,0 +1,169 @@
+"""Who did what under a change, and when: from the build of its release to its review."""
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from itertools import groupby
+from typing import Final
+
+from lockflight.api.auditrecord import AuditRecordSpec
+from lockflight.api.changerequest import Approval, ChangeRequest
+from lockflight.api.history import StageResult
+from lockflight.api.promotion import Promotion
+from lockflight.policy.account.outcome import describe_use, use_result
+from lockflight.policy.account.statements import Account
+from lockflight.policy.account.way import describe_checks, describe_stage
+from lockflight.policy.approvals.conditions import condition_of, remark_of
+from lockflight.policy.changes.answers import answers_to
+from lockflight.policy.changes.ratifications import decision_words
+from lockflight.policy.changes.stages import MISSING, PENDING, SIGN_OFF_MISSING, SIGN_OFF_VOID, SIGNED_OFF
+from lockflight.policy.changes.tickets import relayed_from
+
+_LOCKFLIGHT: Final = "Lockflight"
+_OUTSTANDING: Final = (PENDING, MISSING, SIGN_OFF_MISSING)
+_LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
+
+_Times = Mapping[tuple[str, str], datetime]
+"""When people's entries were recorded, by the UID of their object and their key, such as ``signOffs/0``."""
+
+
+@dataclass(frozen=True, slots=True)
+class Act:
+    """Something that a person, a pipeline, or the operator did."""
+
+    what: str
+    """Such as "Approved" or "Signed off in uat"."""
+    who: str
+    at: datetime | None
+    """None if nobody has recorded the time."""
+    role: str = ""
+    terms: str = ""
+    """What qualifies a decision, such as its condition."""
+    comment: str = ""
+    """Their own words, or the results."""
+
+
+def course_of(
+    account: Account, promotions: Iterable[Promotion] = (), records: Iterable[AuditRecordSpec] = ()
+) -> list[Act]:
+    """All acts in the order of time. One without a time follows the act to which it belongs.
+
+    People's entries carry no time. ``records`` have that of submissions, and with the ``promotions`` that of sign-offs.
+    """
+    change, meta = account.change, account.change.metadata
+    times = {(each.subject.uid, each.key): each.instant for each in records}
+    signed_at = {
+        (promotion.metadata.uid, f"{entry.by}/{entry.role}"): at
+        for promotion in promotions
+        for index, entry in enumerate(promotion.status.sign_offs)
+        if entry.decision == "Approved" and (at := times.get((promotion.metadata.uid, f"signOffs/{index}")))
+    }
+    stages = {each.promotion_uid: each for each in account.stages}
+    uses = {use.promotion_uid for use in change.status.used_by}
+    acts = [
+        act for each in account.stages if each.promotion_uid not in uses for act in _of_stage(change, each, signed_at)
+    ]
+    acts.append(
+        Act("Raised", _LOCKFLIGHT if change.spec.unauthorized else meta.creator or "?", meta.creation_timestamp)
+    )
+    acts += decision_acts(change, times)
+    for use in change.status.used_by:
+        stage = stages.get(use.promotion_uid)
+        who = _asked_by(stage) if stage is not None and stage.promotion else _asked_for_rollback(account, use.at)
+        what = describe_use(change, use)
+        acts.append(Act(f"{what[0].upper()}{what[1:]}", who, use.at, comment=use_result(use, stage)))
+        acts += _checks_of(change, stage, signed_at) if stage is not None else ()
+    acts += review_acts(change)
+    last, order = _LONG_AGO, []
+    for act in acts:
+        last = act.at or last
+        order.append(last)
+    return [act for _, act in sorted(zip(order, acts, strict=True), key=lambda pair: pair[0])]
+
+
+def _asked_by(stage: StageResult) -> str:
+    return stage.by or f"{_LOCKFLIGHT}, automatically"
+
+
+def _asked_for_rollback(account: Account, started_at: datetime) -> str:
+    """A rollback deploys another release, so only the history knows of it."""
+    events = (concern.event for concern in account.story.concerns if not concern.event.predecessor)
+    rollback = next((each for each in events if each.promotion and each.at and each.at >= started_at), None)
+    if rollback is not None and rollback.automatic:
+        return f"{_LOCKFLIGHT}, automatically"
+    return rollback.by if rollback is not None and rollback.by else "see the audit trail"
+
+
+def _named(change: ChangeRequest, stage: StageResult, what: str) -> str:
+    return f"{what} ({stage.stack}/{stage.release})" if change.spec.releases else what
+
+
+def _of_stage(change: ChangeRequest, stage: StageResult, signed_at: _Times) -> Iterator[Act]:
+    if stage.environment is None:
+        yield Act(_named(change, stage, "Built"), stage.by or "?", stage.at, comment=stage.release)
+    elif not stage.checks:
+        who = _asked_by(stage) if stage.promotion else "?"
+        yield Act(_named(change, stage, f"Sent to {stage.environment}"), who, stage.at, comment=describe_stage(stage))
+    yield from _checks_of(change, stage, signed_at)
+
+
+def _checks_of(change: ChangeRequest, stage: StageResult, signed_at: _Times) -> Iterator[Act]:
+    """One act for all tests that somebody has reported in a row, and one for each sign-off."""
+    sign_offs = [each for each in stage.checks if each.result in (SIGNED_OFF, SIGN_OFF_VOID)]
+    # What is still to come is nobody's act.
+    tests = (each for each in stage.checks if each not in sign_offs and each.result not in _OUTSTANDING)
+    what = _named(change, stage, f"Tested in {stage.environment}" if stage.environment else "Evidence")
+    for (by, _), group in groupby(tests, key=lambda each: (each.by, each.at is None)):
+        checks = list(group)
+        at = max((each.at for each in checks if each.at), default=None)
+        yield Act(what, by or _LOCKFLIGHT, at, comment=describe_checks(checks, with_names=False))
+    # The promotion ends with its last sign-off, so the time of the only one is known.
+    only_time = stage.finished_at if len(sign_offs) == 1 and stage.result == "Passed" else None
+    for each in sign_offs:
+        at = signed_at.get((stage.promotion_uid or "", f"{each.by}/{each.name}"), only_time)
+        terms = "does not count" if each.result == SIGN_OFF_VOID else ""
+        what = _named(change, stage, f"Signed off in {stage.environment}")
+        yield Act(what, each.by or "?", at, each.name, terms, each.comment or "")
+
+
+def decision_acts(change: ChangeRequest, times: _Times | None = None) -> Iterator[Act]:
+    """Who has submitted it, and each decision on it with its answers, in the order in which they were written."""
+    status, uid, times = change.status, change.metadata.uid, times or {}
+    submitted_at = {id(each): times.get((uid, f"submissions/{n}")) for n, each in enumerate(status.submissions)}
+    for each in (each for each in status.submissions if not each.answers):
+        yield Act("Submitted", each.by or "?", submitted_at[id(each)], each.role, comment=each.comment or "")
+    seen_at = {each.index: each.at for each in status.observed}
+    for index, (entry, word) in enumerate(zip(status.approvals, decision_words(change), strict=True)):
+        terms = ", ".join(_terms(change, index, word))
+        yield Act(word, _decider(change, entry), seen_at.get(index), entry.role, terms, remark_of(entry) or "")
+        for answer in answers_to(change, index):
+            yield Act("Answered", answer.by or "?", submitted_at[id(answer)], comment=answer.comment or "")
+
+
+def _decider(change: ChangeRequest, entry: Approval) -> str:
+    if source := relayed_from(change, entry):
+        return f"{entry.on_behalf_of}, {source}"
+    return f"{entry.by or '?'} for {entry.on_behalf_of}" if entry.on_behalf_of else entry.by or "?"
+
+
+def _terms(change: ChangeRequest, index: int, word: str) -> Iterator[str]:
+    status, entry = change.status, change.status.approvals[index]
+    if condition := condition_of(entry):
+        yield f'under the condition "{condition}"'
+    earlier = (status.approvals[each] for each in entry.confirms or () if 0 <= each < index)
+    yield from (f"confirming the condition of {each.on_behalf_of or each.by}" for each in earlier)
+    if entry.accepts_loss_of:
+        yield f"accepting the loss of {', '.join(entry.accepts_loss_of)}"
+    counted = {each for use in status.used_by for each in use.approvals or ()}
+    if word == "Approved" and counted and index not in counted:
+        yield "not among the approvals that counted at the start"
+
+
+def review_acts(change: ChangeRequest) -> Iterator[Act]:
+    """Each review, with what it accepts."""
+    seen_at = {each.index: each.at for each in change.status.observed_reviews}
+    for index, review in enumerate(change.status.review):
+        terms = [f"as {review.outcome.value}"]
+        terms += [f"accepting permanently that it skipped {', '.join(review.accepts)}"] if review.accepts else []
+        terms += ["asking to revert it"] if review.revert_drift else []
+        yield Act("Reviewed", review.by or "?", seen_at.get(index), review.role, ", ".join(terms), review.summary)

@@ -1,0 +1,130 @@
+"""What was done under a change: its deployments, what they skipped, and what became of them."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from datetime import tzinfo
+
+from lockflight.api.change_records import Bypass
+from lockflight.api.changerequest import ChangeRequest, Use
+from lockflight.api.environment_rules import Debt
+from lockflight.api.history import StageResult
+from lockflight.policy.account.content import is_in_stack
+from lockflight.policy.account.request import SKIPPED
+from lockflight.policy.account.statements import Part, Statement, detail, key, moment, unusual
+from lockflight.policy.changes.removal_words import removal_noun
+from lockflight.policy.changes.story import Story
+from lockflight.policy.environments.fates import Fate
+
+
+def outcome_statements(
+    change: ChangeRequest, stages: Sequence[StageResult], zone: tzinfo | None, stack: str | None
+) -> Iterator[Statement]:
+    """Nothing for a change that has not been used."""
+    status = change.status
+    for use in (each for each in status.used_by if is_in_stack(each.environment, stack)):
+        stage = next((each for each in stages if each.promotion_uid == use.promotion_uid), None)
+        asked_by = f", at the request of {stage.by}" if stage and stage.by else ""
+        text = f"{describe_use(change, use)} on {moment(use.at, zone)}{asked_by}: {use_result(use, stage)}"
+        yield key(Part.OUTCOME, "Carried out", text)
+        if use.freezes:
+            yield unusual(Part.OUTCOME, "During freeze", f"{', '.join(use.freezes)}, in {use.environment}")
+    if as_approved := "; ".join(dict.fromkeys(_as_approved(change, stack))):
+        yield key(Part.OUTCOME, "Deployed as approved", as_approved)
+    for debt in status.debts:
+        if debt.gate in list(Bypass):
+            yield unusual(Part.OUTCOME, "Skipped", f"{_describe_skipped(debt)}: {_state_of(debt, zone)}")
+        else:
+            yield key(Part.OUTCOME, debt.gate, _state_of(debt, zone))
+    if status.outcome is not None:
+        yield key(Part.OUTCOME, "Closed as", status.outcome.value)
+    for finding in status.findings:
+        found = f"by {finding.changed_by or 'an unknown user'}, found {moment(finding.first_seen, zone)}"
+        settled = f"; {finding.settled}" if finding.settled else ""
+        yield unusual(Part.OUTCOME, "Found", f"{finding.object}: {finding.what} ({found}){settled}")
+    for opening in status.openings or ():
+        since, until = (moment(each, zone) for each in (opening.since, opening.closed_at or opening.until))
+        text = f"{opening.namespace}, by {opening.opened_by or 'an unknown user'}, from {since} until {until}"
+        yield unusual(Part.OUTCOME, "Guard opened", text)
+        if writes := [*map(str, opening.writes), *filter(None, [opening.incomplete])]:
+            yield detail(Part.OUTCOME, "Written meanwhile", writes[0], writes[1:])
+
+
+def untold_setbacks(fates: Iterable[Fate], story: Story) -> list[Fate]:
+    """The rollbacks of what it deployed that its history lacks: that is no longer written once the change has ended."""
+    told = {concern.event.promotion for concern in story.concerns}
+    taken_back = (fate for fate in fates if fate.is_taken_back)
+    return [fate for fate in taken_back if fate.ended_by is None or fate.ended_by.metadata.name not in told]
+
+
+def fate_statements(fates: Iterable[Fate], story: Story, zone: tzinfo | None) -> Iterator[Statement]:
+    """One for each of the ``untold_setbacks``."""
+    for fate in untold_setbacks(fates, story):
+        yield unusual(Part.OUTCOME, f"{fate.release} in {fate.environment}", fate.explain(zone))
+
+
+def describe_use(change: ChangeRequest, use: Use) -> str:
+    """Such as "deployment to production"."""
+    if use.rollback:
+        return f"rollback in {use.environment}"
+    if change.spec.removes:
+        return f"{removal_noun(change.spec.removal)} in {use.environment}"
+    is_adoption = any(plan.adoption for plan in change.status.plans if plan.environment == use.environment)
+    return f"{'adoption in' if is_adoption else 'deployment to'} {use.environment}"
+
+
+def use_result(use: Use, stage: StageResult | None) -> str:
+    """How a promotion under the change has ended. The change's own status may be some seconds behind its ``stage``."""
+    setbacks = {
+        "failed its watch period": use.unhealthy,
+        "its watch period had no result": use.unwatched,
+        "its sign-off was rejected": use.rejected,
+        "was rolled back later": use.rolled_back_by,
+        "was replaced by hand": use.replaced_by_hand,
+    }
+    if later := [text for text, applies in setbacks.items() if applies]:
+        return f"applied, but {', and '.join(later)}"
+    if stage is None or stage.promotion is None:
+        return "succeeded" if use.finished else "has not succeeded"
+    if stage.result == "Pending":
+        return "applied, and waits for its sign-off" if use.finished else "under way"
+    return "did not succeed" if stage.result == "NotPassed" else "succeeded"
+
+
+def _as_approved(change: ChangeRequest, stack: str | None) -> Iterator[str]:
+    """Compares the plan of each deployment with the change's plan for that environment.
+
+    Approvals are bound to one digest of all these plans, which therefore differs from each of them. A change keeps the
+    plan that has succeeded. After a failed attempt, it may get another plan, and the earlier one is only on record.
+    """
+    status, pattern = change.status, change.spec.standard_change_ref
+    plans = {plan.environment: (plan.digest, plan.former_digest) for plan in status.plans}
+    deployed: set[str] = set()
+    for use in (each for each in status.used_by if is_in_stack(each.environment, stack)):
+        if use.rollback and use.environment in deployed:
+            # It takes the change back, on the approvals of the deployment.
+            continue
+        deployed.add(use.environment)
+        if use.plan_digest not in plans.get(use.environment, ()):
+            yield (
+                f"the {describe_use(change, use)} had another plan than the change has now; its audit record has that "
+                "plan, and the approvals that counted for it"
+            )
+        elif pattern is not None:
+            yield f"yes, the plan in {use.environment} was this change's, and fit standard change {pattern.name}"
+        else:
+            yield f"yes, the plan in {use.environment} was exactly the approved one"
+
+
+def _describe_skipped(debt: Debt) -> str:
+    """What was skipped in words, and the gate, by which a review accepts it."""
+    what = SKIPPED[Bypass(debt.gate)]
+    if debt.upstream:
+        what = f"environment {debt.upstream}" if debt.gate == Bypass.ORDER else f"{what} in {debt.upstream}"
+    return f"{what}{f' for {debt.release}' if debt.release else ''} (gate {debt.gate})"
+
+
+def _state_of(debt: Debt, zone: tzinfo | None) -> str:
+    if debt.settled_by is None:
+        return f"still owed, due by {moment(debt.due_by, zone)}"
+    is_late = debt.settled_at is not None and debt.settled_at > debt.due_by
+    when = f" on {moment(debt.settled_at, zone)}" if debt.settled_at else ""
+    return f"settled{when}{f', after its deadline of {moment(debt.due_by, zone)}' * is_late}: {debt.settled_by}"
