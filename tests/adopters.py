@@ -13,7 +13,7 @@ REHEARSAL = (ROOT / "tests/rehearsal.sh").read_text()
 SHORTHANDS = "\n".join(line for line in REHEARSAL.splitlines() if re.match(r"\w+\(\)", line))
 REHEARSE = """
 as admin process rehearse process | kubectl apply -f -
-for person in alice bob; do lockflight dev as $person lockflight -n lockflight-system process approve --yes; done
+for person in alice bob; do lockflight dev as $person lockflight process approve --yes; done
 """
 
 

@@ -16,8 +16,8 @@ as jo why payments-1.0.0-uat
 
 # The train
 as admin process rehearse process | lockflight dev as admin kubectl apply -f -
-as alice process approve --yes
-as bob process approve --yes
+lockflight dev as alice lockflight process approve --yes
+lockflight dev as bob lockflight process approve --yes
 as jo wait payments-1.0.0-uat --for SignOff
 
 # A late fix
@@ -75,8 +75,8 @@ as jo attest payments-1.1.0 --type performance --env system-test --run true
 as jo wait payments-1.1.0-system-test --for SignOff
 as quinn sign-off payments-1.1.0-system-test --role qa --yes
 as admin process rehearse process | lockflight dev as admin kubectl apply -f -
-as alice process approve --yes
-as bob process approve --yes
+lockflight dev as alice lockflight process approve --yes
+lockflight dev as bob lockflight process approve --yes
 as jo wait payments-1.1.0-uat --for SignOff
 
 # A hotfix displaces it, and it is brought back

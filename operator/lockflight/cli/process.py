@@ -302,8 +302,8 @@ def _show(app: App, report: _Report) -> None:
             output.line(f"each approver runs: {_command(app, f'process approve --role {role}')}", 2)
 
 
-def _command(app: App, rest: str) -> str:
-    return app.command_in(None, f"{rest} --root-namespace {app.chosen_root}" if app.chosen_root else rest)
+def _command(app: App, rest: str, namespace: str | None = None) -> str:
+    return app.command_in(namespace, f"{rest} --root-namespace {app.chosen_root}" if app.chosen_root else rest)
 
 
 def _data(report: _Report) -> dict[str, Any]:
@@ -337,16 +337,18 @@ def _data(report: _Report) -> dict[str, Any]:
 @command_options
 @pass_app
 def approve(app: App, *, role: str, comment: str | None, yes: bool, timeout: timedelta) -> None:
-    """Approve the rules of all stacks that wait for you, one after the other.
+    """Approve the rules that wait for you, one after the other.
 
-    Shows each rule, or what has changed since its last approval, and asks.
+    Shows each rule, or what has changed since its last approval, and asks. Without -n, it takes the rules of every
+    namespace. With -n, it takes only those of that namespace, and names the others. While there is only one stack,
+    the very first rules for all stacks count as its own.
     """
     if app.as_data:
         raise click.UsageError("this command shows rules to a person: leave out -o")
     user, failed = app.api.whoami().user, 0
-    rules = [each for each in _rules_waiting_for(app, role, timeout) if not _has_approved(each, user, role)]
+    rules, left_out = _rules_waiting_for(app, user, role, timeout)
     if not rules:
-        output.line(f"no rule waits for your approval as {role}")
+        output.line(f"no rule{f' of {app.namespace}' if left_out else ''} waits for your approval as {role}")
     options = ["--role", role, *(["--comment", comment] if comment else []), *(["--yes"] if yes else [])]
     command, parent = rule_commands.commands["approve"], click.get_current_context()
     for rule in rules:
@@ -358,20 +360,30 @@ def approve(app: App, *, role: str, comment: str | None, yes: bool, timeout: tim
         except CliError as error:
             output.note(f"{name_of(rule)}: {error.format_message()}")
             failed += 1
+    for namespace in dict.fromkeys(rule.metadata.namespace for rule in left_out):
+        names = ", ".join(name_of(rule) for rule in left_out if rule.metadata.namespace == namespace)
+        owner = "all stacks" if namespace == app.root else f"stack {namespace}"
+        again = _command(app, f"process approve --role {role}", namespace)
+        output.note(f"left out, because they are rules for {owner}: {names}. To read and approve them: {again}")
     if failed:
         msg = f"{failed} of {len(rules)} approvals failed"
         raise CliError(msg)
 
 
-def _rules_waiting_for(app: App, role: str, timeout: timedelta) -> list[Rule]:
-    """The rules that lack an approval in this role, once the operator has processed them. Raises CliError."""
+def _rules_waiting_for(app: App, user: str, role: str, timeout: timedelta) -> tuple[list[Rule], list[Rule]]:
+    """The rules that lack the user's approval in this role: those that are meant, once the operator has processed
+    them, and those that ``-n`` leaves out. Raises CliError."""
     unprocessed: list[str] = []
 
-    def look() -> list[Rule] | None:
-        pending = Process(list_rules(app), app.root, app.now()).pending_rules()
-        waiting = [each for each in pending if any(need.role == role for need in each.missing)]
-        unprocessed[:] = [name_of(each.rule) for each in waiting if not each.is_ready]
-        return None if unprocessed else [each.rule for each in waiting]
+    def look() -> tuple[list[Rule], list[Rule]] | None:
+        rules = Process(list_rules(app), app.root, app.now())
+        meant = _namespaces_meant(app, rules)
+        waiting = [each for each in rules.pending_rules() if any(need.role == role for need in each.missing)]
+        waiting = [each for each in waiting if not (each.is_ready and _has_approved(each.rule, user, role))]
+        chosen = [each for each in waiting if each.rule.metadata.namespace in meant]
+        left_out = [each.rule for each in waiting if each.rule.metadata.namespace not in meant]
+        unprocessed[:] = [name_of(each.rule) for each in chosen if not each.is_ready]
+        return None if unprocessed else ([each.rule for each in chosen], left_out)
 
     try:
         return wait_for(app, timeout, look, lambda: f"the operator has not processed {', '.join(unprocessed)}")
@@ -380,6 +392,20 @@ def _rules_waiting_for(app: App, role: str, timeout: timedelta) -> list[Rule]:
             f"you may not read the rules of all stacks: see those of one with lockflight -n STACK cab agenda ({error})"
         )
         raise ForbiddenError(msg) from error
+
+
+def _namespaces_meant(app: App, rules: Process) -> set[str]:
+    """Whose rules ``process approve`` takes.
+
+    A company's first stack stays closed until the rules for all stacks are approved, too. These then concern nobody
+    else and replace nothing, and scripts that set a company up rely on approving both with ``-n STACK``.
+    """
+    namespaces = {rule.metadata.namespace for rule in rules.rules}
+    if app.chosen_namespace is None:
+        return namespaces
+    is_only_stack = namespaces - {app.root} == {app.namespace}
+    has_approved_rules = any(rule.status.in_force for rule in rules.rules_for(app.root))
+    return namespaces if is_only_stack and not has_approved_rules else {app.namespace}
 
 
 def _has_approved(rule: Rule, user: str, role: str) -> bool:

@@ -187,3 +187,32 @@ async def test_a_new_tier_voids_no_approval_of_an_emergency(company: Company) ->
     await company.promote(fix, "production")
     await company.advance(minutes=5)
     assert await company.running("production") == {"app": "1.0.1"}
+
+
+async def test_approving_one_stack_leaves_the_rules_of_the_whole_bank_alone(company: Company) -> None:
+    control = company.cluster.raw("Environment", ROOT, "production")["spec"]["changeControl"]
+    normal = {**control["normal"], "approvals": [{"role": "cab", "count": 1}]}
+    await company.edit_rule("Environment", "production", changeControl={**control, "normal": normal})
+    await company.edit("Environment", "uat", timeout="9m")
+    await company.settle()
+    for member in ("carl", "cora"):
+        said = await company.run(member, "-n payments process approve --yes")
+    assert company.waiting_rules() == {f"Environment {ROOT}/production"}
+    advice = said.partition(f"rules for all stacks: Environment {ROOT}/production. To read and approve them: ")[2]
+    for member in ("carl", "cora"):
+        await company.run(member, advice.strip())
+    assert company.waiting_rules() == set()
+
+
+@pytest.mark.parametrize(("teams", "left"), [(["payments"], set()), (["payments", "savings"], {ROOT, "savings"})])
+async def test_the_first_rules_for_all_stacks_are_approved_with_a_stack_only_if_there_is_no_other(
+    tmp_path: Path, teams: list[str], left: set[str]
+) -> None:
+    company = Company(tmp_path, "2027-01-11T09:00", teams=teams)
+    await company.settle()
+    for member in ("carl", "cora"):
+        await company.run(member, "-n payments process approve --yes")
+    assert {rule.split()[1].partition("/")[0] for rule in company.waiting_rules()} == left
+    for member in ("carl", "cora"):
+        await company.run(member, "process approve --yes")
+    assert company.waiting_rules() == set()
