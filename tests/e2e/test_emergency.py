@@ -87,7 +87,8 @@ def test_an_emergency_skips_gates_and_closes_after_its_debts_are_settled(stack: 
     _settles(stack, change, "Ratification")
     stack.wait_for_gate(following, "ReviewDebt", "Passed")
     how_to_review = eventually(lambda: stack.status("lfchg", change).get("howToReview"), "the command for the review")
-    stack.cluster.kubectl(*shlex.split(how_to_review)[1:], "--dry-run=server", person="bob")
+    filled_in = how_to_review.replace("SUMMARY", "It went well").replace("IMPACT", "none")
+    stack.cluster.kubectl(*shlex.split(filled_in)[1:], "--dry-run=server", person="bob")
     said = ("--role", "cab", "--outcome", "Successful", "--summary", "tests were run by hand")
     given = stack.lockflight(
         "change", "review", change, *said, "--accept", "Evidence", "--accept", "Soak", "--yes", person="bob"

@@ -76,7 +76,8 @@ class Team:
 
     def follow(self, person: str, kind: str, name: str, field: str) -> None:
         command = eventually(lambda: self.stack.status(kind, name).get(field), f"{field} of {name}")
-        self.stack.cluster.kubectl(*shlex.split(command)[1:], person=person)
+        filled_in = command.replace("SUMMARY", "It went well").replace("IMPACT", "none")
+        self.stack.cluster.kubectl(*shlex.split(filled_in)[1:], person=person)
         eventually(lambda: self.stack.status(kind, name).get(field) != command, f"{field} of {name} to go")
 
     def release(self, version: str, phase: str = "Succeeded") -> None:

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:75e458ee1a1ce6b4d2447219f293ad80b61e8e8f90851197d7b69f8ef931d1df '
+      'sha256:b9e90d6cc98d3c1223cb9ba927bebd3ca3ba59495de2f1727658fa2867847d9d '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -249,7 +249,7 @@ spec:
   - name: how
     expression: |-
       'kubectl -n ' + variables.stack + ' patch lfcs ' + variables.name
-      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/approvals/-","value":{"role":"ROLE","decision":"Approved"}}]\''
+      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/approvals/-","value":{"role":"ROLE","decision":"DECISION"}}]\''
   validations:
   - expression: |-
       !variables.operator
@@ -280,7 +280,7 @@ spec:
       || variables.operator
       || [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 59, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 74, 75, 76, 77, 78, 79, 80, 81, 82, 83, 84, 85, 86, 87, 88, 89, 90, 91, 92, 93, 94, 95, 96, 97, 98, 99, 100, 101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 113, 114, 115, 116, 117, 118, 119, 120, 121, 122, 123, 124, 125, 126, 127].all(i, i >= size(variables.old) || i < size(variables.new) && variables.old[i] == variables.new[i])
     messageExpression: |-
-      'entries cannot be changed, moved or removed: to retract yours, add an entry with decision Withdrawn: '
+      'entries cannot be changed, moved or removed, and a merge patch replaces the whole list. To retract yours, add one with decision Withdrawn. To add an entry, put all its fields into: '
       + variables.how
     message: refused by lockflight-people-changesystems-approvals
     reason: Invalid

@@ -251,8 +251,12 @@ spec:
     expression: |-
       'your name was not added to the entry, because the webhook lockflight-stamps, which Kubernetes needs before 1.36, is down or not installed. This works without it: kubectl lockflight -n '
       + variables.stack + ' ' + 'attest ' + variables.name
-      + (has(variables.entry.type) ? ' --type ' + string(variables.entry.type) : '')
+      + (
+        has(variables.entry.findings) ? ' --waive ' + variables.entry.findings.join(',')
+        : (has(variables.entry.type) ? ' --type ' + string(variables.entry.type) : '')
+      )
       + (has(variables.entry.result) ? ' --result ' + string(variables.entry.result) : '')
+      + (has(variables.entry.until) ? ' --until DATE' : '')
       + (has(variables.entry.role) ? ' --role ' + string(variables.entry.role) : '')
       + (has(variables.entry.since) ? ' --since ' + string(variables.entry.since) : '')
       + (has(variables.entry.commits) ? ' --commits COMMITS' : '')
@@ -260,7 +264,7 @@ spec:
   - name: how
     expression: |-
       'kubectl -n ' + variables.stack + ' patch lfrel ' + variables.name
-      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/evidence/-","value":{"type":"TYPE","result":"Passed"}}]\''
+      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/evidence/-","value":{"type":"TYPE","result":"RESULT"}}]\''
   validations:
   - expression: '!variables.operator || variables.old == variables.new'
     messageExpression: |-
@@ -284,7 +288,7 @@ spec:
       variables.old == variables.new
       || [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47].all(i, i >= size(variables.old) || i < size(variables.new) && variables.old[i] == variables.new[i])
     messageExpression: |-
-      'entries cannot be changed, moved or removed: to retract yours, add an entry with result Withdrawn: '
+      'entries cannot be changed, moved or removed, and a merge patch replaces the whole list. To retract yours, add one with result Withdrawn. To add an entry, put all its fields into: '
       + variables.how
     message: refused by lockflight-people-releases-evidence
     reason: Invalid
@@ -416,6 +420,16 @@ spec:
     messageExpression: |-
       'you reported ' + string(variables.entry.type)
       + ' as Failed, and replacing that needs a reason, which approvers will see: add --reason WHY to lockflight attest, or "reason":"WHY" to the entry. If these are reports of one run, it has failed: give them all to one lockflight attest'
+    message: refused by lockflight-people-releases-evidence
+    reason: Invalid
+  - expression: |-
+      !variables.judged
+      || !(string(variables.entry.?reason.orValue('')).trim() in ['ANSWER', 'COMMENT', 'DEFECT', 'HOW', 'IMPACT', 'INCIDENT', 'REASON', 'RISK', 'SUMMARY', 'TEXT', 'TITLE', 'WHY'])
+      || variables.word == 'Failed'
+      || variables.word == 'Withdrawn' && !variables.own.exists(e, e.result == 'Failed')
+    messageExpression: |-
+      'reason: ' + string(variables.entry.?reason.orValue('')).trim()
+      + ' is only a placeholder: replace it with your own words'
     message: refused by lockflight-people-releases-evidence
     reason: Invalid
   - expression: '!variables.judged || variables.entry.?generation.orValue(0) == variables.generation'

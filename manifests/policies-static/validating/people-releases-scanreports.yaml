@@ -95,7 +95,8 @@ spec:
         i >= size(variables.old) || i < size(variables.new) && variables.old[i] == variables.new[i]
       )
     messageExpression: |-
-      'entries cannot be changed, moved or removed: add a newer one: ' + variables.how
+      'entries cannot be changed, moved or removed, and a merge patch replaces the whole list. To add an entry, put all its fields into: '
+      + variables.how
     message: refused by lockflight-people-releases-scanreports
     reason: Invalid
   - expression: size(variables.new) <= size(variables.old) + 1

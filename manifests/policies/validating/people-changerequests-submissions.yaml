@@ -200,7 +200,11 @@ spec:
   - name: unstamped
     expression: |-
       'your name was not added to the entry, because the webhook lockflight-stamps, which Kubernetes needs before 1.36, is down or not installed. This works without it: kubectl lockflight -n '
-      + variables.stack + ' ' + 'change submit ' + variables.name + ' --role ' + variables.role
+      + variables.stack + ' '
+      + (
+        has(variables.entry.answers) ? 'change answer ' + variables.name + ' --comment ANSWER'
+        : 'change submit ' + variables.name + ' --role ' + variables.role
+      )
   - name: how
     expression: |-
       'kubectl -n ' + variables.stack + ' patch lfchg ' + variables.name
@@ -215,7 +219,7 @@ spec:
       variables.old == variables.new
       || [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31].all(i, i >= size(variables.old) || i < size(variables.new) && variables.old[i] == variables.new[i])
     messageExpression: |-
-      'entries cannot be changed, moved or removed: to retract yours, add an entry with decision Withdrawn: '
+      'entries cannot be changed, moved or removed, and a merge patch replaces the whole list. To add an entry, put all its fields into: '
       + variables.how
     message: refused by lockflight-people-changerequests-submissions
     reason: Invalid
@@ -300,6 +304,14 @@ spec:
     messageExpression: |-
       'answers can only name deferrals in status.approvals: lockflight -n ' + variables.stack
       + ' change answer ' + variables.name + ' --comment TEXT'
+    message: refused by lockflight-people-changerequests-submissions
+    reason: Invalid
+  - expression: |-
+      !variables.judged
+      || !(string(variables.entry.?comment.orValue('')).trim() in ['ANSWER', 'COMMENT', 'DEFECT', 'HOW', 'IMPACT', 'INCIDENT', 'REASON', 'RISK', 'SUMMARY', 'TEXT', 'TITLE', 'WHY'])
+    messageExpression: |-
+      'comment: ' + string(variables.entry.?comment.orValue('')).trim()
+      + ' is only a placeholder: replace it with your own words'
     message: refused by lockflight-people-changerequests-submissions
     reason: Invalid
   - expression: '!variables.judged || variables.entry.?generation.orValue(0) == variables.generation'

@@ -172,7 +172,12 @@ spec:
       + variables.stack + ' '
       + (
         has(variables.entry.canary)
-          ? (has(variables.entry.skip) ? 'canary skip --reason WHY ' : 'canary resume ') + variables.name
+          ? (
+              variables.entry.result == 'Failed' ? 'abort '
+              : has(variables.entry.skip) ? 'canary skip --reason WHY '
+              : 'canary resume '
+            )
+            + variables.name
         : 'attest ' + variables.name + ' --role ' + variables.role
           + (has(variables.entry.step) ? ' --step ' + string(variables.entry.step) : '')
           + (has(variables.entry.verification) ? ' --step ' + string(variables.entry.verification) : '')
@@ -181,7 +186,7 @@ spec:
   - name: how
     expression: |-
       'kubectl -n ' + variables.stack + ' patch lfpromo ' + variables.name
-      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/attestations/-","value":{"role":"ROLE","step":"STEP","result":"Passed"}}]\''
+      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/attestations/-","value":{"role":"ROLE","step":"STEP","result":"RESULT"}}]\''
   validations:
   - expression: '!variables.operator || variables.old == variables.new'
     messageExpression: |-
@@ -192,7 +197,7 @@ spec:
       variables.old == variables.new
       || [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31].all(i, i >= size(variables.old) || i < size(variables.new) && variables.old[i] == variables.new[i])
     messageExpression: |-
-      'entries cannot be changed, moved or removed: to retract yours, add an entry with decision Withdrawn: '
+      'entries cannot be changed, moved or removed, and a merge patch replaces the whole list. To add an entry, put all its fields into: '
       + variables.how
     message: refused by lockflight-people-promotions-attestations
     reason: Invalid
@@ -324,6 +329,15 @@ spec:
         ].exists(own, size(own) > 0 && own[size(own) - 1].result == 'Failed')
     messageExpression: |-
       'this was reported as Failed before, and replacing that needs a reason, which approvers will see: add --comment WHY to lockflight attest, or "comment":"WHY" to the entry'
+    message: refused by lockflight-people-promotions-attestations
+    reason: Invalid
+  - expression: |-
+      !variables.judged
+      || !(string(variables.entry.?comment.orValue('')).trim() in ['ANSWER', 'COMMENT', 'DEFECT', 'HOW', 'IMPACT', 'INCIDENT', 'REASON', 'RISK', 'SUMMARY', 'TEXT', 'TITLE', 'WHY'])
+      || variables.entry.result == 'Failed'
+    messageExpression: |-
+      'comment: ' + string(variables.entry.?comment.orValue('')).trim()
+      + ' is only a placeholder: replace it with your own words'
     message: refused by lockflight-people-promotions-attestations
     reason: Invalid
   - expression: '!variables.judged || variables.entry.?generation.orValue(0) == variables.generation'

@@ -258,7 +258,7 @@ spec:
   - name: how
     expression: |-
       'kubectl -n ' + variables.stack + ' patch lfpromo ' + variables.name
-      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/signOffs/-","value":{"role":"ROLE","decision":"Approved"}}]\''
+      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/signOffs/-","value":{"role":"ROLE","decision":"DECISION"}}]\''
   validations:
   - expression: '!variables.operator || variables.old == variables.new'
     messageExpression: |-
@@ -281,7 +281,7 @@ spec:
       variables.old == variables.new
       || [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31].all(i, i >= size(variables.old) || i < size(variables.new) && variables.old[i] == variables.new[i])
     messageExpression: |-
-      'entries cannot be changed, moved or removed: to retract yours, add an entry with decision Withdrawn: '
+      'entries cannot be changed, moved or removed, and a merge patch replaces the whole list. To retract yours, add one with decision Withdrawn. To add an entry, put all its fields into: '
       + variables.how
     message: refused by lockflight-people-promotions-signoffs
     reason: Invalid

@@ -20,6 +20,7 @@ from lockflight.api.evidence import MOST_WORDS
 from lockflight.api.former_arguments import with_former_order
 from lockflight.api.governance import LONGEST as LONGEST_OF_RULES
 from lockflight.api.scans import MAX_SCAN_REPORTS
+from lockflight.policy.terms.placeholders import PLACEHOLDERS, UNREPLACED
 from lockflight.policy.terms.rights import RELEASE_MANAGER
 
 LONGEST = 32
@@ -71,8 +72,9 @@ class PeopleList:
     approves: str = "variables.entry.?decision.orValue('') == 'Approved'"
     """Whether an entry approves the object, so that the four-eyes rule applies. In lists without decisions, every entry
     does."""
-    sample: str = '"decision":"Approved"'
-    """Additional fields of an entry in the command shown to people."""
+    sample: str = '"decision":"DECISION"'
+    """Additional fields of an entry in the command shown to people. A refused request may have said no, so each
+    judgment is a placeholder that the schema refuses."""
     excluded: str = ""
     """Who else cannot add such an entry, besides creator, requester and editors: an expression true for them."""
     excluded_text: str = ""
@@ -120,6 +122,10 @@ class PeopleList:
     """Whether the operator removes the entries that it has processed."""
     is_of_rule: bool = False
     """Whether the operator removes decisions on replaced versions, and counts them in status.removedApprovals."""
+    statements: tuple[str, ...] = ()
+    """Keys of an entry that take a person's own words, and no placeholder."""
+    says_no: str = ""
+    """Whether an entry only stops something, so that it is accepted whatever its statements say: an expression."""
 
     @property
     def stamp(self) -> str:
@@ -164,6 +170,7 @@ _IMPLEMENTERS = (
     "[oldObject.?spec.?implementer.orValue('')] + variables.was.?findings.orValue([]).map(f, f.?changedBy.orValue(''))"
 )
 _DECIDE = "(variables.word == 'Rejected' ? 'reject' : variables.word == 'Withdrawn' ? 'withdraw' : 'approve')"
+_HAS_CONDITION = "variables.approves && string(variables.entry.?comment.orValue('')).matches('(?i)^ *condition *:')"
 _IN_ROLE = "variables.name + ' --role ' + variables.role"
 
 
@@ -190,8 +197,10 @@ LISTS = (
         excluded_text="submitted",
         needs_submission=True,
         connector_field="tickets",
-        command=f"{_DECIDE} + ' ' + {_IN_ROLE} + {_option('on-behalf-of', 'onBehalfOf')} + "
-        f"{_option('plan', 'planDigest')}",
+        # A deputy has no command to defer, and withdraws instead.
+        command="(variables.entry.?deferred.orValue(false) && variables.principal == '' ? 'cab defer ' + "
+        f"{_IN_ROLE} + ' --reason WHY' : {_DECIDE} + ' ' + {_IN_ROLE} + {_option('on-behalf-of', 'onBehalfOf')} + "
+        f"{_option('plan', 'planDigest')} + ({_HAS_CONDITION} ? ' --condition TEXT' : ''))",
     ),
     PeopleList(
         plural="changerequests",
@@ -205,12 +214,14 @@ LISTS = (
         approves="false",
         decision="",
         sample='"comment":"COMMENT"',
+        statements=("comment",),
         # Otherwise, a deferral could arrive with its answer already next to it.
         open=f"variables.entry.?answers.orValue([]).all(i, i >= 0 && i < size({_APPROVALS}) && "
         f"{_APPROVALS}[i].?deferred.orValue(false))",
         closed_message="'answers can only name deferrals in status.approvals: lockflight -n ' + variables.stack + "
         "' change answer ' + variables.name + ' --comment TEXT'",
-        command=f"'change submit ' + {_IN_ROLE}",
+        command="(has(variables.entry.answers) ? 'change answer ' + variables.name + ' --comment ANSWER' : "
+        f"'change submit ' + {_IN_ROLE})",
     ),
     PeopleList(
         plural="changerequests",
@@ -225,7 +236,8 @@ LISTS = (
         phase_advice="reviews are possible in phase Review, after the change was implemented",
         approves="true",
         decision="",
-        sample='"outcome":"Successful","summary":"SUMMARY"',
+        sample='"outcome":"OUTCOME","summary":"SUMMARY"',
+        statements=("summary", "securityImpact"),
         excluded=f"variables.user in {_SUBMITTERS} + {_IMPLEMENTERS}",
         involved=f"{_SUBMITTERS} + {_IMPLEMENTERS} + {_AUTHORS}",
         excluded_text="submitted, implemented",
@@ -303,11 +315,13 @@ LISTS = (
         creator_known=False,
         approves="false",
         decision="",
-        sample='"step":"STEP","result":"Passed"',
+        sample='"step":"STEP","result":"RESULT"',
+        statements=("comment",),
+        says_no="variables.entry.result == 'Failed'",
         service_accounts=True,
         replaces_failure=_RESULT_NEEDS_REASON,
-        command="(has(variables.entry.canary) ? (has(variables.entry.skip) ? 'canary skip --reason WHY ' : "
-        "'canary resume ') + variables.name : "
+        command="(has(variables.entry.canary) ? (variables.entry.result == 'Failed' ? 'abort ' : "
+        "has(variables.entry.skip) ? 'canary skip --reason WHY ' : 'canary resume ') + variables.name : "
         f"'attest ' + {_IN_ROLE} + {_option('step', 'step')} + {_option('step', 'verification')} + "
         f"{_option('result', 'result')})",
         open="has(variables.entry.canary) ? variables.was.?phase.orValue('') == 'Deploying' && "
@@ -343,7 +357,10 @@ LISTS = (
         required_standing="e.?type == variables.entry.?type",
         # Reserves one entry for each type of evidence: a release without a required type would be stuck.
         reserved="8",
-        sample='"result":"Passed"',
+        sample='"result":"RESULT"',
+        statements=("reason",),
+        says_no="variables.word == 'Failed' || "
+        "variables.word == 'Withdrawn' && !variables.own.exists(e, e.result == 'Failed')",
         max_entries=MOST_WORDS,
         service_accounts=True,
         waiver="variables.entry.?result.orValue('') == 'NotApplicable' || has(variables.entry.role)",
@@ -356,7 +373,9 @@ LISTS = (
         beyond_limit="has(variables.entry.reason) && variables.word != 'Failed' && size(variables.own) > 0 && "
         "variables.own[size(variables.own) - 1].result == 'Failed'",
         replaces_failure=_EVIDENCE_NEEDS_REASON,
-        command=f"'attest ' + variables.name + {_option('type', 'type')} + {_option('result', 'result')} + "
+        command="'attest ' + variables.name + (has(variables.entry.findings) ? ' --waive ' + "
+        f"variables.entry.findings.join(',') : {_option('type', 'type')}) + {_option('result', 'result')} + "
+        "(has(variables.entry.until) ? ' --until DATE' : '') + "
         f"{_option('role', 'role')} + {_option('since', 'since')} + "
         "(has(variables.entry.commits) ? ' --commits COMMITS' : '') + "
         "(has(variables.entry.reason) ? ' --reason WHY' : '')",
@@ -534,12 +553,12 @@ def _shape(row: PeopleList) -> Iterator[Check]:
     is_exempt = "variables.operator" if row.is_inbox else "variables.old == variables.new"
     if row.is_of_rule:
         is_exempt += " || variables.operator"
-    retraction = f"to retract yours, add an entry with {'result' if row.waiver else 'decision'} Withdrawn"
+    retraction = f" To retract yours, add one with {row.decision} Withdrawn." if row.decision else ""
     yield Check(
         f"{is_exempt} || [{', '.join(map(str, range(row.max_entries)))}].all(i, "
         "i >= size(variables.old) || i < size(variables.new) && variables.old[i] == variables.new[i])",
-        f"'entries cannot be changed, moved or removed: {'add a newer one' if row.is_inbox else retraction}: ' + "
-        "variables.how",
+        "'entries cannot be changed, moved or removed, and a merge patch replaces the whole list."
+        f"{retraction} To add an entry, put all its fields into: ' + variables.how",
     )
     yield Check(
         "size(variables.new) <= size(variables.old) + 1",
@@ -759,6 +778,13 @@ def _binding(row: PeopleList) -> Iterator[Check]:
         yield Check(f"!variables.judged || ({row.open})", row.closed_message)
     if row.replaces_failure:
         yield row.replaces_failure
+    for key in row.statements:
+        text = f"string(variables.entry.?{key}.orValue('')).trim()"
+        yield Check(
+            f"!variables.judged || !({text} in [{', '.join(map(literal, PLACEHOLDERS))}])"
+            + (f" || {row.says_no}" if row.says_no else ""),
+            f"'{key}: ' + {text} + ' {UNREPLACED}'",
+        )
     if row.required_phase:
         yield Check(
             f"!variables.approves || variables.was.?phase.orValue('') == {literal(row.required_phase)}",

@@ -202,6 +202,15 @@ def _answer(index: int) -> Act:
     return act
 
 
+def _review_with(**more: object) -> Act:
+    def act(world: World, who: str) -> None:
+        change = world.planned()
+        world.observe(change, phase="Review")
+        world.append(who, change, "review", {**_REVIEW, **more})
+
+    return act
+
+
 def _review(phase: str = "Review", **spec: object) -> Act:
     def act(world: World, who: str) -> None:
         change = world.planned(**spec)  # type: ignore[arg-type]
@@ -273,6 +282,12 @@ def _replace_failure(*results: str) -> Act:
             world.append_entries(who, release, _word(result=result))
 
     return act
+
+
+def _withdraw_failure_with_placeholder(world: World, who: str) -> None:
+    release = world.planned("releases")
+    world.append_entries(who, release, _word(result="Failed"))
+    world.append_entries(who, release, _word(result="Withdrawn", reason="WHY"))
 
 
 def _pass_failed_step(world: World, who: str) -> None:
@@ -609,6 +624,10 @@ _SUBMISSIONS: dict[str, _Tries] = {
     "only people can write status.submissions": (("the operator submits", "operator", _submit()),),
 }
 _REVIEWS: dict[str, _Tries] = {
+    "is only a placeholder": (
+        ("a placeholder as the summary", "alice", _review_with(summary="SUMMARY")),
+        ("a placeholder as the impact on security", "alice", _review_with(securityImpact=" IMPACT ")),
+    ),
     "reviews are possible in phase Review": (
         ("reviewing what is not done", "alice", _review("Implement")),
         ("reviewing what is closed", "alice", _review("Closed")),
@@ -628,6 +647,7 @@ _REVIEWS: dict[str, _Tries] = {
     "only people can write status.review": (("the operator reviews", "operator", _review()),),
 }
 _ATTESTATIONS: dict[str, _Tries] = {
+    "is only a placeholder": (("a placeholder as the reason for a pass", "quinn", _attest(comment="WHY")),),
     "does not accept results now: report the result when status.steps": (
         ("attesting a step whose turn has not come", "quinn", _attest("Pending")),
         ("attesting a step twice", "quinn", _attest("Done")),
@@ -652,6 +672,10 @@ _ATTESTATIONS: dict[str, _Tries] = {
     "your decision is for plan": (("attesting another plan", "quinn", _attest(planDigest=digest("another"))),),
 }
 _EVIDENCE: dict[str, _Tries] = {
+    "is only a placeholder": (
+        ("a placeholder as the reason for a waiver", "tess", _evidence(**_WAIVER | {"reason": "WHY"})),
+        ("a placeholder as the reason to withdraw a failure", "quinn", _withdraw_failure_with_placeholder),
+    ),
     "ask for the permission": (
         ("attesting evidence without the right", "nosy", _evidence()),
         ("attesting another type of evidence", "quinn", _evidence(type="security-scan")),

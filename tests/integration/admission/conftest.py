@@ -375,6 +375,7 @@ def world(cluster: ClusterLike, tmp_path_factory: pytest.TempPathFactory) -> Ite
     folder = tmp_path_factory.mktemp("people")
     callers["two-lines"] = logged_in(made, cluster.kubeconfig("admin"), folder / "two-lines", name, key)
     made.old = made.planned()
+    made.observe(made.old, phase="Review", review=[{"role": "cab", "outcome": "Successful", "summary": "SUMMARY"}])
     apply(cluster, shipped)
     try:
         with running_webhook(cluster) if OLDER else nullcontext():

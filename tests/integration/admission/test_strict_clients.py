@@ -82,6 +82,8 @@ def test_an_incomplete_or_forged_entry_is_refused(strict: World, forged: dict[st
         (entry(**SEEN), f"approve {{}} --role cab --plan {SEEN['planDigest']}"),
         (entry(decision="Rejected"), "reject {} --role cab"),
         (entry(decision="Withdrawn"), "withdraw {} --role cab"),
+        (entry(decision="Withdrawn", deferred=True), "cab defer {} --role cab --reason WHY"),
+        (entry(comment="Condition: a backup"), "approve {} --role cab --condition TEXT"),
     ],
 )
 def test_an_entry_without_stamps_is_refused_with_the_command_that_works(
@@ -92,6 +94,21 @@ def test_an_entry_without_stamps_is_refused_with_the_command_that_works(
         strict.append_entries("alice", change, sent)
     assert refused.value.message.endswith(f"kubectl lockflight -n admission {command.format(change.name)}")
     assert "again" not in refused.value.message
+
+
+def test_stopping_a_canary_without_stamps_is_refused_with_the_command_that_stops_it(strict: World) -> None:
+    promotion = strict.planned("promotions", who="operator")
+    canary = {"name": "Rollout/app", "component": "app", "state": "Paused", "role": "ops", "pause": "a-1"}
+    strict.observe(promotion, phase="Deploying", canaries=[canary])
+    stop = {"role": "ops", "canary": "Rollout/app", "pause": "a-1", "result": "Failed"}
+    with pytest.raises(RefusedError, match=f"lockflight -n admission abort {promotion.name}$"):
+        strict.append("quinn", promotion, "attestations", stop)
+
+
+def test_withdrawing_a_waiver_without_stamps_is_refused_with_the_command_for_its_findings(strict: World) -> None:
+    withdrawal = {"type": "image-scan", "result": "Withdrawn", "role": "test-lead", "findings": ["CVE-1", "CVE-2"]}
+    with pytest.raises(RefusedError, match=r" --waive CVE-1,CVE-2 --result Withdrawn --role test-lead$"):
+        strict.append("tess", SPEAKERS["evidence"].thing(strict), "evidence", withdrawal)
 
 
 def test_a_missing_or_forged_creator_is_refused(strict: World) -> None:

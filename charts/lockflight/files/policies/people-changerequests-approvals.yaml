@@ -269,14 +269,28 @@ spec:
     expression: |-
       'your name was not added to the entry, because the webhook lockflight-stamps, which Kubernetes needs before 1.36, is down or not installed. This works without it: kubectl lockflight -n '
       + variables.stack + ' '
-      + (variables.word == 'Rejected' ? 'reject' : variables.word == 'Withdrawn' ? 'withdraw' : 'approve')
-      + ' ' + variables.name + ' --role ' + variables.role
-      + (has(variables.entry.onBehalfOf) ? ' --on-behalf-of ' + string(variables.entry.onBehalfOf) : '')
-      + (has(variables.entry.planDigest) ? ' --plan ' + string(variables.entry.planDigest) : '')
+      + (
+        variables.entry.?deferred.orValue(false) && variables.principal == ''
+          ? 'cab defer ' + variables.name + ' --role ' + variables.role + ' --reason WHY'
+        : (
+            variables.word == 'Rejected' ? 'reject'
+            : variables.word == 'Withdrawn' ? 'withdraw'
+            : 'approve'
+          )
+          + ' ' + variables.name + ' --role ' + variables.role
+          + (has(variables.entry.onBehalfOf) ? ' --on-behalf-of ' + string(variables.entry.onBehalfOf) : '')
+          + (has(variables.entry.planDigest) ? ' --plan ' + string(variables.entry.planDigest) : '')
+          + (
+            variables.approves
+                && string(variables.entry.?comment.orValue('')).matches('(?i)^ *condition *:')
+              ? ' --condition TEXT'
+            : ''
+          )
+      )
   - name: how
     expression: |-
       'kubectl -n ' + variables.stack + ' patch lfchg ' + variables.name
-      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/approvals/-","value":{"role":"ROLE","decision":"Approved"}}]\''
+      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/approvals/-","value":{"role":"ROLE","decision":"DECISION"}}]\''
   validations:
   - expression: '!variables.operator || variables.old == variables.new'
     messageExpression: |-
@@ -302,7 +316,7 @@ spec:
       variables.old == variables.new
       || [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31].all(i, i >= size(variables.old) || i < size(variables.new) && variables.old[i] == variables.new[i])
     messageExpression: |-
-      'entries cannot be changed, moved or removed: to retract yours, add an entry with decision Withdrawn: '
+      'entries cannot be changed, moved or removed, and a merge patch replaces the whole list. To retract yours, add one with decision Withdrawn. To add an entry, put all its fields into: '
       + variables.how
     message: refused by lockflight-people-changerequests-approvals
     reason: Invalid

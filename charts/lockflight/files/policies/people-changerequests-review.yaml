@@ -225,7 +225,7 @@ spec:
   - name: how
     expression: |-
       'kubectl -n ' + variables.stack + ' patch lfchg ' + variables.name
-      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/review/-","value":{"role":"ROLE","outcome":"Successful","summary":"SUMMARY"}}]\''
+      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/review/-","value":{"role":"ROLE","outcome":"OUTCOME","summary":"SUMMARY"}}]\''
   validations:
   - expression: '!variables.operator || variables.old == variables.new'
     messageExpression: |-
@@ -236,7 +236,7 @@ spec:
       variables.old == variables.new
       || [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31].all(i, i >= size(variables.old) || i < size(variables.new) && variables.old[i] == variables.new[i])
     messageExpression: |-
-      'entries cannot be changed, moved or removed: to retract yours, add an entry with decision Withdrawn: '
+      'entries cannot be changed, moved or removed, and a merge patch replaces the whole list. To add an entry, put all its fields into: '
       + variables.how
     message: refused by lockflight-people-changerequests-review
     reason: Invalid
@@ -343,6 +343,22 @@ spec:
       )
     messageExpression: |-
       'a release manager cannot review an emergency or a change by hand: ask the CAB'
+    message: refused by lockflight-people-changerequests-review
+    reason: Invalid
+  - expression: |-
+      !variables.judged
+      || !(string(variables.entry.?summary.orValue('')).trim() in ['ANSWER', 'COMMENT', 'DEFECT', 'HOW', 'IMPACT', 'INCIDENT', 'REASON', 'RISK', 'SUMMARY', 'TEXT', 'TITLE', 'WHY'])
+    messageExpression: |-
+      'summary: ' + string(variables.entry.?summary.orValue('')).trim()
+      + ' is only a placeholder: replace it with your own words'
+    message: refused by lockflight-people-changerequests-review
+    reason: Invalid
+  - expression: |-
+      !variables.judged
+      || !(string(variables.entry.?securityImpact.orValue('')).trim() in ['ANSWER', 'COMMENT', 'DEFECT', 'HOW', 'IMPACT', 'INCIDENT', 'REASON', 'RISK', 'SUMMARY', 'TEXT', 'TITLE', 'WHY'])
+    messageExpression: |-
+      'securityImpact: ' + string(variables.entry.?securityImpact.orValue('')).trim()
+      + ' is only a placeholder: replace it with your own words'
     message: refused by lockflight-people-changerequests-review
     reason: Invalid
   - expression: |-
