@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 import click
 
 from lockflight.cli.commands import CliError, ForbiddenError, GlobalOption, NotFoundError
+from lockflight.cli.intent import check_intent
 from lockflight.cli.notes import note
 
 if TYPE_CHECKING:
@@ -224,12 +225,14 @@ def command_options(command: F) -> F:
             from lockflight.cli.csv_output import check_is_list
 
             check_is_list(name)
+        only_reads = name == "train" or bool({name, name.partition(" ")[0]} & _ONLY_READING)
+        if not only_reads:
+            check_intent(ctx, name, app.chosen_namespace)
         if "root" in kwargs and ctx.invoked_subcommand is None:
             kwargs["root"] = app.root
         app.finds_stack = name not in _WITHOUT_ONE_STACK and not kwargs.get("all_namespaces")
         if not app.finds_stack:
             return command(*args, **kwargs)
-        only_reads = name == "train" or bool({name, name.partition(" ")[0]} & _ONLY_READING)
         return app.run_in_stack(partial(command, *args, **kwargs), only_reads=only_reads)
 
     return global_options(cast("F", checked), hidden=True)

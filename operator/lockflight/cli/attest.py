@@ -21,10 +21,12 @@ from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.attestations import Attestation, read_attestation
 from lockflight.cli.commands import CliError
 from lockflight.cli.evidence import DEFAULT_TYPES, ParsedEvidence, ReportsCommand, from_reports, ignore_option
+from lockflight.cli.intent import warn_of_unused
 from lockflight.cli.objects import first_problem, get, signed_entry, wait_for
 from lockflight.cli.options import DURATION, RoleType, attested_argument, comment_option
 from lockflight.cli.readers import LEVELS, Format, ReportError, read_source
 from lockflight.cli.readers.files import Stamp, stamps_of
+from lockflight.policy.terms.placeholders import placeholder_error
 
 
 @dataclass(frozen=True, slots=True)
@@ -199,6 +201,11 @@ _TIMEOUT_OF_RUN = timedelta(hours=3)
 _COARSEST_FILE_TIME = timedelta(seconds=2)
 _PATH = click.Path(path_type=Path)
 RESULTS = ("Passed", "Failed", "NotApplicable", "Withdrawn")
+_OPTIONS_OF_ENTRIES = ("--result", "--role", "--reason", "--url", "--timeout")
+_OPTIONS_OF_EVIDENCE = (
+    *_OPTIONS_OF_ENTRIES, "--type", "--junit", "--sarif", "--attestation", "--run", "--env", "--reviewer", "--author",
+    "--since", "--commits",
+)  # fmt: skip
 
 
 @click.command(cls=ReportsCommand, options_metavar="[--step STEP] [OPTIONS]")
@@ -317,14 +324,16 @@ def attest(
         if not waived or other:
             msg = "--waive ID only takes --until, --all-releases, --role, --reason, --url, and --result Withdrawn"
             raise click.UsageError(msg)
+        warn_of_unused((*_OPTIONS_OF_ENTRIES, "--waive", "--until", "--all-releases"), "on a waiver of findings")
         stated = attest_scans.WaiverOptions(waived, until, result, role, reason, url, all_releases)
         waiver = attest_scans.waiver(stated, app.now())
-        attest_scans.send_waiver(app, _resolved(app, name, timeout), waiver)
+        attest_scans.send_waiver(app, _resolved(app, name, timeout), waiver, for_all_releases=all_releases)
         return
     if step is not None:
         if (result not in ("Passed", "Failed") and test is None) or kind or junit or sarif or attestation or scope:
             msg = "--step needs --result Passed or Failed, or --run COMMAND, and takes no report"
             raise click.UsageError(msg)
+        comment = _comment_of_step(result, reason, comment)
         if to_run is None:
             _step(app, get(app, Promotion, name), step, role, str(result), comment)
         else:
@@ -333,6 +342,8 @@ def attest(
     if comment:
         msg = "--comment is only for --step: for evidence, use --reason"
         raise click.UsageError(msg)
+    of_reports = ("--ignore-report", *(["--fail-on"] if sarif else ())) if junit or sarif else ()
+    warn_of_unused((*_OPTIONS_OF_EVIDENCE, *of_reports), "without a report that it applies to")
     options = EvidenceOptions(
         kind, junit, sarif, fail_on, result, role, reason, url, tuple(reviewers), tuple(authors), attestation
     )
@@ -341,6 +352,17 @@ def attest(
         _test_release(app, name, environment, to_run, options)
     else:
         on_release(app, name, options, timeout)
+
+
+def _comment_of_step(result: str | None, reason: str | None, comment: str | None) -> str | None:
+    """A step has one text, which is also the reason to replace a failure. So it does not take in --url, which a
+    pipeline sends with every result. Raises click.UsageError."""
+    waiting = () if result else ("--run", "--timeout")
+    warn_of_unused(("--step", "--result", "--role", "--reason", "--comment", *waiting), "on the result of a step")
+    if result != "Failed" and (error := placeholder_error(comment)):
+        msg = f"--comment {error}"
+        raise click.UsageError(msg)
+    return "; ".join(filter(None, (reason, comment))) or None
 
 
 class _Test:

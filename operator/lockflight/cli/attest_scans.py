@@ -124,13 +124,18 @@ def _end(text: str, now: datetime) -> datetime:
     return end
 
 
-def send_waiver(app: App, release: Release, entry: dict[str, Any]) -> None:
-    """Append the waiver, or its withdrawal, to the release."""
+def send_waiver(app: App, release: Release, entry: dict[str, Any], *, for_all_releases: bool = False) -> None:
+    """Append the waiver, or its withdrawal, to the release. Then raises CliError if that misses other releases."""
     _note_unknown_findings(release, entry)
     signed = signed_entry(app, release.metadata.generation, **entry, releaseDigest=release.status.digest)
     written = app.api.append(RELEASE, app.namespace, release.metadata.name, "evidence", signed)
     what = f"waived until {entry['until']}" if "until" in entry else "waiver withdrawn"
     output.show_object(app, written, RELEASE.plural, f"{', '.join(entry['findings'])}: {what} by {signed['by']}")
+    own = (each for each in release.status.evidence if each.all_releases and each.by == signed["by"])
+    elsewhere = set(entry["findings"]).difference(*(each.findings or () for each in own))
+    if for_all_releases and entry["result"] == "Withdrawn" and elsewhere:
+        msg = f"the waiver of {', '.join(sorted(elsewhere))} is withdrawn only for {release.metadata.name}"
+        raise CliError(msg, advice="for all releases, withdraw it on the release on which you gave it")
 
 
 def _note_unknown_findings(release: Release, entry: dict[str, Any]) -> None:

@@ -170,7 +170,7 @@ def _with_reason(app: App, vote: Vote, *, yes: bool) -> Vote:
     if yes:
         # Released scripts give none. If they failed, what they reject could still be approved.
         output.note("a rejection needs a reason, and this one is recorded without: add --comment REASON next time")
-        return vote
+        return replace(vote, comment="")
     if not app.terminal():
         msg = "A rejection needs a reason, which the team reads: add --comment REASON"
         raise InputError(msg)

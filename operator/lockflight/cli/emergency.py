@@ -25,7 +25,7 @@ from lockflight.cli.options import DURATION, application_argument, environment_o
 from lockflight.cli.promote import ensure_promotion
 from lockflight.cli.release_builder import ReleaseRequest, build_release
 from lockflight.cli.release_options import Content, content_options
-from lockflight.cli.rollback import current_values_option, note_scaling, runs_there
+from lockflight.cli.rollback import current_values_option, note_scaling, release_named_by_to, runs_there
 from lockflight.operations.emergencies import (
     NOT_ASSESSED,
     Emergency,
@@ -41,7 +41,6 @@ from lockflight.operations.rollbacks import (
     choose_retreat,
     expected_reversals,
     plan_to_undo,
-    release_to_return_to,
     with_current_values,
 )
 from lockflight.policy.changes.asked import roles_asked
@@ -103,10 +102,8 @@ def rollback(app: App, *, environment: str, application: str | None, to: str | N
     """
     target = get(app, Environment, environment)
     if to:
-        returning = target.values_returning_with(to)
-        retreat = Retreat(
-            action=Action.ROLLBACK, release=release_to_return_to(app, to), change=None, returning=returning
-        )
+        named, returning = release_named_by_to(app, target, application, to), target.values_returning_with(to)
+        retreat = Retreat(action=Action.ROLLBACK, release=named, change=None, returning=returning)
     else:
         retreat = choose_retreat(app, target, runs_there(app, target, application), is_emergency=True)
     retreat = with_current_values(retreat) if given["current_values"] else retreat
@@ -166,6 +163,10 @@ def deploy(
         application, version = _identity(release, application, version, content)
         planned = build_release(app, ReleaseRequest(release, application, version, content, repairs=target))
     release_object = planned.release if planned else get(app, Release, release)
+    spec = release_object.spec
+    if (application or spec.application, version or spec.version) != (spec.application, spec.version):
+        msg = f"{release} is {spec.application} {spec.version}: name another, or omit --application and --version"
+        raise click.UsageError(msg)
     request = _request(
         app, release_object, target, Action.DEPLOY, _rollback_plan(app, release_object, target, given), given
     )
@@ -210,7 +211,7 @@ def _rollback_plan(app: App, release: Release, target: Environment, given: Mappi
         return {"strategy": given["strategy"], "steps": list(given["steps"])}
     reversals = expected_reversals(app, release, target)
     if (drafted := drafted_rollback_plan(release, target, reversals)) is not None:
-        return drafted.dump()
+        return drafted.dump() | ({"steps": list(given["steps"])} if given["steps"] else {})
     # Gate RollbackPlan would stay closed, and the edit that opens it would void the approval.
     refusals = (refuse_strategy(Strategy.HELM_ROLLBACK, "the usual plan", each, reversals) for each in reversals)
     cause = next((f" ({each.message})" for each in refusals if each is not None), "")

@@ -32,6 +32,7 @@ from lockflight.operations.rollbacks import (
 from lockflight.operations.rollbacks import ran_before as ran_before
 from lockflight.operations.rollbacks import runs_there as runs_there
 from lockflight.policy.changes.routine import scaled_by_hand_in
+from lockflight.policy.terms.services import service_of
 
 current_values_option = click.option(
     "--current-values", is_flag=True, help="Keep today's values of the environment. [default: those of that time]"
@@ -47,6 +48,15 @@ def note_scaling(target: Environment, application: str) -> None:
     """Say that a rollback undoes scaling by hand, if there is any."""
     if scaled := scaled_by_hand_in(target, application):
         output.note(f"the rollback undoes scaling by hand ({'; '.join(scaled)}): scale again afterwards if you need it")
+
+
+def release_named_by_to(app: App, target: Environment, application: str | None, name: str) -> Release:
+    """Raises click.UsageError if it belongs to another application, which would be rolled back instead."""
+    release = release_to_return_to(app, name)
+    if application and release.spec.application not in service_of(target, application).all_names:
+        msg = f"--to {name} is a release of {release.spec.application}: name one of {application}"
+        raise click.UsageError(msg)
+    return release
 
 
 def _common(command: Callable[..., None]) -> Callable[..., None]:
@@ -86,7 +96,7 @@ def rollback(
     """
     target = get(app, Environment, environment)
     running = runs_there(app, target, application)
-    retreat = choose_retreat(app, target, running, release_to_return_to(app, to) if to else None)
+    retreat = choose_retreat(app, target, running, release_named_by_to(app, target, application, to) if to else None)
     retreat = with_current_values(retreat) if given["current_values"] else retreat
     request = replace(_request(retreat.action, retreat.release, target, given), current_values=given["current_values"])
     origin = "" if running.release == retreat.release.metadata.name else f" from {running.release}"

@@ -41,6 +41,7 @@ from lockflight.policy.changes.review import review_command_for
 from lockflight.policy.changes.strategies import Reversal, advised_strategy, is_target_empty
 from lockflight.policy.changes.tickets import current_ticket
 from lockflight.policy.promotion.refusals import exceeded_by_plan, only_waits
+from lockflight.policy.terms.placeholders import placeholder_error
 
 BY_PEOPLE: Final = (Strategy.MANUAL, Strategy.RESTORE, Strategy.ROLL_FORWARD)
 """The strategies that need steps."""
@@ -221,8 +222,8 @@ def answer_deferrals(app: Session, name: str, text: str) -> tuple[Manifest, bool
     change, text = parse(app, ChangeRequest, manifest), text.strip()
     if (refusal := why_not_answerable(change)) is not None:
         raise CliError(refusal)
-    if not text:
-        msg = "comment: it must not be empty"
+    if problem := placeholder_error(text) if text else "it must not be empty":
+        msg = f"comment: {problem}"
         raise InputError(msg, field="comment")
     if any(app.api.whoami().user in (entry.by, entry.on_behalf_of) for entry in _standing_approvals(change)):
         msg = f"you have approved change {name}, and that would no longer count after your answer"

@@ -53,6 +53,7 @@ from lockflight.policy.approvals.required import same_person, why_barred
 from lockflight.policy.changes.review import owes_security_impact
 from lockflight.policy.terms.persons import BUILT_IN, persons_of
 from lockflight.policy.terms.persons import Kind as NameKind
+from lockflight.policy.terms.placeholders import placeholder_error
 from lockflight.policy.terms.rights import APPROVAL_ROLES, APPROVE, DEPUTIZE, RELAY, RELEASE_MANAGER
 from lockflight.policy.terms.undone_text import accept_command, awaiting_acceptance, describe_undone
 
@@ -83,13 +84,16 @@ class Vote:
     @property
     def lacks_reason(self) -> bool:
         """Whether it is a rejection without a reason."""
-        return self.choice == REJECTED and not self.comment.strip()
+        return self.choice == REJECTED and (not self.comment.strip() or bool(placeholder_error(self.comment)))
 
     @property
     def errors(self) -> dict[str, str]:
         """What is wrong, by field."""
         if self.condition and self.choice != APPROVED:
             return {"condition": "Only an approval can have a condition. Remove it, or approve."}
+        demanded = self.comment if self.choice in (REJECTED, DEFERRED) else ""
+        if errors := _placeholders(condition=self.condition, comment=demanded):
+            return errors
         if self.lacks_reason:
             return {"comment": "A rejection needs a reason. The team reads it."}
         if self.choice == DEFERRED and not self.comment.strip():
@@ -128,13 +132,17 @@ class Assessment:
             return {"summary": f"The summary is longer than {MAX_COMMENT} characters: shorten it."}
         if len(self.security_impact) > MAX_COMMENT:
             return {"security": f"The impact on security is longer than {MAX_COMMENT} characters: shorten it."}
-        return {}
+        return _placeholders(summary=self.summary, security=self.security_impact)
 
     def fields(self) -> dict[str, Any]:
         """The entry, still unsigned."""
         to_revert = self.drift if self.reverts else None
         security = {"securityImpact": self.security_impact} if self.security_impact.strip() else {}
         return review_fields(self.role, self.outcome.value, self.summary, self.accepts, to_revert) | security
+
+
+def _placeholders(**statements: str) -> dict[str, str]:
+    return {field: f"{error}." for field, text in statements.items() if (error := placeholder_error(text))}
 
 
 def require_valid(errors: Mapping[str, str]) -> None:
@@ -190,6 +198,9 @@ class Decider:
         if (vote.condition or vote.confirms) and not isinstance(matter.subject, ChangeRequest):
             msg = "only the approval of a change can have a condition"
             raise CliError(msg)
+        if vote.condition and matter.is_ratification:
+            msg = f"emergency {matter.name} has been carried out, so a condition would hold nothing back"
+            raise CliError(msg, advice="ratify it without --condition, or defer it until that is met")
         own = matter.own_decision(self.name)
         if vote.choice == DEFERRED and own is not None and own.choice == DEFERRED:
             # A person has few entries per generation, and needs one to approve.

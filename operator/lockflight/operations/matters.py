@@ -227,8 +227,10 @@ def _why_change_is_closed(change: ChangeRequest, choice: str) -> str | None:
     has_ended = status.phase is not None and status.phase.ended and not owes_ratification(change)
     if has_ended and choice in (APPROVED, DEFERRED):
         return f"change {name} is {status.phase}: it has ended"
-    if status.plan_digest is None or status.observed_generation != change.metadata.generation:
-        cause = status.waits_for or "the operator has not planned this generation yet"
+    is_processed = status.observed_generation == change.metadata.generation
+    if status.plan_digest is None or not is_processed:
+        # What an earlier generation waited for may be a command that approves.
+        cause = (is_processed and status.waits_for) or "the operator has not planned this generation yet"
         return f"change {name} has no plan to {VERBS[choice]}: {cause}"
     if choice == APPROVED and (obstacle := why_approval_is_useless(change)):
         return f"change {name} cannot be approved yet: {obstacle}"

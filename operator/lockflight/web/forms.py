@@ -13,6 +13,7 @@ from typing import Final, Literal
 from aiohttp import web
 
 from lockflight.adapters.api_client import UnauthenticatedError
+from lockflight.policy.terms.placeholders import placeholder_error
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.web.decisions import plain
 from lockflight.web.visit import Visit
@@ -167,6 +168,8 @@ def _check(fields: Sequence[Field], values: Values) -> dict[str, str]:
             errors[asked.name] = "this is not offered anymore: choose again"
         elif (length := max(map(len, texts), default=0)) > asked.max_length:
             errors[asked.name] = f"this has {length} characters: shorten it to {asked.max_length}"
+        elif error := placeholder_error(values.get(asked.name)):
+            errors[asked.name] = error
     return errors
 
 

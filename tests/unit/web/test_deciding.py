@@ -100,6 +100,7 @@ async def test_only_the_board_is_offered_to_accept_the_loss_of_a_fix(api: KubeAp
     [
         ({"decision": "Rejected", "comment": " "}, "comment"),
         ({"decision": "Deferred"}, "comment"),
+        ({"decision": "Rejected", "comment": "REASON"}, "comment"),
         ({"decision": "Deferred", "comment": "later", "condition": "<b>backup</b>"}, "condition"),
         ({"decision": "Approved", "comment": "x" * 1020, "condition": "<b>backup</b>"}, "comment"),
     ],
@@ -111,6 +112,21 @@ async def test_an_invalid_decision_names_the_field_and_keeps_what_was_typed(
     assert re.findall(r'<textarea name="(\w+)"[^>]*aria-invalid', page) == [field]
     assert ("&lt;b&gt;backup&lt;/b&gt;</textarea>" in page) == ("condition" in form)
     assert entries(api) == []
+
+
+@pytest.mark.parametrize("decision", ["Rejected", "Deferred", "Withdrawn"])
+async def test_a_no_that_is_refused_comes_back_without_a_command_that_says_yes(opened: Open, decision: str) -> None:
+    alice, outdated = await opened("alice"), digest("an earlier plan")
+    assert "payments approve chg-1042" in await post(alice, CHANGE, 409, decision="Approved", digest=outdated)
+    assert "lockflight -n" not in await post(alice, CHANGE, 409, decision=decision, digest=outdated, comment="No")
+
+
+async def test_a_placeholder_is_no_review(api: KubeApi, opened: Open) -> None:
+    alice = await opened("alice")
+    page = await post(alice, "/changes/ledger/inc-77/review", 422, outcome="WithIssues", summary="SUMMARY")
+    assert "SUMMARY is only a placeholder" in page
+    assert "TEXT is only a placeholder" in await post(alice, "/trains/review", 422, summary="TEXT")
+    assert entries(api, "inc-77", "review", "ledger") == []
 
 
 async def test_rejecting_many_needs_a_reason_and_says_that_it_is_final(api: KubeApi, opened: Open) -> None:

@@ -220,6 +220,7 @@ async def test_what_an_emergency_skips_is_not_missing(api: KubeApi, opened: Open
     ("path", "typed", "field"),
     [
         (PROMOTE, {"assessment": " "}, "assessment"),
+        (PROMOTE, {"assessment": "RISK"}, "assessment"),
         (PROMOTE, {"title": "x" * 257}, "title"),
         (PROMOTE, {"start": "2026-12-03T10:00"}, "end"),
         (PROMOTE, {"end": "0001-01-01T00:00"}, "end"),

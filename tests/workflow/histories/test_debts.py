@@ -159,3 +159,11 @@ async def test_an_emergency_that_returns_to_an_untested_release_owes_its_tests(t
     assert "attest payments-1.0.1 --type performance" in await company.run("jo", f"why {under}")
     await do_next_step(company, under)
     assert not await owed(company, under) & TESTS
+
+
+async def test_a_ratification_takes_no_condition_because_it_would_hold_nothing_back(tmp_path: Path) -> None:
+    company = await live(tmp_path)
+    await emergency(company)
+    said = await company.run("carl", "approve inc --role cab --condition 'a load test'", exit_code=1)
+    assert "ratify it without --condition, or defer it" in said
+    assert [each["by"] for each in (await company.status("ChangeRequest", "inc"))["approvals"]] == ["erin"]

@@ -16,6 +16,7 @@ from lockflight.operations.decisions import MAX_COMMENT
 from lockflight.operations.errors import InputError
 from lockflight.operations.train.listing import Answers, Listing, Outcome, Result, Step, carry_out, read_listing
 from lockflight.operations.train.steps import STEPS
+from lockflight.policy.terms.placeholders import placeholder_error
 from lockflight.ports.errors import GoneError, PortError, RefusedError
 from lockflight.web.forms import Values
 from lockflight.web.session import PageSession
@@ -62,6 +63,8 @@ def _problems(step: Step, answers: Answers, shown: Mapping[str, str]) -> list[st
             problems.append(f"{question.label}: fill this in")
         elif len(answers[question.name]) > MAX_COMMENT:
             problems.append(f"{question.label}: shorten this to {MAX_COMMENT} characters")
+        elif error := placeholder_error(answers[question.name]):
+            problems.append(f"{question.label}: {error}")
     return problems
 
 
