@@ -341,7 +341,7 @@ def approve(app: App, *, role: str, comment: str | None, yes: bool, timeout: tim
 
     Shows each rule, or what has changed since its last approval, and asks. Without -n, it takes the rules of every
     namespace. With -n, it takes only those of that namespace, and names the others. While there is only one stack,
-    the very first rules for all stacks count as its own.
+    new rules for all stacks count as its own, but edits of approved ones do not.
     """
     if app.as_data:
         raise click.UsageError("this command shows rules to a person: leave out -o")
@@ -377,11 +377,10 @@ def _rules_waiting_for(app: App, user: str, role: str, timeout: timedelta) -> tu
 
     def look() -> tuple[list[Rule], list[Rule]] | None:
         rules = Process(list_rules(app), app.root, app.now())
-        meant = _namespaces_meant(app, rules)
         waiting = [each for each in rules.pending_rules() if any(need.role == role for need in each.missing)]
         waiting = [each for each in waiting if not (each.is_ready and _has_approved(each.rule, user, role))]
-        chosen = [each for each in waiting if each.rule.metadata.namespace in meant]
-        left_out = [each.rule for each in waiting if each.rule.metadata.namespace not in meant]
+        chosen = [each for each in waiting if _is_meant(app, each.rule, rules)]
+        left_out = [each.rule for each in waiting if each not in chosen]
         unprocessed[:] = [name_of(each.rule) for each in chosen if not each.is_ready]
         return None if unprocessed else ([each.rule for each in chosen], left_out)
 
@@ -394,18 +393,13 @@ def _rules_waiting_for(app: App, user: str, role: str, timeout: timedelta) -> tu
         raise ForbiddenError(msg) from error
 
 
-def _namespaces_meant(app: App, rules: Process) -> set[str]:
-    """Whose rules ``process approve`` takes.
-
-    A company's first stack stays closed until the rules for all stacks are approved, too. These then concern nobody
-    else and replace nothing, and scripts that set a company up rely on approving both with ``-n STACK``.
-    """
-    namespaces = {rule.metadata.namespace for rule in rules.rules}
-    if app.chosen_namespace is None:
-        return namespaces
-    is_only_stack = namespaces - {app.root} == {app.namespace}
-    has_approved_rules = any(rule.status.in_force for rule in rules.rules_for(app.root))
-    return namespaces if is_only_stack and not has_approved_rules else {app.namespace}
+def _is_meant(app: App, rule: Rule, rules: Process) -> bool:
+    """A company's first stack stays closed until the first versions of the rules for all stacks are approved, too.
+    These concern nobody else and replace nothing, and scripts rely on approving them with ``-n STACK``."""
+    if app.chosen_namespace is None or rule.metadata.namespace == app.namespace:
+        return True
+    stacks = {each.metadata.namespace for each in rules.rules} - {app.root}
+    return stacks == {app.namespace} and rule.status.in_force is None
 
 
 def _has_approved(rule: Rule, user: str, role: str) -> bool:

@@ -216,3 +216,15 @@ async def test_the_first_rules_for_all_stacks_are_approved_with_a_stack_only_if_
     for member in ("carl", "cora"):
         await company.run(member, "process approve --yes")
     assert company.waiting_rules() == set()
+
+
+async def test_a_first_stack_that_comes_after_the_baselines_is_approved_with_its_calendar(tmp_path: Path) -> None:
+    company = Company(tmp_path, "2027-01-11T09:00")
+    await company.settle()
+    for member in ("carl", "cora"):
+        for baseline in ("uat", "production"):
+            await company.run(member, f"-n {ROOT} rule approve lfenv/{baseline} --role cab --yes")
+    assert f"ReleaseCalendar {ROOT}/releases" in company.waiting_rules()
+    for member in ("carl", "cora"):
+        await company.run(member, "-n payments process approve --yes")
+    assert company.waiting_rules() == set()
