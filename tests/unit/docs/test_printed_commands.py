@@ -147,7 +147,7 @@ def test_no_text_of_the_program_or_of_a_template_fills_in_that_a_test_has_passed
         if "append_command(" in code:
             found |= {file.name for line in code.splitlines() if '"Passed"' in line and '"canary"' not in line}
     # Its refusals show the shape of an entry, with TYPE or STEP to replace.
-    assert found <= {"people.py"}
+    assert not found
 
 
 @pytest.mark.parametrize(
