@@ -1266,6 +1266,15 @@ spec:
                       description: Environment in which the gate was bypassed.
                       maxLength: 253
                       type: string
+                    evidence:
+                      description: 'For Evidence: the types that were missing.'
+                      items:
+                        maxLength: 40
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                        type: string
+                      maxItems: 64
+                      type: array
                     gate:
                       description: Soak, Cadence, ChangeWindow, ReviewDebt, SignOffs, Evidence, Order, Ticket, Metrics,
                         Provenance, Ratification or Review.
@@ -2094,6 +2103,10 @@ spec:
                             type: string
                           random:
                             description: 'true: the chart generates a different value each time it is rendered.'
+                            type: boolean
+                          test:
+                            description: 'true: the object is a test of the chart, which runs only where a verification
+                              asks for it.'
                             type: boolean
                         required:
                         - object

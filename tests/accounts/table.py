@@ -309,22 +309,15 @@ IN_CONTAINED_RELEASE = {
             "test.Failed",
             f"event.{EventType.REVIEWED}",
             f"event.{EventType.HELD}",
-            f"event.{EventType.FAILED}",
-            f"event.{EventType.ABORTED}",
             f"event.{EventType.UNHEALTHY}",
             f"event.{EventType.BACKED_OUT}",
             f"event.{EventType.ROLLED_BACK}",
             f"event.{EventType.SIGN_OFF_REJECTED}",
-            f"event.{EventType.SIGN_OFF_WITHDRAWN}",
         )
     },
 }
 """The row that a setback has in the change of a later release, which contains the one that had it."""
-ROUTINE_IN_TESTS = {
-    "evidence.Failed",
-    "test.Failed",
-    *(f"event.{each}" for each in ("Failed", "BackedOut", "Aborted", "SignOffWithdrawn")),
-}
+ROUTINE_IN_TESTS = {"evidence.Failed", "test.Failed", f"event.{EventType.BACKED_OUT}"}
 """Outside of production, these are told of a contained release only if that is the candidate of a late fix."""
 
 

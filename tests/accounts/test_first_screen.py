@@ -2,10 +2,12 @@
 
 import re
 
-from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.changerequest import ChangePlan, ChangeRequest
 from lockflight.api.history import MAX_CHECKS, MAX_STAGES, CheckResult, StageResult
+from lockflight.insight.views.change import field_rows
 from lockflight.policy.account import account_of
 from lockflight.policy.changes.stages import for_status
+from lockflight.policy.plans.difference import field_changes
 from tests.workflow.company import beginning, live
 from tests.workflow.fixes import NEW
 from tests.workflow.test_waves import approved, regions
@@ -41,7 +43,7 @@ async def in_production(company):
 async def emergency(company):
     fix = await company.build("payments", "1.0.1", type="Hotfix", basedOn={"name": "payments-1.0.0"})
     await company.emergency("inc", fix, "HelmRollback", access=[ACCESS])
-    await company.settle()
+    await company.run("jo", f"promote {fix} --env production --change inc")
     return fix
 
 
@@ -71,7 +73,7 @@ async def test_the_first_lines_of_approve_have_all_that_a_decision_needs_however
         await company.run(f"member-{number}", f"cab defer {CHANGE} --role cab --reason 'Question {number}'")
     printed = await company.run("dora", f"diff {CHANGE}")
 
-    checklist = r"\+ in system-test: passed: .*regression Passed", r"\+ in uat: passed: .*signed off by bea"
+    checklist = r"\+ in system-test: smoke Passed; regression Passed", r"\+ in uat: signed off by bea"
     assert in_order(
         first_screen(printed), "what:", "reason:", "! history:", *checklist, "risk:", "rollback:", "schedule:"
     )
@@ -80,18 +82,25 @@ async def test_the_first_lines_of_approve_have_all_that_a_decision_needs_however
 
 
 async def test_an_emergency_that_grants_access_and_skips_uat_is_not_simply_low_nor_approved_in_bulk(tmp_path):
-    fix = await emergency(company := await live(tmp_path))
+    (company := await live(tmp_path)).unreported = {"performance"}
+    fix = await emergency(company)
     assert "inc: left out, to be discussed" in await company.run("erin", "cab approve --role ecab --yes")
     before = first_screen(await company.run("erin", "approve inc --role ecab"))
     assert in_order(before, "! temporary access: Edit in production for 24h: Group ops", "! may skip: .*later test")
+    assert re.search(r"^\? evidence: .*performance is missing", before, re.MULTILINE)
     assert re.search(r"risk: Low, but it is an emergency that has not passed .*uat, and grants access", before)
 
     await company.run("jo", f"promote {fix} --env system-test")
-    await company.run("jo", f"promote {fix} --env production --change inc")
     assert await company.running("production") == {"app": "1.0.1"}
     after = await company.run("carl", "approve inc --role cab")
     assert after.splitlines()[1].startswith("  carried out: deployment to production on 2027-02-01")
-    assert in_order(first_screen(after), "! skipped: environment uat", "risk: Low, but it skipped uat")
+    assert in_order(
+        first_screen(after),
+        "! skipped: uat, with its tests",
+        "the test results performance",
+        "performance is missing",
+        "risk: Low, but it skipped uat",
+    )
 
 
 async def test_the_first_page_of_a_record_has_everybody_in_order_and_no_digest(tmp_path):
@@ -101,7 +110,7 @@ async def test_the_first_page_of_a_record_has_everybody_in_order_and_no_digest(t
 
     steps = re.findall(r"^\| 2027-(\d\d-\d\d) [^|]+ \| ([^|]+) \| ([^|]+) \|", first_page(record), re.MULTILINE)
     expected = [
-        ("02-01", "Tested in system-test", "ci"),
+        ("02-01", "Tested in system-test", "Lockflight, ci"),
         ("02-01", "Signed off in system-test", "quinn (qa)"),
         ("02-16", "Signed off in uat", "bea (business)"),
         ("02-16", "Approved", "carl (cab)"),
@@ -110,7 +119,8 @@ async def test_the_first_page_of_a_record_has_everybody_in_order_and_no_digest(t
         ("02-23", "Reviewed", "carl (cab)"),
     ]
     assert [step for step in steps if step in expected] == expected
-    assert in_order(first_page(record), "was exactly the approved one", "## Exceptions\n\nThere are none.", "Built")
+    assert in_order(first_page(record), "was exactly the approved one", "carl has approved and reviewed it", "Built")
+    assert re.search(r"\| Soak \| .*uat", record.partition("## Gates at the start")[2])
     assert "sha256" not in record.partition("## Approved plan")[0]
 
 
@@ -120,7 +130,11 @@ async def test_a_record_keeps_tests_and_sign_offs_whose_promotions_were_deleted(
     await company.advance(minutes=1)
     record = await company.run("audra", f"report change {CHANGE}")
     assert in_order(
-        first_page(record), "Tested in system-test", "regression Passed", "Signed off in system-test | quinn"
+        first_page(record),
+        "Tested in system-test",
+        "smoke Passed",
+        "regression Passed",
+        "Signed off in system-test | quinn",
     )
 
 
@@ -166,3 +180,13 @@ def test_a_status_keeps_failures_when_there_are_too_many_checks():
     assert sum(len(each.checks) for each in stored) <= MAX_CHECKS
     assert {(each.checks[0].result, len(each.checks) + each.more_checks) for each in stored} == {("Failed", 21)}
     assert max(len(check.comment or "") for each in stored for check in each.checks) == 256
+
+
+def test_a_test_of_the_chart_is_not_shown_as_deployed():
+    def pod(name, **annotations):
+        return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "annotations": annotations}}
+
+    planned = [pod("check", **{"helm.sh/hook": "test"}), pod("web")]
+    changes = tuple(field_changes([], planned, None, str))
+    rows = field_rows(ChangePlan(environment="production", digest=f"sha256:{'a' * 64}", changes=changes))
+    assert [row[0] for row in rows] == ["Pod check (only in a Helm test)", "Pod web"]

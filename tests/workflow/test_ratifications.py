@@ -82,7 +82,7 @@ async def test_the_change_record_calls_no_ratification_an_approval() -> None:
     world = await emergency(ALICE, ERIN, START, BOB)
     change = world.process.store.get(ChangeRequest, world.stack, "inc-1")
     record = markdown.write(change_record(change, Material(world.stack, world.clock.now(), records=world.records())))
-    assert "| inc-1 | jo | erin (ecab) | jo | - | alice (cab), bob (cab) |" in record
+    assert "| Approved by | erin (ecab); 1/1 ecab |" in record
     assert re.findall(r"\| (Approved|Ratified) \|.*?(alice|bob|erin)", record) == 3 * [
         ("Ratified", "alice"),
         ("Approved", "erin"),

@@ -477,6 +477,9 @@ class FieldChange(Schema):
     random: bool | None = Field(
         None, description="true: the chart generates a different value each time it is rendered."
     )
+    test: bool | None = Field(
+        None, description="true: the object is a test of the chart, which runs only where a verification asks for it."
+    )
 
 
 MAX_ALL_CHANGES = 640 * 1024

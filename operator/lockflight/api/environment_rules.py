@@ -395,6 +395,9 @@ class Debt(Schema):
     images: Annotated[tuple[Image, ...], Field(max_length=MAX_OWED_IMAGES)] | None = Field(
         None, description="For Evidence: the images that had no fresh scan, in any cluster."
     )
+    evidence: Annotated[tuple[Label, ...], Field(max_length=64)] | None = Field(
+        None, description="For Evidence: the types that were missing."
+    )
     release: ObjectName | None = Field(
         None, description="The untested Release to which the change was rolled back. Default: that of the change."
     )

@@ -142,7 +142,10 @@ def _differences(change: ChangeRequest) -> Iterator[str]:
 
 def _difference(plan: ChangePlan) -> Iterator[str]:
     whole = view.whole_difference(plan)
-    listed = [WholeChange(each.object, each.how, each.field, each.old, each.new) for each in plan.changes]
+    listed = [
+        WholeChange(each.object, each.how, each.field, each.old, each.new, test=bool(each.test))
+        for each in plan.changes
+    ]
     yield from ("  " * (depth + 1) + line for depth, line in view.whole_lines(whole.changes if whole else listed))
     yield from view.whole_notes(whole) if whole else view.field_notes(plan)
     yield from removal_notes(plan.removals)

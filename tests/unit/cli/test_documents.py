@@ -140,6 +140,7 @@ def _expected(kind: str, name: str) -> list[str]:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("lockflight.cli.old_fields.REPORTS", ())  # Only the data has old labels.
         patch.setattr("lockflight.insight.documents.model._block", lambda block: _block(_as_printed(block)))
+        patch.setattr("lockflight.insight.documents.change.involved", lambda *_: None)
         said = data(run(_history(), "report", kind, name, "-o", "json"))
     found = [said["title"], said["subtitle"]]
     for section in said["sections"]:
@@ -242,7 +243,7 @@ def test_the_change_record_has_decisions_deployments_and_review() -> None:
         "2026-11-20 09:00 UTC",
         "this version",
         "an earlier version",
-        "HelmRollback",
+        "Return to the release that ran before (HelmRollback)",
         "RolledBack",
         "Succeeded",
         "WithIssues",
@@ -365,7 +366,10 @@ def test_every_document_names_the_people_of_a_change(kind: str, name: str) -> No
     meta["annotations"] = {"lockflight.dev/creator": "rel@example.com"}
     text = run(api, "report", kind, name, "--format", "md").stdout.replace("\\", "")
     row = ["chg-1042", "jo@example.com", "alice (cab)", "rel@example.com", "carol (cab)"]
-    assert "| " + " | ".join(row) + " |" in text
+    if kind == "change":
+        assert all(f"| {person}" in text.partition("## Request")[0] for person in row[1:])
+    else:
+        assert "| " + " | ".join(row) + " |" in text
 
 
 def test_a_verification_that_never_ran_is_not_shown_as_running() -> None:

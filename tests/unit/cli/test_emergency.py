@@ -100,7 +100,7 @@ def test_deploy_promotes_an_existing_release() -> None:
     result = run(server, *DEPLOY, *arguments, clock=assessed(server, name))
     assert result.exit_code == 0, result.output
     spec = server.objects["ChangeRequest", STACK, name]["spec"]
-    assert spec["title"] == "INC-77: bring payments-2.4.1 in production"
+    assert spec["title"] == "INC-77: deploy payments-2.4.1 to production"
     assert spec["rollbackPlan"]["strategy"] == "HelmRollback"
     assert spec["freezeOverride"] == {"windows": ["year-end"], "justification": "refunds are paid twice"}
     assert server.objects["Promotion", STACK, "payments-2.4.1-production"]["spec"]["action"] == "Deploy"

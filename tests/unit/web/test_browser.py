@@ -80,15 +80,17 @@ def test_axe_finds_nothing_and_a_phone_shows_everything(opened: Open) -> None:
     check_pages(opened("vera", "/"), (*PAGES, *AUDIT))
 
 
-def test_the_same_holds_for_a_busy_meeting_and_approve_is_on_the_first_screen(api: KubeApi, opened: Open) -> None:
+def test_the_same_holds_for_a_busy_meeting_and_a_decision_fits_on_the_first_screen(api: KubeApi, opened: Open) -> None:
     add_meeting(api)
     add_outage(api)
     page = opened("alice", "/")
     base = page.url.rstrip("/")
     check_pages(page, ("/cab", "/changes/ledger/inc-77", f"/changes/payments/{RECORD}"))
-    page.set_viewport_size({"width": 390, "height": 844})
-    page.goto(f"{base}/changes/ledger/chg-1051")
-    expect(page.get_by_role("button", name="Approve")).to_be_in_viewport()
+    page.set_viewport_size({"width": 1280, "height": 800})
+    for name in ("ledger/chg-1051", "payments/chg-1042"):
+        page.goto(f"{base}/changes/{name}")
+        for part in (page.get_by_role("button", name="Approve"), page.locator(".short")):
+            expect(part).to_be_in_viewport(ratio=1)
 
 
 def check_pages(page: Page, paths: Iterable[str]) -> None:

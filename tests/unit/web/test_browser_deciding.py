@@ -106,4 +106,4 @@ def test_the_review_of_a_release_that_was_rolled_back_does_not_offer_successful(
     expect(page.locator("button[name=outcome]")).to_have_text(["Backed out", "With issues", "Failed"])
     page.get_by_label("Summary").fill("Refunds were refused")
     page.get_by_role("button", name="Backed out").click()
-    page.get_by_text("cab: Backed out by alice").wait_for()
+    page.get_by_text("cab: Reviewed by alice, with the outcome BackedOut").wait_for()

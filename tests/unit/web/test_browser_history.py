@@ -76,5 +76,5 @@ def test_sign_offs_are_shown_at_each_step_and_leave_the_change_preselected(opene
     page.get_by_role("button", name="Review and approve").click()
     expect(page.get_by_text(signed)).to_be_visible()
     page.get_by_role("link", name="Savings").click()
-    expect(page.get_by_role("heading", name="In short")).to_be_visible()
+    expect(page.get_by_role("heading", name="Tests and sign-offs")).to_be_visible()
     expect(page.get_by_text(signed)).to_be_visible()

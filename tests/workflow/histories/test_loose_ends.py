@@ -35,7 +35,9 @@ async def test_a_reviewer_learns_what_keeps_an_emergency_open(company):
     review = "change review inc --role cab --outcome Successful --summary fine --security-impact none"
     options = "--accept Order --accept SignOffs --accept Soak"
     assert options in await company.run("carl", review)
-    assert "Skipped: environment uat (gate Order): still owed" in await company.run("carl", "cab agenda")
+    assert "Skipped: uat, with its tests and sign-offs (gate Order): still owed" in await company.run(
+        "carl", "cab agenda"
+    )
     assert "stays open" not in await company.run("carl", f"{review} {options}")
     assert (await company.status("ChangeRequest", "inc"))["phase"] == "Closed"
 

@@ -1,8 +1,10 @@
 """The change record: request, decisions, deployments, and outcome."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from typing import Any
 
+from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Promotion
 from lockflight.api.standardchange import StandardChange
@@ -11,6 +13,7 @@ from lockflight.insight.documents.gaps import gaps_of_change
 from lockflight.insight.documents.measurements import measurements
 from lockflight.insight.documents.model import (
     MEANING,
+    NOTHING,
     Block,
     Document,
     Facts,
@@ -36,12 +39,13 @@ from lockflight.insight.documents.model import (
     without_commands,
 )
 from lockflight.insight.documents.tools import artifacts
-from lockflight.insight.views.change import diff_command
+from lockflight.insight.population import people
+from lockflight.insight.views.change import diff_command, object_name
 from lockflight.insight.views.drift import running_now
 from lockflight.policy.account import account_of
 from lockflight.policy.account.course import course_of
 from lockflight.policy.account.outcome import describe_use
-from lockflight.policy.account.request import NOT_STATED
+from lockflight.policy.account.request import NOT_STATED, describe_access
 from lockflight.policy.account.statements import Account, Part, Statement, Weight, by_label
 from lockflight.policy.custody.line import custody_rows
 
@@ -69,15 +73,16 @@ def change_record(change: ChangeRequest, m: Material, pattern: StandardChange | 
         f"Change {meta.name}: {spec.title}",
         m.subtitle,
         not_included(m, gaps_of_change(m, change, records or ())),
-        section("Summary", _summary(account, m), involved(m, [change])),
-        section("Exceptions", _facts(account.unusual) if account.unusual else text(_no_exceptions(account))),
-        section("Who did what", _course(account, tested, m)),
+        Section("Summary", (_summary(account, m),), for_programs=tuple(filter(None, [involved(m, [change])]))),
+        section("Exceptions", _exceptions(account)),
+        section("Who did what", *_course(account, tested, m)),
         section("Request", _request(account)),
         section("Impact and risk", *_risk(account), _conflicts(change), _freezes(change)),
         section("Rollback plan", *_way_back(account)),
         section("Approved plan", *_plans(change)),
         section("Decisions", _submissions(change), without_columns(decisions([change]), "Plan")),
         section("Deployments", deployments(m, own, _no_deployments(change)), artifacts(own), _uses(change)),
+        section("Gates at the start", _gates(own, records or ())),
         section("Verification", *_verification(account, tested)),
         measurements(m, [spec.release] if spec.release else [], own),
         _emergency(change),
@@ -96,7 +101,8 @@ def _facts(statements: Iterable[Statement]) -> Facts:
 
 def _with_released(block: Facts, *released: tuple[str, object]) -> Facts:
     """For programs, the block keeps the keys and values of earlier versions, wherever people now read these facts."""
-    return replace(block, for_programs=facts(*released).rows)
+    rows = facts(*released).rows
+    return replace(block, for_programs=rows) if block.rows else Facts(rows)
 
 
 def _summary(account: Account, m: Material) -> Facts:
@@ -107,14 +113,15 @@ def _summary(account: Account, m: Material) -> Facts:
         ("Phase", status.phase.value if status.phase else "New"),
         *_facts(account.key(Part.REQUEST, Part.CONTENT)).rows,
         ("Risk", account.risk if status.risk else None),
-        # Nobody can approve afterwards what was changed without permission: it is reviewed.
-        ("Approvals", status.approvals_summary if spec.unauthorized is None else None),
+        ("Approved by", _approvers(change, m)),
         *_facts(account.key(Part.OUTCOME)).rows,
         ("Open", without_commands(status.waits_for)),
         ("Running", running_now(change, m.environments) or None),
     )
     return _with_released(
         shown,
+        # Nobody can approve afterwards what was changed without permission: it is reviewed.
+        ("Approvals", status.approvals_summary if spec.unauthorized is None else None),
         ("Environments", [m.where(each) for each in spec.environments]),
         ("Release", _brings(change, m)),
         *_facts([*account.unusual, *account.key(Part.WAY)]).rows,
@@ -125,19 +132,52 @@ def _summary(account: Account, m: Material) -> Facts:
     )  # fmt: skip
 
 
-def _no_exceptions(account: Account) -> str:
+def _approvers(change: ChangeRequest, m: Material) -> str | None:
+    """The approvals that counted, and how many were required."""
+    if change.spec.unauthorized is not None:
+        return None
+    if change.spec.standard_change_ref is not None:
+        return 'nobody, because its pattern was approved in advance: see "Gates at the start"'
+    _, approvers, *_ = people(change, m.promotions, m.records or ())
+    summary = change.status.approvals_summary
+    return f"{'nobody' if approvers == NOTHING else approvers}{f'; {summary}' if summary else ''}"
+
+
+def _exceptions(account: Account) -> Block:
+    if account.unusual:
+        one_by_one = facts(*((each.label, each.whole) for each in account.unusual))
+        return replace(one_by_one, for_programs=_facts(account.unusual).rows)
     if account.change.status.history is None:
-        return "None is known. The version of Lockflight that handled this change kept no history of its release."
-    return "There are none."
+        return text("None is known. The version of Lockflight that handled this change kept no history of its release.")
+    return text("There are none.")
+
+
+def _gates(promotions: Sequence[Promotion], records: Iterable[AuditRecord]) -> Block | None:
+    """Why each start was allowed: as it was sealed, or else as the promotion shows it."""
+    verdicts: dict[str, Iterable[Mapping[str, Any]]] = {
+        each.metadata.name: [{"gate": gate.name, **gate.dump()} for gate in each.status.gates]
+        for each in promotions
+        if each.status.execution is not None
+    }
+    starts = (record.spec for record in records if record.spec.action is AuditAction.APPLIED)
+    verdicts |= {start.subject.name: start.facts["verdicts"] for start in starts if "verdicts" in start.facts}
+    rows = [
+        (promotion, verdict.get("gate"), without_commands(verdict["message"]))
+        for promotion, of_promotion in verdicts.items()
+        for verdict in of_promotion
+        if verdict.get("message")
+    ]
+    return table(("Start of", "Gate", "Why it was open"), rows, "") if rows else None
 
 
 def _no_deployments(change: ChangeRequest) -> str:
     if change.status.used_by:
-        return "Its promotions have left the cluster."
+        return "The Promotion objects were deleted or archived. The first page says what they did."
     return "Nothing was deployed under this change."
 
 
-def _course(account: Account, promotions: Sequence[Promotion], m: Material) -> Block:
+def _course(account: Account, promotions: Sequence[Promotion], m: Material) -> Iterator[Block]:
+    acts = course_of(account, promotions, (record.spec for record in m.records or ()))
     rows = [
         (
             act.at or "not recorded",
@@ -145,9 +185,11 @@ def _course(account: Account, promotions: Sequence[Promotion], m: Material) -> B
             f"{act.who} ({act.role})" if act.role else act.who,
             ": ".join(filter(None, (act.terms, act.comment))),
         )
-        for act in course_of(account, promotions, (record.spec for record in m.records or ()))
+        for act in acts
     ]
-    return table(("When", "Step", "Who", "Result or comment"), rows, "")
+    yield table(("When", "Step", "Who", "Result or comment"), rows, "")
+    if any(act.at is None for act in acts):
+        yield text("A step whose time is not recorded may have come later than its place in this table suggests.")
 
 
 def _request(account: Account) -> Facts:
@@ -163,6 +205,7 @@ def _request(account: Account) -> Facts:
         ("Activity", activity and f"{activity.kind.value}, {activity.duration}: {activity.description}"),
         ("Freeze exceptions requested", override and override.windows),
         ("Justification", override and override.justification),
+        ("Temporary access", list(map(describe_access, spec.access))),
         ("Reverts drift", spec.revert_drift and spec.revert_drift.drift),
         ("Accepts drift", [f"{each.environment} {each.drift}" for each in spec.accept_drift]),
         ("Ticket", use and f"{use.name} {use.ticket or 'none'} {use.url or ''}".strip()),
@@ -191,7 +234,7 @@ def _way_back(account: Account) -> tuple[Block, ...]:
 def _plans(change: ChangeRequest) -> tuple[Block, ...]:
     status = change.status
     rows = [(p.environment, p.digest, p.summary, p.risk.value if p.risk else None) for p in status.plans]
-    bound_to = facts(("Binding", status.plan_digest and "Approvals count only for exactly these plans."))
+    bound_to = facts(("Binding", status.plan_digest and "The change covers exactly these plans."))
     return (
         _with_released(bound_to, ("Digest of the approved plan", status.plan_digest)),
         without_columns(table(("Environment", "Plan", "Changes", "Risk"), rows, "There is no plan."), "Plan"),
@@ -239,7 +282,13 @@ def _fields(change: ChangeRequest) -> tuple[Block, ...]:
     rows: list[tuple[str, str, str | None, str | None, str | None]] = []
     for plan in change.status.plans:
         rows += [
-            (plan.environment, row.object, row.field, row.old, row.new if row.how == "Changed" else row.how.lower())
+            (
+                plan.environment,
+                object_name(row),
+                row.field,
+                row.old,
+                row.new if row.how == "Changed" else row.how.lower(),
+            )
             for row in plan.changes
         ]
         if plan.more_changes or plan.all_changes:

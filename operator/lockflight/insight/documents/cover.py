@@ -18,7 +18,10 @@ _TERMS: tuple[tuple[str, str], ...] = (
     ),
     ("Standard change", "follows a pattern that was approved in advance, inside agreed time windows"),
     ("Normal change", "approved by the change advisory board, with a risk assessment and a rollback plan"),
-    ("Emergency change", "made because of an incident, with fewer approvals. Everything skipped is made up for later"),
+    (
+        "Emergency change",
+        "made because of an incident, with fewer approvals. What it skips is made up for, or accepted, later",
+    ),
     ("Ratification", "the board accepts an emergency change. Unlike an approval, the deployment does not wait for it"),
     (
         "Unauthorized change",

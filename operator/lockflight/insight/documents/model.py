@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from itertools import compress
 from typing import Any, Final, Self
@@ -127,6 +127,8 @@ class Section:
 
     title: str
     blocks: tuple[Block, ...]
+    for_programs: tuple[Block, ...] = field(default=(), kw_only=True)
+    """Further blocks, only in JSON and YAML."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,7 +156,10 @@ class Document:
             "title": self.title,
             "subtitle": self.subtitle,
             **({"cover": dict(self.cover.rows)} if self.cover else {}),
-            "sections": [{"title": s.title, "blocks": list(map(self._data_of, s.blocks))} for s in self.sections],
+            "sections": [
+                {"title": each.title, "blocks": list(map(self._data_of, (*each.blocks, *each.for_programs)))}
+                for each in self.sections
+            ],
         }
 
     def _data_of(self, block: Block) -> dict[str, Any]:
@@ -274,7 +279,7 @@ def document(title: str, subtitle: str, *sections: Section | None, zone: ZoneInf
         return _DIGEST.sub(lambda match: match[0][: _SHORT + len("sha256:")], text)
 
     shown_sections = [
-        Section(s.title, tuple(_changed(b, printed) for b in s.blocks)) for s in sections if s is not None
+        replace(s, blocks=tuple(_changed(b, printed) for b in s.blocks)) for s in sections if s is not None
     ]
     if digests:
         rows = tuple((digest[: _SHORT + len("sha256:")], digest) for digest in digests)

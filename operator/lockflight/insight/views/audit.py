@@ -531,7 +531,7 @@ def _what_was_decided(record: AuditRecord) -> str:
         case AuditAction.RELEASE_REJECTED:
             return f"{facts.get('release')} in {facts.get('environment')}: change {facts.get('changeName')}"
         case AuditAction.REVIEWED:
-            accepted = f", accepts that it skipped {_cell(facts['accepts'])}" if facts.get("accepts") else ""
+            accepted = f", accepts {_cell(facts['accepts'])}" if facts.get("accepts") else ""
             reverts = ", asks to revert it" if facts.get("revertDrift") else ""
             return f"{facts.get('outcome')}{accepted}{reverts}: {facts.get('summary')}"
         case AuditAction.APPROVED if facts.get("acceptsLossOf"):

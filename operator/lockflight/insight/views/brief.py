@@ -78,7 +78,7 @@ def _plan_lines(change: ChangeRequest, plan: ChangePlan, covers: Coverage | None
     if plan.more_changes is None:
         return [*lines, "The objects could not be compared"]
     for how, verb in (("Removed", "Removes"), ("Added", "Adds")):
-        if names := [each.object for each in plan.changes if each.how == how]:
+        if names := [each.object for each in plan.changes if each.how == how and not each.test]:
             lines.append(f"{verb} {join_names(names, _MAX_NAMES)}")
     changed = sorted((each for each in plan.changes if each.how == "Changed"), key=lambda each: each.object)
     labeled = []

@@ -343,7 +343,7 @@ def whole_difference(plan: ChangePlan | None) -> WholeDifference | None:
 
 def whole_lines(changes: Iterable[WholeChange]) -> Iterator[tuple[int, str]]:
     """The changes by object, as lines with their depth. Nothing is cut."""
-    for name, of_object in groupby(changes, key=lambda change: change.object):
+    for name, of_object in groupby(changes, key=object_name):
         first, *others = of_object
         if first.how != "Changed":
             yield from ((0, f"{name}: {change.how.lower()}") for change in (first, *others))
@@ -380,11 +380,16 @@ def whole_notes(difference: WholeDifference) -> Iterator[str]:
         yield _RANDOM_NOTE
 
 
+def object_name(change: FieldChange | WholeChange) -> str:
+    """Kind and name. A test of the chart is marked, because a deployment does not create it."""
+    return f"{change.object} (only in a Helm test)" if change.test else change.object
+
+
 def _field_row(row: FieldChange) -> tuple[str, str, str, str]:
     if row.how != "Changed":
-        return row.object, "", "-" if row.how == "Added" else "runs", "added" if row.how == "Added" else "removed"
+        return object_name(row), "", "-" if row.how == "Added" else "runs", "added" if row.how == "Added" else "removed"
     old, new = ("-" if text is None else one_line(text) for text in (row.old, row.new))
-    return row.object, row.field or "", old, new
+    return object_name(row), row.field or "", old, new
 
 
 # Who decided

@@ -296,7 +296,8 @@ def _since_then(change: ChangeRequest, day: date, zone: ZoneInfo) -> str:
 def _phase(subject: ChangeRequest | Rule) -> str:
     if isinstance(subject, ChangeRequest):
         phase = subject.status.phase or ChangePhase.NEW
-        return _STATES.get(phase, phase.value.lower())
+        outcome = f" as {subject.status.outcome.value}" if subject.status.outcome else ""
+        return _STATES.get(phase, phase.value.lower()) + outcome
     if rejection_of(subject):
         return "rejected"
     return "waits for approval" if subject.status.how_to_approve else "in force"

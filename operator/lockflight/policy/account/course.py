@@ -1,12 +1,11 @@
 """Who did what under a change, and when: from the build of its release to its review."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from itertools import groupby
 from typing import Final
 
-from lockflight.api.auditrecord import AuditRecordSpec
+from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.changerequest import Approval, ChangeRequest
 from lockflight.api.history import StageResult
 from lockflight.api.promotion import Promotion
@@ -15,12 +14,13 @@ from lockflight.policy.account.statements import Account
 from lockflight.policy.account.way import describe_checks, describe_stage
 from lockflight.policy.approvals.conditions import condition_of, remark_of
 from lockflight.policy.changes.answers import answers_to
-from lockflight.policy.changes.ratifications import decision_words
+from lockflight.policy.changes.ratifications import RATIFIED, decision_words
 from lockflight.policy.changes.stages import MISSING, PENDING, SIGN_OFF_MISSING, SIGN_OFF_VOID, SIGNED_OFF
 from lockflight.policy.changes.tickets import relayed_from
 
 _LOCKFLIGHT: Final = "Lockflight"
 _OUTSTANDING: Final = (PENDING, MISSING, SIGN_OFF_MISSING)
+_ACCESS: Final = {AuditAction.ACCESS_GRANTED: "Access granted", AuditAction.ACCESS_ENDED: "Access ended"}
 _LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
 
 _Times = Mapping[tuple[str, str], datetime]
@@ -44,13 +44,15 @@ class Act:
 
 
 def course_of(
-    account: Account, promotions: Iterable[Promotion] = (), records: Iterable[AuditRecordSpec] = ()
+    account: Account, promotions: Sequence[Promotion] = (), records: Iterable[AuditRecordSpec] = ()
 ) -> list[Act]:
     """All acts in the order of time. One without a time follows the act to which it belongs.
 
-    People's entries carry no time. ``records`` have that of submissions, and with the ``promotions`` that of sign-offs.
+    People's entries carry no time. ``records`` have that of submissions and of temporary access, and together with the
+    ``promotions`` that of sign-offs.
     """
     change, meta = account.change, account.change.metadata
+    records = tuple(records)
     times = {(each.subject.uid, each.key): each.instant for each in records}
     signed_at = {
         (promotion.metadata.uid, f"{entry.by}/{entry.role}"): at
@@ -66,7 +68,9 @@ def course_of(
     acts.append(
         Act("Raised", _LOCKFLIGHT if change.spec.unauthorized else meta.creator or "?", meta.creation_timestamp)
     )
-    acts += decision_acts(change, times)
+    permits = (each.status.authorization for each in promotions if each.metadata.uid in uses)
+    passed = (freeze for permit in permits if permit for freeze in permit.freezes)
+    acts += decision_acts(change, times, {index: each.freeze for each in passed for index in each.overridden_by})
     for use in change.status.used_by:
         stage = stages.get(use.promotion_uid)
         who = _asked_by(stage) if stage is not None and stage.promotion else _asked_for_rollback(account, use.at)
@@ -74,6 +78,8 @@ def course_of(
         acts.append(Act(f"{what[0].upper()}{what[1:]}", who, use.at, comment=use_result(use, stage)))
         acts += _checks_of(change, stage, signed_at) if stage is not None else ()
     acts += review_acts(change)
+    of_change = (each for each in records if each.subject.uid == meta.uid and each.action in _ACCESS)
+    acts += (Act(_ACCESS[each.action], _LOCKFLIGHT, each.instant) for each in of_change)
     last, order = _LONG_AGO, []
     for act in acts:
         last = act.at or last
@@ -100,23 +106,29 @@ def _named(change: ChangeRequest, stage: StageResult, what: str) -> str:
 
 def _of_stage(change: ChangeRequest, stage: StageResult, signed_at: _Times) -> Iterator[Act]:
     if stage.environment is None:
-        yield Act(_named(change, stage, "Built"), stage.by or "?", stage.at, comment=stage.release)
-    elif not stage.checks:
+        own = [each for each in stage.checks if (each.by, each.at) == (stage.by, stage.at)]
+        comment = ": ".join(filter(None, (stage.release, describe_checks(own, with_names=False))))
+        yield Act(_named(change, stage, "Built"), stage.by or "?", stage.at, comment=comment)
+        for each in (each for each in stage.checks if each not in own and each.result not in _OUTSTANDING):
+            comment = describe_checks([each], with_names=False)
+            yield Act(_named(change, stage, "Evidence"), each.by or _LOCKFLIGHT, each.at, comment=comment)
+        return
+    if not stage.checks:
         who = _asked_by(stage) if stage.promotion else "?"
-        yield Act(_named(change, stage, f"Sent to {stage.environment}"), who, stage.at, comment=describe_stage(stage))
+        what = "Another deployment to" if stage.environment in change.spec.environments else "Deployment to"
+        yield Act(_named(change, stage, f"{what} {stage.environment}"), who, stage.at, comment=describe_stage(stage))
     yield from _checks_of(change, stage, signed_at)
 
 
 def _checks_of(change: ChangeRequest, stage: StageResult, signed_at: _Times) -> Iterator[Act]:
-    """One act for all tests that somebody has reported in a row, and one for each sign-off."""
+    """One act for all of its tests, at the time of the last result, and one for each sign-off."""
     sign_offs = [each for each in stage.checks if each.result in (SIGNED_OFF, SIGN_OFF_VOID)]
     # What is still to come is nobody's act.
-    tests = (each for each in stage.checks if each not in sign_offs and each.result not in _OUTSTANDING)
-    what = _named(change, stage, f"Tested in {stage.environment}" if stage.environment else "Evidence")
-    for (by, _), group in groupby(tests, key=lambda each: (each.by, each.at is None)):
-        checks = list(group)
-        at = max((each.at for each in checks if each.at), default=None)
-        yield Act(what, by or _LOCKFLIGHT, at, comment=describe_checks(checks, with_names=False))
+    if tests := [each for each in stage.checks if each not in sign_offs and each.result not in _OUTSTANDING]:
+        reporters = list(dict.fromkeys(each.by or _LOCKFLIGHT for each in tests))
+        results = describe_checks(tests, stage.more_checks, with_names=bool(reporters[1:]))
+        at = max((each.at for each in tests if each.at), default=None)
+        yield Act(_named(change, stage, f"Tested in {stage.environment}"), ", ".join(reporters), at, comment=results)
     # The promotion ends with its last sign-off, so the time of the only one is known.
     only_time = stage.finished_at if len(sign_offs) == 1 and stage.result == "Passed" else None
     for each in sign_offs:
@@ -126,15 +138,20 @@ def _checks_of(change: ChangeRequest, stage: StageResult, signed_at: _Times) -> 
         yield Act(what, each.by or "?", at, each.name, terms, each.comment or "")
 
 
-def decision_acts(change: ChangeRequest, times: _Times | None = None) -> Iterator[Act]:
-    """Who has submitted it, and each decision on it with its answers, in the order in which they were written."""
+def decision_acts(
+    change: ChangeRequest, times: _Times | None = None, overridden: Mapping[int, str] | None = None
+) -> Iterator[Act]:
+    """Who has submitted it, and each decision on it with its answers, in the order in which they were written.
+
+    ``overridden`` has the freeze that an approval has let it pass, by the index of the approval.
+    """
     status, uid, times = change.status, change.metadata.uid, times or {}
     submitted_at = {id(each): times.get((uid, f"submissions/{n}")) for n, each in enumerate(status.submissions)}
     for each in (each for each in status.submissions if not each.answers):
         yield Act("Submitted", each.by or "?", submitted_at[id(each)], each.role, comment=each.comment or "")
     seen_at = {each.index: each.at for each in status.observed}
     for index, (entry, word) in enumerate(zip(status.approvals, decision_words(change), strict=True)):
-        terms = ", ".join(_terms(change, index, word))
+        terms = ", ".join(_terms(change, index, word, (overridden or {}).get(index)))
         yield Act(word, _decider(change, entry), seen_at.get(index), entry.role, terms, remark_of(entry) or "")
         for answer in answers_to(change, index):
             yield Act("Answered", answer.by or "?", submitted_at[id(answer)], comment=answer.comment or "")
@@ -146,7 +163,7 @@ def _decider(change: ChangeRequest, entry: Approval) -> str:
     return f"{entry.by or '?'} for {entry.on_behalf_of}" if entry.on_behalf_of else entry.by or "?"
 
 
-def _terms(change: ChangeRequest, index: int, word: str) -> Iterator[str]:
+def _terms(change: ChangeRequest, index: int, word: str, overridden: str | None) -> Iterator[str]:
     status, entry = change.status, change.status.approvals[index]
     if condition := condition_of(entry):
         yield f'under the condition "{condition}"'
@@ -155,15 +172,23 @@ def _terms(change: ChangeRequest, index: int, word: str) -> Iterator[str]:
     if entry.accepts_loss_of:
         yield f"accepting the loss of {', '.join(entry.accepts_loss_of)}"
     counted = {each for use in status.used_by for each in use.approvals or ()}
-    if word == "Approved" and counted and index not in counted:
-        yield "not among the approvals that counted at the start"
+    if overridden is not None:
+        yield f"{'before the start, and also ' * (word == RATIFIED)}permitting the exception from freeze {overridden}"
+    # A use does not list the approvals that only overrode a freeze.
+    elif word == "Approved" and counted and index not in counted and not any(use.freezes for use in status.used_by):
+        is_outdated = (entry.generation, entry.plan_digest) != (change.metadata.generation, status.plan_digest)
+        yield f"{'for an earlier version, and so ' * is_outdated}not among the approvals that started it"
 
 
 def review_acts(change: ChangeRequest) -> Iterator[Act]:
     """Each review, with what it accepts."""
     seen_at = {each.index: each.at for each in change.status.observed_reviews}
     for index, review in enumerate(change.status.review):
-        terms = [f"as {review.outcome.value}"]
-        terms += [f"accepting permanently that it skipped {', '.join(review.accepts)}"] if review.accepts else []
+        terms = [f"with the outcome {review.outcome.value}"]
+        # A review may accept a gate that was never skipped, or that was made up for before.
+        at = seen_at.get(index)
+        owed = {each.gate for each in change.status.debts if not (at and each.settled_at and each.settled_at < at)}
+        accepted = ", ".join(gate for gate in review.accepts if gate in owed)
+        terms += [f"accepting permanently that it skipped {accepted}"] if accepted else []
         terms += ["asking to revert it"] if review.revert_drift else []
-        yield Act("Reviewed", review.by or "?", seen_at.get(index), review.role, ", ".join(terms), review.summary)
+        yield Act("Reviewed", review.by or "?", at, review.role, ", ".join(terms), review.summary)

@@ -10,6 +10,8 @@ from lockflight.api.history import StageResult
 from lockflight.policy.account.content import is_in_stack
 from lockflight.policy.account.request import SKIPPED
 from lockflight.policy.account.statements import Part, Statement, detail, key, moment, unusual
+from lockflight.policy.approvals.required import same_person
+from lockflight.policy.changes.counted import approvals_in_status
 from lockflight.policy.changes.removal_words import removal_noun
 from lockflight.policy.changes.story import Story
 from lockflight.policy.environments.fates import Fate
@@ -33,7 +35,10 @@ def outcome_statements(
         if debt.gate in list(Bypass):
             yield unusual(Part.OUTCOME, "Skipped", f"{_describe_skipped(debt)}: {_state_of(debt, zone)}")
         else:
-            yield key(Part.OUTCOME, debt.gate, _state_of(debt, zone))
+            yield _debt_of_board(debt, zone)
+    approvers = {same_person(str(each.get("onBehalfOf") or each.get("by"))) for each in approvals_in_status(change)}
+    for review in (each for each in status.review if status.used_by and same_person(each.by or "") in approvers):
+        yield unusual(Part.OUTCOME, "Reviewed by an approver", f"{review.by} has approved and reviewed it")
     if status.outcome is not None:
         yield key(Part.OUTCOME, "Closed as", status.outcome.value)
     for finding in status.findings:
@@ -64,7 +69,11 @@ def fate_statements(fates: Iterable[Fate], story: Story, zone: tzinfo | None) ->
 def describe_use(change: ChangeRequest, use: Use) -> str:
     """Such as "deployment to production"."""
     if use.rollback:
-        return f"rollback in {use.environment}"
+        is_back_out = any(each.environment == use.environment and not each.rollback for each in change.status.used_by)
+        before = [
+            version for each in change.status.covers if each.environment == use.environment for version in each.since
+        ]
+        return f"rollback in {use.environment}{f' to {before[0]}' if is_back_out and len(before) == 1 else ''}"
     if change.spec.removes:
         return f"{removal_noun(change.spec.removal)} in {use.environment}"
     is_adoption = any(plan.adoption for plan in change.status.plans if plan.environment == use.environment)
@@ -118,8 +127,21 @@ def _describe_skipped(debt: Debt) -> str:
     """What was skipped in words, and the gate, by which a review accepts it."""
     what = SKIPPED[Bypass(debt.gate)]
     if debt.upstream:
-        what = f"environment {debt.upstream}" if debt.gate == Bypass.ORDER else f"{what} in {debt.upstream}"
+        what = (
+            f"{debt.upstream}, with its tests and sign-offs"
+            if debt.gate == Bypass.ORDER
+            else f"{what} in {debt.upstream}"
+        )
+    if debt.evidence:
+        what = f"the test results {', '.join(debt.evidence)}"
     return f"{what}{f' for {debt.release}' if debt.release else ''} (gate {debt.gate})"
+
+
+def _debt_of_board(debt: Debt, zone: tzinfo | None) -> Statement:
+    """The ratification or the review. One that came in time is no news, and the course of the change has it."""
+    if debt.settled_at is not None and debt.settled_at > debt.due_by:
+        return unusual(Part.OUTCOME, debt.gate, _state_of(debt, zone))
+    return (detail if debt.settled_by else key)(Part.OUTCOME, debt.gate, _state_of(debt, zone))
 
 
 def _state_of(debt: Debt, zone: tzinfo | None) -> str:

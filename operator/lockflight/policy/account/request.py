@@ -38,6 +38,7 @@ SKIPPED: Final = {
     Bypass.PAUSE_BETWEEN_CLUSTERS: "the pause between clusters",
 }
 """What an emergency skips with each gate."""
+_ROUTES_OF_TYPES: Final = (RouteKind.STANDARD, RouteKind.EMERGENCY)
 _TAKEN_BACK: Final = (EventType.ROLLED_BACK, EventType.BACKED_OUT)
 
 
@@ -86,8 +87,9 @@ def _permissions(change: ChangeRequest) -> Iterator[Statement]:
         effects = "; ".join(removal_effects(spec.release, spec.removal))
         text = effects if spec.removal else "Remove: the application is uninstalled"
         yield unusual(Part.REQUEST, "Action", text, removal_noun(spec.removal))
+    has_ended = " (ended with the change at the latest)" if change.status.phase and change.status.phase.ended else ""
     for access in spec.access:
-        yield unusual(Part.REQUEST, "Temporary access", _describe_access(access), "grants temporary access")
+        yield unusual(Part.REQUEST, "Temporary access", describe_access(access) + has_ended, "grants temporary access")
     if (override := spec.freeze_override) is not None:
         windows = ", ".join(override.windows)
         text = f"{windows}: {override.justification}"
@@ -100,24 +102,25 @@ def _permissions(change: ChangeRequest) -> Iterator[Statement]:
         yield unusual(Part.REQUEST, "Reverts drift", text)
     if may_skip := change.status.may_skip:
         skipped = ", ".join(text for gate, text in SKIPPED.items() if gate in may_skip)
-        yield unusual(Part.REQUEST, "May skip", f"{skipped}; what it skips has to be made up for")
+        yield unusual(Part.REQUEST, "May skip", skipped)
     for text, ways_past in describe_closed_gates(change):
         yield Statement(Part.REQUEST, Weight.UNUSUAL, "Also held by", text, ways_past)
 
 
-def _describe_access(access: TemporaryAccess) -> str:
+def describe_access(access: TemporaryAccess) -> str:
+    """Level, place, duration, and who gets it."""
     names = (f"{each.kind} {f'{each.namespace}/' if each.namespace else ''}{each.name}" for each in access.subjects)
     return f"{access.level} in {access.environment} for {access.duration}: {', '.join(names)}"
 
 
 def _route(change: ChangeRequest) -> Iterator[Statement]:
     spec, route = change.spec, change.status.route
-    is_standard = route is not None and RouteKind.STANDARD in (route.kind, route.requested)
+    follows_from_type = route is not None and not {route.kind, route.requested}.isdisjoint(_ROUTES_OF_TYPES)
     # The incident and the lateness are topics already.
     route_topics = [route.message] if route and spec.type is not ChangeType.EMERGENCY and not spec.replaces else []
     for label, text in route_rows(change):
         topics = {"Route": route_topics, "Late": [f"late: {text}"], "Warnings": change_warnings(change)}.get(label, ())
-        weights = {"Route": Weight.DETAIL if is_standard else Weight.UNUSUAL, "Together with": Weight.KEY}
+        weights = {"Route": Weight.DETAIL if follows_from_type else Weight.UNUSUAL, "Together with": Weight.KEY}
         yield Statement(Part.REQUEST, weights.get(label, Weight.UNUSUAL), label, text, topics=tuple(topics))
     if spec.hotfix is not None:
         yield unusual(Part.REQUEST, "Hotfix for", spec.hotfix.defect, f"hotfix for {spec.hotfix.defect}")

@@ -56,6 +56,11 @@ def setback_statements(
     if approvers := dict.fromkeys(each.on_behalf_of or each.by for each in outdated if each.decision == "Approved"):
         text = f"after the approval of {', '.join(map(str, approvers))}"
         yield unusual(Part.WAY, "Plan changed", text, "its plan changed after an approval")
+    same_plan = (each for each in status.approvals if each not in outdated)
+    earlier = (each for each in same_plan if each.generation not in (None, change.metadata.generation))
+    if approvers := dict.fromkeys(each.on_behalf_of or each.by for each in earlier if each.decision == "Approved"):
+        editor = f", last by {change.metadata.last_editor}" if change.metadata.last_editor else ""
+        yield unusual(Part.WAY, "Edited", f"after the approval of {', '.join(map(str, approvers))}{editor}")
 
 
 def _topics(change: ChangeRequest, concern: Concern, zone: tzinfo | None) -> list[str]:
@@ -91,8 +96,8 @@ def checklist(
             text += f" ({when}{', after this change was carried out' if _is_afterward(change, stage) else ''})"
         weight = Weight.KEY if is_key else Weight.DETAIL
         yield Statement(Part.WAY, weight, _label(change, stage, place), text, result=stage.result)
-    if not stages and story.sign_offs:
-        # An older operator has written the status, and the reader has only the change.
+    if story.sign_offs and not any(check.result == SIGNED_OFF for each in stages for check in each.checks):
+        # An older operator has written the status, and the reader does not have the promotions.
         yield key(Part.WAY, "Sign-offs", ". ".join(story.sign_offs))
     only_adopts = bool(change.status.plans) and all(plan.adoption for plan in change.status.plans)
     if (not_passed := change.status.not_passed) and not only_adopts:
@@ -134,9 +139,12 @@ def describe_stage(stage: StageResult) -> str:
         return "adopted as it ran, without tests"
     if stage.promotion is None:
         return f"{_STAGES[stage.result]}; its tests and sign-offs are not known here: its promotion was not found"
-    if checks := describe_checks(stage.checks, stage.more_checks):
-        return f"{_STAGES[stage.result]}: {checks}"
-    return "passed, without tests or sign-offs" if stage.result == PASSED else _STAGES[stage.result]
+    checks = describe_checks(stage.checks, stage.more_checks)
+    if stage.result == PASSED:
+        return checks or "succeeded; no test or sign-off was required there"
+    has_failure = any(each.result == "Failed" for each in stage.checks)
+    result = "ended before it had passed" if stage.result == "NotPassed" and not has_failure else _STAGES[stage.result]
+    return f"{result}: {checks}" if checks else result
 
 
 def describe_checks(checks: Iterable[CheckResult], more: int | None = None, *, with_names: bool = True) -> str:

@@ -192,6 +192,7 @@ def new_debts(
             due_by=at + rule.review_within,
             replaced_commits=owed.replaced_commits,
             images=owed.images,
+            evidence=owed.evidence[:64] or None,
         )
         for row in verdicts
         for owed in row.verdict.skipped_gates

@@ -78,7 +78,11 @@ class Past:
             self._promotions[promotion.metadata.namespace, promotion.spec.release_ref.name].append(promotion)
 
     def history(
-        self, change: ChangeRequest, recorded: Iterable[HistoryEvent] = (), current: Iterable[HistoryEvent] = ()
+        self,
+        change: ChangeRequest,
+        recorded: Iterable[HistoryEvent] = (),
+        current: Iterable[HistoryEvent] = (),
+        now: datetime | None = None,
     ) -> ChangeHistory:
         """The history of a change. ``recorded`` is what the audit trail adds, ``current`` what other objects do."""
         related = (other for subject in subjects_of(change) for other in self._changes.get(subject, ()))
@@ -106,14 +110,14 @@ class Past:
         distinct = {identity: event for event in accounts if (identity := _identity(event)) not in own}
         history = _limited(_without_vague(list(distinct.values())))
         return history.with_fields(
-            together=change.spec.together or None, stages=self._stages(change), train=_train(change)
+            together=change.spec.together or None, stages=self._stages(change, now), train=_train(change)
         )
 
-    def _stages(self, change: ChangeRequest) -> tuple[StageResult, ...] | None:
+    def _stages(self, change: ChangeRequest, now: datetime | None) -> tuple[StageResult, ...] | None:
         names = releases_of(change)
         releases = [self._releases[name] for name in names if name in self._releases]
         promotions = [each for name in names for each in self._promotions.get(name, ())]
-        return for_status(stages_of(change, releases, promotions)) or None
+        return for_status(stages_of(change, releases, promotions, now)) or None
 
     def _can_tell_end(self, event: HistoryEvent, changes: Iterable[ChangeRequest]) -> bool:
         """Whether it is a hold in an object that still exists: deleting that ends none."""

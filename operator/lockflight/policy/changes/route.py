@@ -319,7 +319,9 @@ def _approved_by(request: _Request, needs: Sequence[RoleCount], what: str, now: 
     if count.rejected_by:
         return request.refused(f"change {name} was rejected by {count.rejected_by}")
     if count.complete:
-        route = request.permitted(f"change {name} ({what}), approved by {', '.join(count.people)}")
+        needed = sum(need.count for need in needs)
+        surplus = f"; the route needs {needed} of them" if len(count.people) > needed else ""
+        route = request.permitted(f"change {name} ({what}), approved by {', '.join(count.people)}{surplus}")
         return replace(route, until=count.until)
     purpose = "replacement" if request.kind is RouteKind.TRAIN else request.kind.lower()
     problem = f"change {name} lacks {purpose} approvals: it needs {count.missing}"

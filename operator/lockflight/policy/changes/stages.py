@@ -31,11 +31,13 @@ _MAX_STORED_COMMENT: Final = 256
 _LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
 
 
-def stages_of(change: ChangeRequest, releases: Iterable[Release], promotions: Iterable[Promotion]) -> list[StageResult]:
+def stages_of(
+    change: ChangeRequest, releases: Iterable[Release], promotions: Iterable[Promotion], now: datetime | None = None
+) -> list[StageResult]:
     """The stages of the change's releases, oldest first.
 
     What the given objects show replaces what the change has stored, and the rest of that is kept. Objects that have
-    nothing to do with the change are ignored.
+    nothing to do with the change are ignored. Only the operator gives ``now``, to date the evidence that is new to it.
     """
     stored, promotions = (change.status.history.stages if change.status.history else None) or (), tuple(promotions)
     by_name = {(each.metadata.namespace, each.metadata.name): each for each in releases}
@@ -44,12 +46,16 @@ def stages_of(change: ChangeRequest, releases: Iterable[Release], promotions: It
     for name in names or [(change.metadata.namespace, change.spec.release)]:
         own = [each for each in promotions if (each.metadata.namespace, each.spec.release_ref.name) == name]
         known = [each for each in stored if (each.stack, each.release) == name]
-        stages += _of_release(change, by_name.get(name), own, known)
+        stages += _of_release(change, by_name.get(name), own, known, now)
     return stages
 
 
 def _of_release(
-    change: ChangeRequest, release: Release | None, promotions: Sequence[Promotion], stored: Sequence[StageResult]
+    change: ChangeRequest,
+    release: Release | None,
+    promotions: Sequence[Promotion],
+    stored: Sequence[StageResult],
+    now: datetime | None,
 ) -> list[StageResult]:
     """A name can be given to other content. A change that was used stays with the content that it has deployed."""
     uses = {use.promotion_uid for use in change.status.used_by}
@@ -63,7 +69,7 @@ def _of_release(
 
     stages = {each.promotion_uid: each for each in stored if has_same_content(each.release_digest)}
     if release is not None and not change.spec.removes:
-        stages[None] = _build(release, promotions)
+        stages[None] = _with_times(_build(change, release, promotions), stages.get(None), now)
         for passage in release.status.environments:
             if has_same_content(passage.digest):
                 stages.setdefault(passage.promotion_uid, _from_passage(release, passage))
@@ -108,8 +114,20 @@ def _check(name: str, result: str, by: str | None, at: datetime | None, *comment
 # The build
 
 
-def _build(release: Release, promotions: Sequence[Promotion]) -> StageResult:
-    meta, checks = release.metadata, tuple(_evidence(release, promotions))
+def _with_times(build: StageResult, stored: StageResult | None, now: datetime | None) -> StageResult:
+    """Attested evidence carries no time. What arrives while the change exists gets the time at which it was seen."""
+    if stored is None or stored.more_checks:
+        return build
+    known = {(each.name, each.result, each.by): each.at for each in stored.checks}
+    checks = (
+        each if each.at or not each.by else each.with_fields(at=known.get((each.name, each.result, each.by), now))
+        for each in build.checks
+    )
+    return build.with_fields(checks=tuple(checks))
+
+
+def _build(change: ChangeRequest, release: Release, promotions: Sequence[Promotion]) -> StageResult:
+    meta, checks = release.metadata, tuple(_evidence(change, release, promotions))
     results = {check.result for check in checks}
     result: Literal["Passed", "Pending", "NotPassed"] = PENDING if MISSING in results else PASSED
     return StageResult(
@@ -124,7 +142,7 @@ def _build(release: Release, promotions: Sequence[Promotion]) -> StageResult:
     )
 
 
-def _evidence(release: Release, promotions: Sequence[Promotion]) -> Iterator[CheckResult]:
+def _evidence(change: ChangeRequest, release: Release, promotions: Sequence[Promotion]) -> Iterator[CheckResult]:
     """Each account's last word on each type of evidence, and then what the gate has to say against it."""
     meta = release.metadata
     for claim in release.spec.evidence:
@@ -140,6 +158,8 @@ def _evidence(release: Release, promotions: Sequence[Promotion]) -> Iterator[Che
             yield _check("evidence", NOT_COUNTED, None, None, obstacle.message)
     waiting = (each.status for each in promotions if each.status.phase in (Phase.WAITING, Phase.ON_HOLD))
     missing = {name for status in waiting for gate in status.gates for name in gate.evidence or ()}
+    skipped = {name for debt in change.status.debts for name in debt.evidence or ()}
+    missing |= skipped - {each.type for each in release.status.evidence}
     yield from (_check(name, MISSING, None, None) for name in sorted(missing))
 
 
@@ -202,7 +222,9 @@ def _tests(promotion: Promotion) -> Iterator[CheckResult]:
             yield _check(f"{test.name} in {wave.cluster}", _outcome(promotion, test), None, test.finished_at)
     for test in (each for each in status.verification if each.role is not None or not status.waves):
         entries = (each for each in status.attestations if (each.verification, each.role) == (test.name, test.role))
-        yield _reported(test.name, _outcome(promotion, test), test.finished_at, entries)
+        # The operator's store keeps no times for the tests that it ran itself.
+        at = test.finished_at or (status.verified_at if test.done else None)
+        yield _reported(test.name, _outcome(promotion, test), at, entries)
     if (watch := status.watch) is not None:
         result = PENDING if watch.state is AnalysisState.RUNNING else watch.state.value
         yield _check("watch period", result, None, watch.finished_at)

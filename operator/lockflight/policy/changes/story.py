@@ -103,7 +103,9 @@ class Concern:
             comment = f"{comment[:max_comment]}…"
         context = list(self.context)
         if event.at is not None and not self.has_time_in_title:
-            context.append(f"{event.at.astimezone(zone):%Y-%m-%d %H:%M %Z}")
+            time = f"{event.at.astimezone(zone):%Y-%m-%d %H:%M %Z}"
+            # It is not the time of the confirmation, which stands before it.
+            context.append(f"set {time}" if event.type is EventType.CONDITION else time)
         text = f"{self.title(zone)}: {comment}" if comment else self.title(zone)
         return f"{text} ({', '.join(context)})" if context else text
 

@@ -65,6 +65,7 @@ class EmergencyBypass:
                 images = unscanned_images(s, now) if gate == reasons.EVIDENCE else None
                 commits = _unproven_since(s, gate)
                 owed = SkippedGate(skip.owed_as.value, verdict.message, replaced_commits=commits, images=images)
+                owed = replace(owed, evidence=verdict.evidence)
                 result[gate] = self._skipped(verdict, (owed,))
         return result
 
@@ -74,7 +75,9 @@ class EmergencyBypass:
             message = f"{verdict.message}; emergency {name} skips this gate once it is approved: see gate ChangeControl"
             # Waiting, not Denied, because a denial would end the promotion.
             row = WaitingFor(who=EMERGENCY_APPROVERS, what=f"approval of {name}, which skips this gate")
-            return Verdict(Outcome.WAITING, verdict.reason, message, verdict.retry_at, (row,))
+            return Verdict(
+                Outcome.WAITING, verdict.reason, message, verdict.retry_at, (row,), evidence=verdict.evidence
+            )
         message = (
             f"skipped by emergency {name} ({incident.id if incident else ''}), to be made up for: {verdict.message}"
         )

@@ -13,6 +13,7 @@ from lockflight.api.changerequest import FieldChange
 from lockflight.api.deployer import describe_deployer
 from lockflight.api.services import Departure
 from lockflight.api.standardchange import VersionBump
+from lockflight.policy.live.facts import is_test_hook
 from lockflight.policy.plans.footprint import VERSION_LABELS, hooks_of
 from lockflight.policy.plans.hooks import is_hook, name_of, names_when_rendered_again, renamed_hooks, with_name
 from lockflight.policy.plans.stand_ins import CHECKSUM
@@ -389,16 +390,12 @@ def whole_changes(
     old, new = _by_identity(running, target), _by_identity(planned, target)
     rendered_again = new if new_again is None else _by_identity(new_again, target)
     for key in sorted(old.keys() | new.keys(), key=_order):
-        name = f"{key[1]} {key[2]}"
-        if key not in new:
-            yield WholeChange(object=name, how="Removed")
+        name, is_test = f"{key[1]} {key[2]}", is_test_hook(new.get(key) or old[key])
+        if key not in new or key not in old:
+            yield WholeChange(object=name, how="Added" if key in new else "Removed", test=is_test)
             continue
-        if key not in old:
-            yield WholeChange(object=name, how="Added")
-            continue
-        yield from _of_object(
-            name, old[key], new[key], rendered_again.get(key, {}), secret=key[1] == "Secret", hide=hide
-        )
+        fields = _of_object(name, old[key], new[key], rendered_again.get(key, {}), secret=key[1] == "Secret", hide=hide)
+        yield from (replace(each, test=True) if is_test else each for each in fields)
 
 
 def _with_hook_names_of(planned: Objects, running: Objects, again: Objects | None) -> tuple[Objects, Objects | None]:

@@ -37,11 +37,13 @@ class WholeChange:
     random: bool = False
     lines: tuple[str, ...] = ()
     """For two long values: their lines that differ, as in a unified diff. ``old`` and ``new`` are cut then."""
+    test: bool = False
+    """Whether the object belongs to the chart's tests."""
 
     def dump(self) -> dict[str, Any]:
         """The same as data for programs, without what is absent."""
         fields = {"object": self.object, "how": self.how, "field": self.field, "old": self.old, "new": self.new}
-        optional = {"random": self.random or None, "lines": list(self.lines) or None}
+        optional = {"random": self.random or None, "lines": list(self.lines) or None, "test": self.test or None}
         return {name: value for name, value in (fields | optional).items() if value is not None}
 
     @property
@@ -65,9 +67,8 @@ def shortened(change: WholeChange) -> FieldChange:
     """The change for the short list: long values are reduced to the first place where they differ."""
     old, new = _excerpts(change.old, change.new)
     field = None if change.field is None else _cut(change.field)
-    return FieldChange(
-        object=_cut(change.object), how=change.how, field=field, old=old, new=new, random=change.random or None
-    )
+    marks = {"random": change.random or None, "test": change.test or None}
+    return FieldChange(object=_cut(change.object), how=change.how, field=field, old=old, new=new, **marks)
 
 
 def pack(changes: Sequence[WholeChange], max_characters: int) -> str | None:
@@ -98,8 +99,8 @@ def unpack(packed: str) -> WholeDifference | None:
 
 def _read_change(entry: dict[str, Any]) -> WholeChange:
     texts = {name: entry.get(name) for name in ("field", "old", "new")}
-    lines = tuple(entry.get("lines", ()))
-    return WholeChange(entry["object"], entry["how"], **texts, random=entry.get("random", False), lines=lines)
+    lines, random, test = tuple(entry.get("lines", ())), entry.get("random", False), entry.get("test", False)
+    return WholeChange(entry["object"], entry["how"], **texts, random=random, lines=lines, test=test)
 
 
 def _from_most_to_least_detail(changes: Sequence[WholeChange]) -> Iterator[WholeDifference]:

@@ -22,6 +22,8 @@ class SkippedGate:
     """If reviews are skipped: the commits that run before the emergency."""
     images: tuple[str, ...] | None = None
     """For Evidence: the images without a fresh scan."""
+    evidence: tuple[str, ...] = ()
+    """For Evidence: the types that are missing."""
 
 
 @dataclass(frozen=True, slots=True)

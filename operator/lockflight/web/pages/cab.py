@@ -27,6 +27,7 @@ from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.lifecycle import asked_to_accept, asked_to_approve
+from lockflight.policy.changes.ratifications import decision_words
 from lockflight.policy.terms.debts import open_debts
 from lockflight.policy.terms.rights import APPROVE
 from lockflight.ports.errors import PortError, RefusedError
@@ -60,6 +61,12 @@ class Item:
         if view.can_be_decided(self.change):
             return brief.why_not_ready(self.change)
         return self.change.status.waits_for or "The operator has not processed it yet"
+
+    @property
+    def own_word(self) -> str:
+        """What the person's decision is called, such as Ratified."""
+        words = zip(self.change.status.approvals, decision_words(self.change), strict=True)
+        return next((word for entry, word in words if entry is self.own), "")
 
     @property
     def value(self) -> str:

@@ -140,7 +140,7 @@ async def find_change(visit: Visit) -> ChangeRequest:
 
 async def _review_panel(visit: Visit, objects: ReadableObjects, matter: Matter) -> decisions.Panel:
     stack = matter.subject.metadata.namespace
-    roles = dict.fromkeys([*matter.asked_roles, *objects.roles(stack)])
+    roles = dict.fromkeys([*matter.asked_roles, *objects.roles(stack), *matter.other_roles])
     requests = [DecisionRequest(role, matter.policy.verb, 1, matter.barred, frozenset()) for role in roles]
     return await decisions.panel(visit, stack, requests)
 

@@ -66,8 +66,8 @@ async def with_past(deps: Deps, change: ChangeRequest, status: ChangeRequestStat
         current += await _predecessor_setbacks(deps, planned, releases)
     except PortError as error:
         problem = truncate(f"the audit trail cannot be read: {error}", 512)
-    history = _past(deps, change, releases).history(planned, recorded, current).with_fields(incomplete=problem)
-    return status.with_fields(history=history)
+    history = _past(deps, change, releases).history(planned, recorded, current, deps.clock.now())
+    return status.with_fields(history=history.with_fields(incomplete=problem))
 
 
 def _stops(deps: Deps, stack: str) -> list[FreezeWindow]:

@@ -17,7 +17,7 @@ from lockflight.api.changerequest import ENDED, ChangeRequest
 from lockflight.api.common import STACK_LABEL, Condition, Ref
 from lockflight.api.evidence import Evidence
 from lockflight.api.kinds import AnyObject
-from lockflight.api.promotion import Promotion
+from lockflight.api.promotion import Promotion, VerificationStatus
 from lockflight.api.release import Boarded, Chart, Obstacle, Release, ResolvedComponent, Source
 from lockflight.memory.sharing import Sharing
 from lockflight.policy.access.guard import TargetNamespace
@@ -389,7 +389,11 @@ def _trimmed(obj: AnyObject) -> AnyObject:
     if isinstance(obj, Promotion) and obj.status.phase is not None and obj.status.phase.final:
         # External results are small, and a later promotion and its approvers have to know of a failure.
         # The proofs in the Release and the Environment name the verifications without tests.
-        kept = tuple(row for row in obj.status.verification if row.role is not None or row.no_tests)
+        # Of the others, the change's checklist needs only name and result, which all promotions can share.
+        kept = tuple(
+            row if row.role is not None or row.no_tests else VerificationStatus(name=row.name, state=row.state)
+            for row in obj.status.verification
+        )
         slim = {"gates": (), "verification": kept, "forecast": None, "history": ()}
         status = obj.status.with_fields(**slim)
         return obj.with_fields(status=status if is_monitored(obj) else without_measurements(status))
