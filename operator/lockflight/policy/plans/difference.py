@@ -389,8 +389,10 @@ def whole_changes(
     running, new_again = _with_hook_names_of(planned, running, new_again)
     old, new = _by_identity(running, target), _by_identity(planned, target)
     rendered_again = new if new_again is None else _by_identity(new_again, target)
+    tests = set(_by_identity([each for each in planned if is_test_hook(each)], target))
+    tests |= _by_identity([each for each in running if is_test_hook(each)], target).keys() - new.keys()
     for key in sorted(old.keys() | new.keys(), key=_order):
-        name, is_test = f"{key[1]} {key[2]}", is_test_hook(new.get(key) or old[key])
+        name, is_test = f"{key[1]} {key[2]}", key in tests
         if key not in new or key not in old:
             yield WholeChange(object=name, how="Added" if key in new else "Removed", test=is_test)
             continue
