@@ -160,13 +160,17 @@ async def test_a_deployment_to_several_clusters_is_the_approved_one():
 
 async def test_a_failed_attempt_with_an_earlier_plan_is_not_called_the_approved_one():
     await (fake := FakeWorld()).environment("production", PRODUCTION)
-    fake.helm.fail("payments-app", "timed out", at="wait")
     await approved(fake)
-    await fake.edit("Environment", "production", values={"replicas": 7})
+    fake.helm.fail("payments-app", "timed out", at="wait")
+    await approved(fake, "1.1.0", rollbackPlan={"strategy": "HelmRollback"})
+    await fake.edit("Environment", "production", values={"replicaCount": 7})
     await fake.advance(minutes=1)
-    statements = await said(fake, "chg-1.0.0")
+    statements = await said(fake, "chg-1.1.0")
     assert statements["Carried out"].endswith(": did not succeed")
-    assert "had another plan than the change has now" in statements["Deployed as approved"]
+    assert "was not the one that the change has now" in statements["Deployed as approved"]
+    (plan,) = (await fake.status("ChangeRequest", "chg-1.1.0"))["plans"]
+    assert "/replicaCount" in plan["summary"], "whoever approves the new plan reads of the new value"
+    assert [each["new"] for each in plan["changes"]] == ["7"]
 
 
 def test_a_status_keeps_failures_when_there_are_too_many_checks():

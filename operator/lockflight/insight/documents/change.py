@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from datetime import tzinfo
 from typing import Any
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord
@@ -39,14 +40,15 @@ from lockflight.insight.documents.model import (
     without_commands,
 )
 from lockflight.insight.documents.tools import artifacts
-from lockflight.insight.population import people
+from lockflight.insight.population import describe_approval, people
 from lockflight.insight.views.change import diff_command, object_name
 from lockflight.insight.views.drift import running_now
 from lockflight.policy.account import account_of
 from lockflight.policy.account.course import course_of
 from lockflight.policy.account.outcome import describe_use
 from lockflight.policy.account.request import NOT_STATED, describe_access
-from lockflight.policy.account.statements import Account, Part, Statement, Weight, by_label
+from lockflight.policy.account.statements import Account, Part, Statement, Weight, by_label, moment
+from lockflight.policy.changes.counted import counted_approvals
 from lockflight.policy.custody.line import custody_rows
 
 
@@ -89,7 +91,7 @@ def change_record(change: ChangeRequest, m: Material, pattern: StandardChange | 
         _findings(change),
         section("Review", _review(change)),
         trail(records, m.records),
-        section("Digests", _digests(account)),
+        section("Digests", _digests(account, m.zone)),
         zone=m.zone,
     )
     return replace(record, opens_with_summary=True)
@@ -114,7 +116,7 @@ def _summary(account: Account, m: Material) -> Facts:
         *_facts(account.key(Part.REQUEST, Part.CONTENT)).rows,
         ("Risk", account.risk if status.risk else None),
         ("Approved by", _approvers(change, m)),
-        *_facts(account.key(Part.OUTCOME)).rows,
+        *((each.label, each.whole) for each in account.key(Part.OUTCOME)),
         ("Open", without_commands(status.waits_for)),
         ("Running", running_now(change, m.environments) or None),
     )
@@ -127,6 +129,7 @@ def _summary(account: Account, m: Material) -> Facts:
         *_facts([*account.unusual, *account.key(Part.WAY)]).rows,
         *((f"{each.release} in {each.environment}", each.explain(m.zone)) for each in m.fates.of_change(change)
           if each.is_taken_back),
+        ("Canceled", spec.cancel and spec.cancel.reason),
         ("Generation", change.metadata.generation),
         ("UID", change.metadata.uid),
     )  # fmt: skip
@@ -138,9 +141,14 @@ def _approvers(change: ChangeRequest, m: Material) -> str | None:
         return None
     if change.spec.standard_change_ref is not None:
         return 'nobody, because its pattern was approved in advance: see "Gates at the start"'
+    status = change.status
+    if len(rounds := [*dict.fromkeys(use.approvals for use in status.used_by if use.approvals)]) > 1:
+        last = ", ".join(describe_approval(each.dump()) for each in counted_approvals(change, rounds[-1]))
+        return f"{last}; an earlier start had other approvals"
     _, approvers, *_ = people(change, m.promotions, m.records or ())
-    summary = change.status.approvals_summary
-    return f"{'nobody' if approvers == NOTHING else approvers}{f'; {summary}' if summary else ''}"
+    if approvers == NOTHING:
+        return "nobody whose approval still stands" if status.approvals else "nobody"
+    return f"{approvers}; {status.approvals_summary}" if status.approvals_summary else approvers
 
 
 def _exceptions(account: Account) -> Block:
@@ -249,11 +257,14 @@ def _verification(account: Account, promotions: Sequence[Promotion]) -> Iterator
     yield _facts(each for each in account.of(Part.WAY) if each.weight is not Weight.UNUSUAL)
 
 
-def _digests(account: Account) -> Block:
+def _digests(account: Account, zone: tzinfo) -> Block:
     change = account.change
     rows = [(f"Release {stage.release}", stage.release_digest) for stage in account.stages]
     rows += [(f"Plan of the change for {plan.environment}", plan.digest) for plan in change.status.plans]
-    rows += [(f"Plan of the {describe_use(change, use)}", use.plan_digest) for use in change.status.used_by]
+    rows += [
+        (f"Plan of the {describe_use(change, use)} on {moment(use.at, zone)}", use.plan_digest)
+        for use in change.status.used_by
+    ]
     rows.append(("All plans of the change together, to which approvals are bound", change.status.plan_digest))
     return table(("Digest of", "Digest"), dict.fromkeys(row for row in rows if row[1]), "There are none.")
 

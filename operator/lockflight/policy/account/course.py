@@ -78,6 +78,7 @@ def course_of(
         acts.append(Act(f"{what[0].upper()}{what[1:]}", who, use.at, comment=use_result(use, stage)))
         acts += _checks_of(change, stage, signed_at) if stage is not None else ()
     acts += review_acts(change)
+    acts += (act for each in promotions if each.metadata.uid in stages for act in _objections(each, times))
     of_change = (each for each in records if each.subject.uid == meta.uid and each.action in _ACCESS)
     acts += (Act(_ACCESS[each.action], _LOCKFLIGHT, each.instant) for each in of_change)
     last, order = _LONG_AGO, []
@@ -113,10 +114,15 @@ def _of_stage(change: ChangeRequest, stage: StageResult, signed_at: _Times) -> I
             comment = describe_checks([each], with_names=False)
             yield Act(_named(change, stage, "Evidence"), each.by or _LOCKFLIGHT, each.at, comment=comment)
         return
-    if not stage.checks:
+    if all(each.result in (SIGNED_OFF, SIGN_OFF_VOID, *_OUTSTANDING) for each in stage.checks):
         who = _asked_by(stage) if stage.promotion else "?"
         what = "Another deployment to" if stage.environment in change.spec.environments else "Deployment to"
-        yield Act(_named(change, stage, f"{what} {stage.environment}"), who, stage.at, comment=describe_stage(stage))
+        yield Act(
+            _named(change, stage, f"{what} {stage.environment}"),
+            who,
+            stage.at,
+            comment="" if stage.checks else describe_stage(stage),
+        )
     yield from _checks_of(change, stage, signed_at)
 
 
@@ -136,6 +142,15 @@ def _checks_of(change: ChangeRequest, stage: StageResult, signed_at: _Times) -> 
         terms = "does not count" if each.result == SIGN_OFF_VOID else ""
         what = _named(change, stage, f"Signed off in {stage.environment}")
         yield Act(what, each.by or "?", at, each.name, terms, each.comment or "")
+
+
+def _objections(promotion: Promotion, times: _Times) -> Iterator[Act]:
+    """The sign-offs that were rejected, deferred, or withdrawn."""
+    for index, entry in enumerate(promotion.status.sign_offs):
+        if entry.decision != "Approved":
+            what = f"Sign-off {entry.choice.lower()} in {promotion.spec.environment_ref.name}"
+            at = times.get((promotion.metadata.uid, f"signOffs/{index}"))
+            yield Act(what, entry.by or "?", at, entry.role, comment=entry.comment or "")
 
 
 def decision_acts(

@@ -24,13 +24,12 @@ def outcome_statements(
     status = change.status
     for use in (each for each in status.used_by if is_in_stack(each.environment, stack)):
         stage = next((each for each in stages if each.promotion_uid == use.promotion_uid), None)
-        asked_by = f", at the request of {stage.by}" if stage and stage.by else ""
+        asked_by = f", as ordered by {stage.by}" if stage and stage.by else ""
         text = f"{describe_use(change, use)} on {moment(use.at, zone)}{asked_by}: {use_result(use, stage)}"
         yield key(Part.OUTCOME, "Carried out", text)
         if use.freezes:
             yield unusual(Part.OUTCOME, "During freeze", f"{', '.join(use.freezes)}, in {use.environment}")
-    if as_approved := "; ".join(dict.fromkeys(_as_approved(change, stack))):
-        yield key(Part.OUTCOME, "Deployed as approved", as_approved)
+    yield from (key(Part.OUTCOME, "Deployed as approved", text) for text in _as_approved(change, zone, stack))
     for debt in status.debts:
         if debt.gate in list(Bypass):
             yield unusual(Part.OUTCOME, "Skipped", f"{_describe_skipped(debt)}: {_state_of(debt, zone)}")
@@ -98,7 +97,7 @@ def use_result(use: Use, stage: StageResult | None) -> str:
     return "did not succeed" if stage.result == "NotPassed" else "succeeded"
 
 
-def _as_approved(change: ChangeRequest, stack: str | None) -> Iterator[str]:
+def _as_approved(change: ChangeRequest, zone: tzinfo | None, stack: str | None) -> Iterator[str]:
     """Compares the plan of each deployment with the change's plan for that environment.
 
     Approvals are bound to one digest of all these plans, which therefore differs from each of them. A change keeps the
@@ -112,15 +111,14 @@ def _as_approved(change: ChangeRequest, stack: str | None) -> Iterator[str]:
             # It takes the change back, on the approvals of the deployment.
             continue
         deployed.add(use.environment)
+        has_several = sum(each.environment == use.environment and not each.rollback for each in status.used_by) > 1
+        which = f"the plan in {use.environment}{f' on {moment(use.at, zone)}' * has_several}"
         if use.plan_digest not in plans.get(use.environment, ()):
-            yield (
-                f"the {describe_use(change, use)} had another plan than the change has now; its audit record has that "
-                "plan, and the approvals that counted for it"
-            )
+            yield f"{which} was not the one that the change has now: its audit record has that plan and its approvals"
         elif pattern is not None:
-            yield f"yes, the plan in {use.environment} was this change's, and fit standard change {pattern.name}"
+            yield f"yes, {which} was this change's, and fit standard change {pattern.name}"
         else:
-            yield f"yes, the plan in {use.environment} was exactly the approved one"
+            yield f"yes, {which} was exactly the approved one"
 
 
 def _describe_skipped(debt: Debt) -> str:
@@ -149,4 +147,5 @@ def _state_of(debt: Debt, zone: tzinfo | None) -> str:
         return f"still owed, due by {moment(debt.due_by, zone)}"
     is_late = debt.settled_at is not None and debt.settled_at > debt.due_by
     when = f" on {moment(debt.settled_at, zone)}" if debt.settled_at else ""
-    return f"settled{when}{f', after its deadline of {moment(debt.due_by, zone)}' * is_late}: {debt.settled_by}"
+    late = f", after its deadline of {moment(debt.due_by, zone)}" if is_late else ""
+    return f"{'lapsed' if debt.lapsed else 'settled'}{when}{late}: {debt.settled_by}"

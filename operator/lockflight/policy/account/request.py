@@ -122,6 +122,8 @@ def _route(change: ChangeRequest) -> Iterator[Statement]:
         topics = {"Route": route_topics, "Late": [f"late: {text}"], "Warnings": change_warnings(change)}.get(label, ())
         weights = {"Route": Weight.DETAIL if follows_from_type else Weight.UNUSUAL, "Together with": Weight.KEY}
         yield Statement(Part.REQUEST, weights.get(label, Weight.UNUSUAL), label, text, topics=tuple(topics))
+    if route is not None and route.kind is RouteKind.VALUES:
+        yield unusual(Part.REQUEST, "New values", "the release's tests and sign-offs do not cover them")
     if spec.hotfix is not None:
         yield unusual(Part.REQUEST, "Hotfix for", spec.hotfix.defect, f"hotfix for {spec.hotfix.defect}")
 
@@ -243,7 +245,9 @@ def time_statements(change: ChangeRequest, zone: tzinfo | None) -> Iterator[Stat
     if spec.hold is not None:
         yield unusual(Part.TIME, "On hold", spec.hold.reason)
     if spec.cancel is not None:
-        yield unusual(Part.TIME, "Canceled", spec.cancel.reason)
+        # A change that has ended cannot be edited, so its last editor has canceled it.
+        editor = change.metadata.last_editor
+        yield unusual(Part.TIME, "Canceled", f"{spec.cancel.reason} (by {editor})" if editor else spec.cancel.reason)
     if status.conflicts:
         others = ", ".join(dict.fromkeys(each.change for each in status.conflicts))
         yield unusual(Part.TIME, "Conflicts", conflicts(change, zone), f"conflicts with {others}")

@@ -56,11 +56,12 @@ def setback_statements(
     if approvers := dict.fromkeys(each.on_behalf_of or each.by for each in outdated if each.decision == "Approved"):
         text = f"after the approval of {', '.join(map(str, approvers))}"
         yield unusual(Part.WAY, "Plan changed", text, "its plan changed after an approval")
-    same_plan = (each for each in status.approvals if each not in outdated)
+    # Canceling is an edit, too, but nobody is asked again.
+    same_plan = (each for each in status.approvals if each not in outdated and change.spec.cancel is None)
     earlier = (each for each in same_plan if each.generation not in (None, change.metadata.generation))
     if approvers := dict.fromkeys(each.on_behalf_of or each.by for each in earlier if each.decision == "Approved"):
         editor = f", last by {change.metadata.last_editor}" if change.metadata.last_editor else ""
-        yield unusual(Part.WAY, "Edited", f"after the approval of {', '.join(map(str, approvers))}{editor}")
+        yield unusual(Part.WAY, "Edited or held", f"after the approval of {', '.join(map(str, approvers))}{editor}")
 
 
 def _topics(change: ChangeRequest, concern: Concern, zone: tzinfo | None) -> list[str]:
@@ -101,7 +102,7 @@ def checklist(
         yield key(Part.WAY, "Sign-offs", ". ".join(story.sign_offs))
     only_adopts = bool(change.status.plans) and all(plan.adoption for plan in change.status.plans)
     if (not_passed := change.status.not_passed) and not only_adopts:
-        statement = key(Part.WAY, "Not passed", not_passed)
+        statement = (unusual if change.status.used_by else key)(Part.WAY, "Not passed", not_passed)
         yield replace(statement, topics=(f"has not passed {not_passed}",), result="NotPassed")
 
 

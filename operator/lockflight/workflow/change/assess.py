@@ -521,7 +521,7 @@ async def add_field_changes(
 ) -> tuple[ChangePlan, ...]:
     """``plans`` with the changed fields of each environment.
 
-    They are kept while the plan and what is running stay the same, and once the change has been used.
+    They are kept while the plan stays the same and, until the change is used, also what is running.
     """
     before = {plan.environment: plan for plan in change.status.plans}
     limit = min(_MAX_FIELDS_PER_ENVIRONMENT, max(1, _MAX_FIELDS_PER_CHANGE // max(1, len(plans))))
@@ -570,7 +570,7 @@ def _is_current(change: ChangeRequest, previous: ChangePlan, plan: ChangePlan) -
     if previous.more_changes is None:
         return False
     if plan.environment in used_environments(change) and not change.spec.removes:
-        return True
+        return previous.digest in (plan.digest, plan.former_digest)
     # Older versions did not store the changes that are not listed.
     is_complete = not previous.more_changes or previous.all_changes is not None
     return is_complete and (previous.digest, previous.base) == (plan.digest, plan.base)

@@ -505,9 +505,14 @@ def _environments_being_removed(change: ChangeRequest, promotions: Iterable[Prom
 
 
 def _plan_for_environment(change: ChangeRequest, assessment: EnvironmentAssessment, *, controlled: bool) -> ChangePlan:
-    """The plan of one environment. Once the change is in use there, base and risk are kept."""
+    """The plan of one environment.
+
+    Once the change is in use there, base and risk are kept, and so is the description of the plan that was deployed.
+    A plan that differs from that one, as after a failed attempt, is approved anew, and so has to be described anew.
+    """
     row = ChangePlan(environment=assessment.environment, digest=assessment.plan.digest, summary=assessment.summary)
     row = with_version(change, row, assessment.plan.digest_version)
+    row = row.with_fields(immutable=assessment.immutable, removals=assessment.removals or None)
     before = next((plan for plan in change.status.plans if plan.environment == assessment.environment), None)
     if before is not None and assessment.environment in used_environments(change) and not change.spec.removes:
         kept_fields = {
@@ -516,12 +521,10 @@ def _plan_for_environment(change: ChangeRequest, assessment: EnvironmentAssessme
             "risk_reasons": before.risk_reasons,
             "adoption": before.adoption,
         }
-        return row.with_fields(
-            **kept_fields, summary=before.summary, immutable=before.immutable, removals=before.removals
-        )
-    row = row.with_fields(
-        immutable=assessment.immutable, removals=assessment.removals or None, adoption=assessment.adopts or None
-    )
+        if before.digest in (row.digest, row.former_digest):
+            row = row.with_fields(summary=before.summary, immutable=before.immutable, removals=before.removals)
+        return row.with_fields(**kept_fields)
+    row = row.with_fields(adoption=assessment.adopts or None)
     if not controlled:
         return row.with_fields(base=assessment.base)
     reasons_ = tuple(text[:512] for text in assessment.risk.reasons[:16])
