@@ -10,6 +10,17 @@ MAX_REPLACED_FAILURES: Final = 64
 """Maximum entries in status.replacedFailures of a change."""
 MAX_KNOWN_FAILURES: Final = 1024
 MAX_EARLIER_FAILURES: Final = 96
+MAX_BUILD_IMAGES: Final = 32
+
+_Hashes = Annotated[tuple[Annotated[str, Field(max_length=12)], ...], Field(max_length=MAX_BUILD_IMAGES)]
+
+
+class Build(Schema):
+    """The version and the images of the release that it happened to. Absent if no image is known."""
+
+    version: ObjectName = Field(description="Version of that release.")
+    tags: _Hashes = Field(description="Short hashes of the names of its images, without their digests.")
+    images: _Hashes = Field(description="Short hashes of the same names, with their digests.")
 
 
 class EarlierFailure(Schema):
@@ -40,6 +51,7 @@ class EvidenceFailure(Schema):
     older_entries: int | None = Field(
         None, description="After a restore: how many entries of status.evidence are older, and do not replace it."
     )
+    build: Build | None = None
 
 
 class ReplacedFailure(Schema):

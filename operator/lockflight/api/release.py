@@ -62,6 +62,10 @@ WITHHELD: Final = "lockflight-withheld-secret"
 """Stands for a secret among the values of an adopted release. Helm's record keeps the real one."""
 
 
+RESTORED_FROM_ANNOTATION: Final = f"{GROUP}/restored-from"
+"""The digest of the file in the archive from which the release was created again. It proves nothing."""
+
+
 class ReleaseType(StrEnum):
     """Type of release."""
 
@@ -276,6 +280,7 @@ _IMMUTABLE = (
     "version",
     "type",
     "basedOn",
+    "currentImages",
     "includes",
     "source",
     "chart",
@@ -308,6 +313,11 @@ class ReleaseSpec(Schema):
             "(has(self.type) && self.type in ['Config', 'Hotfix']) == has(self.basedOn)",
             "basedOn is required with type Config or Hotfix, and not allowed with other types",
             "basedOn",
+        ),
+        Cel(
+            "!has(self.currentImages) || !self.currentImages || !has(self.type) || self.type != 'Config'",
+            "a Config release has the images of basedOn: remove currentImages, or create a Hotfix",
+            "currentImages",
         ),
         Cel(
             "!has(self.includes) || size(self.includes) == 0 || !has(self.type) || self.type != 'Config'",
@@ -390,6 +400,11 @@ class ReleaseSpec(Schema):
     based_on: Ref | None = Field(
         None,
         description="For Config: the release with the same version, without +cfg.N. For Hotfix: the release to fix.",
+    )
+    current_images: bool | None = Field(
+        None,
+        description="true: a Hotfix gets the images that its tags name today, instead of the digests that they have in "
+        "basedOn. Not part of the release digest.",
     )
     includes: Annotated[tuple[Name, ...], Field(max_length=32, json_schema_extra=SET)] = Field(
         (), description="Names of the hotfix Releases that this release includes."

@@ -5,6 +5,7 @@ from typing import Final
 from pydantic import ConfigDict, Field
 
 from lockflight.api.common import ChangeType, Digest, ObjectName, Schema, Tier, Time, Uid
+from lockflight.api.failures import Build
 from lockflight.api.history import HistoryEvent
 from lockflight.api.release import ReleaseType
 
@@ -63,6 +64,7 @@ class AdverseEvent(Schema):
     """Whether the hold has ended, or the condition is met."""
     revision: int = 0
     """How often it was lifted or has returned."""
+    build: Build | None = None
 
 
 class UsedVersion(Schema):

@@ -74,6 +74,9 @@ def build_release(app: App, request: ReleaseRequest) -> PlannedRelease:
     if request.config_of and content.hotfix_of:
         msg = "give either --based-on (a Config release) or --hotfix-of (a Hotfix release), not both"
         raise click.UsageError(msg)
+    if request.config_of and content.current_images:
+        msg = "a Config release has the images of its base: leave out --current-images, or give --hotfix-of instead"
+        raise click.UsageError(msg)
     registry = registry_for(content.manifests, content.push, content.helm, plain_http=content.plain_http)
     for each in content.evidence:
         if each.remark:
@@ -134,7 +137,7 @@ def _components(request: ReleaseRequest, base: Release | None, built: BuiltCompo
             values=content.values,
             built=built.components if built else None,
         )
-    if not (content.settings or content.values or content.env_values):
+    if not (content.settings or content.values or content.env_values or content.current_images):
         msg = f"this would change nothing in {base.metadata.name}: give --set PATH=VALUE, --values, or --chart"
         raise click.UsageError(msg)
     if base.spec.adopts and any(part.manifests for part in base.spec.parts()):
@@ -164,7 +167,7 @@ def _as_given(app: App, request: ReleaseRequest, runs: WhatRuns, origin: Origin,
         content.replaceable,
         take_over=content.take_over,
         deletable=content.deletable,
-    )
+    ).with_fields(current_images=content.current_images or None)
 
 
 def _completed(given: ReleaseSpec, content: Content, runs: WhatRuns, base: Release | None) -> ReleaseSpec:

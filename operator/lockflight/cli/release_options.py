@@ -41,6 +41,7 @@ class Content:
     told_scope: Sequence[str]
     evidence: Sequence[ParsedEvidence]
     take_over: bool
+    current_images: bool = False
     from_git: bool
     plain_http: bool
     helm: str
@@ -76,6 +77,11 @@ _OPTIONS: Final[Sequence[Callable[[Callable[..., None]], Callable[..., None]]]] 
         metavar="RELEASE",
         help="Create a Hotfix of this release, which runs in production, with its charts and values unless you give "
         "others. Its change must say so.",
+    ),
+    click.option(
+        "--current-images",
+        is_flag=True,
+        help="Give a Hotfix the images that its tags name today. [default: the digests that they have in its base]",
     ),
     click.option("--includes", metavar="HOTFIX", multiple=True, help="A hotfix that this release contains; repeat."),
     click.option(

@@ -18,6 +18,8 @@ def review(app: App, release: Release, runs: WhatRuns, base: Release | None) -> 
     warnings = describe_losses(release, runs.running, runs.rules, is_fix=base is not None)
     if base is not None:
         app.note(f"{release.metadata.name} starts from {base.metadata.name}")
+        if base.status.images and release.spec.type is ReleaseType.HOTFIX and not release.spec.current_images:
+            app.note("unchanged tags keep their digests: for today's, create another version with --current-images")
         warnings += _missing_secrets(release, runs)
         for environment in runs.production:
             warnings += _surprises(release.spec, base.spec, environment.metadata.name, runs)

@@ -249,13 +249,23 @@ def signed_entry(app: Session, generation: int, **fields: object) -> dict[str, A
     return signed(person.user, person.groups, generation, **fields)
 
 
-def create(app: Session, model: type[AnyObject], name: str | None, spec: dict[str, Any], prefix: str = "") -> Manifest:
+def create(
+    app: Session,
+    model: type[AnyObject],
+    name: str | None,
+    spec: dict[str, Any],
+    prefix: str = "",
+    *,
+    annotations: Mapping[str, str] | None = None,
+) -> Manifest:
     """Create an object, with a generated name if ``name`` is None. Raises AlreadyExistsError."""
     kind = kind_of(model)
     body = manifest(model, app.namespace, name, spec, prefix)
     if kind in SIGNED:
         person = app.api.whoami()
         body["metadata"]["annotations"] = creator_annotations(kind, person.user, person.groups)
+    if annotations:
+        body["metadata"]["annotations"] = {**body["metadata"].get("annotations", {}), **annotations}
     return app.api.create(kind, app.namespace, body)
 
 

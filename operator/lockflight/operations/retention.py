@@ -10,7 +10,7 @@ from lockflight.api.common import find
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import RELEASE
 from lockflight.api.promotion import Promotion
-from lockflight.api.release import Release
+from lockflight.api.release import RESTORED_FROM_ANNOTATION, Release
 from lockflight.api.standardchange import StandardChange
 from lockflight.operations.errors import CliError, NotFoundError
 from lockflight.operations.manifests import Manifest
@@ -47,8 +47,8 @@ def read_stack_for_retention(app: Session) -> Stack:
 def restore_release(app: Session, archive: Archive, name: str) -> list[tuple[Manifest, str]]:
     """Create the bases that are missing, and last the release, each with ``created`` or ``unchanged``.
 
-    Only the spec comes from here. The operator takes the proofs from the file that the audit trail names.
-    Raises CliError.
+    Only the spec comes from here. The operator takes the proofs from the file that the audit trail names, and the
+    images from that or from the one in the annotation. Raises CliError.
     """
     with suppress(NotFoundError):
         return [(app.api.get(RELEASE, app.namespace, name), "unchanged")]
@@ -60,7 +60,10 @@ def restore_release(app: Session, archive: Archive, name: str) -> list[tuple[Man
     while release is not None and (base := release.spec.based_on) and not _exists(app, base.name):
         release = None if base.name in missing else _archived_release(app, archive, base.name)
         missing |= {base.name: release} if release else {}
-    return [(create(app, Release, key, each.spec.dump()), "created") for key, each in reversed(missing.items())]
+    return [
+        (create(app, Release, key, each.spec.dump(), annotations=each.metadata.annotations), "created")
+        for key, each in reversed(missing.items())
+    ]
 
 
 def wait_until_proven(app: Session, name: str, timeout: timedelta) -> Release:
@@ -86,12 +89,20 @@ def _exists(app: Session, name: str) -> bool:
 
 
 def _archived_release(app: Session, archive: Archive, name: str) -> Release | None:
-    """If several have had that name: the last one that was verified somewhere, or else the last one."""
+    """If several have had that name: the last one that was verified somewhere, or else the last one.
+
+    Its only annotation names its file.
+    """
+
+    def from_file(release: Release, digest: str) -> Release:
+        return release.with_fields(
+            metadata=release.metadata.with_fields(annotations={RESTORED_FROM_ANNOTATION: digest})
+        )
 
     async def read() -> list[Release]:
         digests = filter(None, map(digest_of_path, await archive.names(release_folder(app.namespace, name))))
-        files = [await read_pruned(archive, app.namespace, name, digest) for digest in digests]
-        return [each.release for each in files if each is not None and each.release is not None]
+        files = {digest: await read_pruned(archive, app.namespace, name, digest) for digest in digests}
+        return [from_file(each.release, digest) for digest, each in files.items() if each and each.release]
 
     def precedence(release: Release) -> tuple[bool, float]:
         created_at = release.metadata.creation_timestamp

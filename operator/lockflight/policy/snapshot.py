@@ -110,6 +110,11 @@ class ApplicationReleases(dict[str, Release]):
                 releases[version_label(release.spec.version), short_digest(release.status.digest)].append(release)
         return dict(releases)
 
+    def deployed_as(self, revision: Revision) -> Release | None:
+        """The release of a revision; if that was deleted, one with its digest."""
+        own = self.by_labels.get((revision.version, revision.release_digest))
+        return own[-1] if own else self.by_digest.get(revision.release_digest)
+
     @cached_property
     def by_version(self) -> Mapping[str, list[Release]]:
         """Releases by version. Several can have the same one."""

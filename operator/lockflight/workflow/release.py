@@ -69,6 +69,7 @@ from lockflight.ports.operator import Severity
 from lockflight.workflow.audit.release_record import (
     ArchiveNeededError,
     adverse_events,
+    archived_images,
     earlier_passages,
     names_of,
     seal_adverse_events,
@@ -322,6 +323,7 @@ async def _with_record(deps: Deps, release: Release) -> ReleaseStatus:
     records = [await _last_record_of_digest(deps, release, name) for name in names_of(deps, release)]
     failures = {each.id: each for record in reversed(records) for each in recorded_failures(record)}
     status = with_earlier_failures(release, failures.values()).status
+    status = status.with_fields(images=await archived_images(deps, release) or status.images)
     earlier = (await earlier_passages(deps, release))[:_MAX_ENVIRONMENTS]
     # While its charts or the archive could not be read, it was taken for a new one.
     return status.with_fields(earlier_passages=earlier, route=None, trains=()) if earlier else status

@@ -71,16 +71,24 @@ async def test_an_image_that_does_not_fit_into_the_status_stays_unresolved() -> 
 
 
 @pytest.mark.parametrize(
-    ("kind", "base", "inherits"),
-    [("Config", "payments-2.4.0", True), ("Hotfix", "payments-2.4.0", False), ("Config", "gone", False)],
+    ("spec", "inherits"),
+    [({"type": "Config"}, True), ({"type": "Hotfix"}, True), ({"type": "Hotfix", "currentImages": True}, False)],
 )
-async def test_only_a_config_release_has_the_images_of_its_base(kind: str, base: str, inherits: bool) -> None:
+async def test_a_fix_has_the_images_of_its_base_unless_it_asks_for_others(spec: dict[str, Any], inherits: bool) -> None:
     target = Target()
-    tested, _ = target.images.push(APP), target.images.push(JOB)
-    await resolve_images(target.deps, target.release(), [APP, JOB])
-    moved = target.images.push(APP, "moved")
-    await resolve_images(target.deps, target.release(version="2.4.1", type=kind, basedOn={"name": base}), [APP])
-    assert frozen(target, "payments-2.4.1") == {APP: tested if inherits else moved}
+    tested = target.images.push(APP)
+    await resolve_images(target.deps, target.release(), [APP])
+    moved, added = target.images.push(APP, "moved"), target.images.push(JOB)
+    fix = target.release(version="2.4.1", basedOn={"name": "payments-2.4.0"}, **spec)
+    await resolve_images(target.deps, fix, [APP, JOB])
+    assert frozen(target, "payments-2.4.1") == {APP: tested if inherits else moved, JOB: added}
+
+
+async def test_a_fix_whose_base_is_missing_does_not_take_current_images() -> None:
+    target = Target()
+    target.images.push(APP)
+    resolved = await resolve_images(target.deps, target.release(type="Hotfix", basedOn={"name": "gone"}), [APP])
+    assert (resolved.references, "its base gone" in resolved.unresolved[APP]) == ({}, True)
 
 
 SHARED = manifest("ConfigMap", "shared")

@@ -355,6 +355,11 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              currentImages:
+                description: 'true: a Hotfix gets the images that its tags name today,
+                  instead of the digests that they have in basedOn. Not part of the
+                  release digest.'
+                type: boolean
               deleteData:
                 description: Objects, such as PersistentVolumeClaim/uploads, whose
                   data a deployment of this release may delete. Rollbacks and removals
@@ -668,6 +673,11 @@ spec:
               message: 'basedOn of a release cannot be changed: create another version'
               rule: has(self.basedOn) == has(oldSelf.basedOn) && (!has(self.basedOn)
                 || self.basedOn == oldSelf.basedOn)
+            - fieldPath: .currentImages
+              message: 'currentImages of a release cannot be changed: create another
+                version'
+              rule: has(self.currentImages) == has(oldSelf.currentImages) && (!has(self.currentImages)
+                || self.currentImages == oldSelf.currentImages)
             - fieldPath: .includes
               message: 'includes of a release cannot be changed: create another version'
               rule: has(self.includes) == has(oldSelf.includes) && (!has(self.includes)
@@ -732,6 +742,11 @@ spec:
               message: basedOn is required with type Config or Hotfix, and not allowed
                 with other types
               rule: (has(self.type) && self.type in ['Config', 'Hotfix']) == has(self.basedOn)
+            - fieldPath: .currentImages
+              message: 'a Config release has the images of basedOn: remove currentImages,
+                or create a Hotfix'
+              rule: '!has(self.currentImages) || !self.currentImages || !has(self.type)
+                || self.type != ''Config'''
             - fieldPath: .includes
               message: 'a Config release contains the same hotfixes as basedOn: remove
                 includes'
@@ -1121,6 +1136,35 @@ spec:
                   description: Evidence that was reported as Failed. It belongs to
                     the release digest, and outlives the Release.
                   properties:
+                    build:
+                      description: The version and the images of the release that
+                        it happened to. Absent if no image is known.
+                      properties:
+                        images:
+                          description: Short hashes of the same names, with their
+                            digests.
+                          items:
+                            maxLength: 12
+                            type: string
+                          maxItems: 32
+                          type: array
+                        tags:
+                          description: Short hashes of the names of its images, without
+                            their digests.
+                          items:
+                            maxLength: 12
+                            type: string
+                          maxItems: 32
+                          type: array
+                        version:
+                          description: Version of that release.
+                          maxLength: 253
+                          type: string
+                      required:
+                      - version
+                      - tags
+                      - images
+                      type: object
                     by:
                       description: User who reported the failure.
                       maxLength: 253

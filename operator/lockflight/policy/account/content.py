@@ -60,6 +60,9 @@ def _release(release: Release) -> Iterator[Statement]:
             yield detail(Part.CONTENT, "Source", text)
     if spec.based_on is not None:
         yield detail(Part.CONTENT, "Based on", spec.based_on.name)
+    if spec.based_on is not None and spec.current_images:
+        text = f"it takes what its tags name now, instead of the images of {spec.based_on.name}"
+        yield unusual(Part.CONTENT, "Current images", text, "takes current images")
     if spec.replace:
         yield unusual(Part.CONTENT, "May replace", ", ".join(spec.replace))
     if spec.take_over and not spec.adopts:

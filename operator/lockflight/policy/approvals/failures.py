@@ -16,6 +16,7 @@ from lockflight.api.release import Release
 from lockflight.policy.approvals.replaced import describe_replacement as describe_replacement
 from lockflight.policy.approvals.replaced import has_reason as has_reason
 from lockflight.policy.approvals.replaced import replaced_results as replaced_results
+from lockflight.policy.terms.builds import build_of, is_other_build
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import short_digest
 
@@ -52,12 +53,14 @@ def evidence_failures(release: Release) -> tuple[EvidenceFailure, ...]:
     meta, status, legacy = release.metadata, release.status, legacy_evidence(release)
     if status.digest is None:
         return ()
-    failures = {each.id: each.with_fields(older_entries=None) for each in status.earlier_failures or ()}
-    older_entries = {each.id: each.older_entries or 0 for each in status.earlier_failures or ()}
+    # They were copied before the images of this release were known.
+    earlier = [each for each in status.earlier_failures or () if not is_other_build(each.build, release)]
+    failures = {each.id: each.with_fields(older_entries=None) for each in earlier}
+    older_entries = {each.id: each.older_entries or 0 for each in earlier}
 
     def reported(place: str, entry: Evidence | EvidenceWord, by: str | None, details: str | None) -> EvidenceFailure:
         identity = short_digest(canonical_digest([meta.uid, place, entry.type, by]))[:16]
-        return EvidenceFailure(id=identity, type=entry.type, by=by, details=_cut(details))
+        return EvidenceFailure(id=identity, type=entry.type, by=by, details=_cut(details), build=build_of(release))
 
     for index, entry in enumerate(status.evidence):
         if entry.release_digest != status.digest or entry.findings:

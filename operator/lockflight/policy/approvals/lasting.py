@@ -24,6 +24,7 @@ from lockflight.policy.audit.facts import (
     UnreadableRecordError,
     read_facts,
 )
+from lockflight.policy.terms.builds import build_of, is_other_build
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import short_digest
 
@@ -60,6 +61,7 @@ def rejection_entry(release: Release, environment: str, change: ChangeRequest) -
         "releaseDigest": release.status.digest,
         "environment": environment,
         "changeName": change.metadata.name,
+        **({"build": build.dump()} if (build := build_of(release)) else {}),
     }
     return AuditEntry(AuditAction.RELEASE_REJECTED, rejection_subject(release, environment), facts=facts)
 
@@ -72,6 +74,14 @@ def rejected_change(record: AuditRecordSpec) -> str:
         return f"of audit record {record_name(record.stack, record.sequence)}"
 
 
+def rejects_other_build(record: AuditRecordSpec, release: Release) -> bool:
+    """Whether a record ReleaseRejected is known to be about another build. Later rejections are adverse events."""
+    try:
+        return is_other_build(read_facts(RejectionFacts, record).build, release)
+    except UnreadableRecordError:
+        return False
+
+
 def recorded_failures(last: AuditRecordSpec | None) -> tuple[EvidenceFailure, ...]:
     """The failures in the last record of a release digest. Raises UnreadableRecordError."""
     return read_facts(FailureFacts, last).failures if last is not None else ()
@@ -82,8 +92,9 @@ def failures_entry(release: Release, last: AuditRecordSpec | None) -> AuditEntry
     recorded = recorded_failures(last)
     failures = {each.id: each for each in recorded}
     for each in evidence_failures(release):
-        if failures.setdefault(each.id, each).replaced_by is None:
-            failures[each.id] = each
+        if (known := failures.setdefault(each.id, each)).replaced_by is None:
+            # The copy in another release may be from before the images were known.
+            failures[each.id] = each.with_fields(build=known.build or each.build)
     if tuple(failures.values()) == recorded:
         return None
     facts: Mapping[str, Any] = {
@@ -97,12 +108,16 @@ def failures_entry(release: Release, last: AuditRecordSpec | None) -> AuditEntry
 
 
 def with_earlier_failures(release: Release, failures: Iterable[EvidenceFailure]) -> Release:
-    """The release with those failures that it does not know. Of too many, replaced ones are left out."""
-    known = {each.id for each in evidence_failures(release)}
+    """The release with those failures that it does not know. Of too many, those that matter least are left out."""
+
+    def importance(failure: EvidenceFailure) -> tuple[bool, bool]:
+        return failure.replaced_by is None, failure.build is None or failure.build.version == release.spec.version
+
+    known = {each.id for each in (*evidence_failures(release), *(release.status.earlier_failures or ()))}
     older_entries = len(release.status.evidence) or None
     unknown = (each.with_fields(older_entries=older_entries) for each in failures if each.id not in known)
     earlier = [*(release.status.earlier_failures or ()), *unknown]
-    kept = sorted(earlier, key=lambda each: each.replaced_by is None)[-MAX_EARLIER_FAILURES:]
+    kept = sorted(earlier, key=importance)[-MAX_EARLIER_FAILURES:]
     return release.with_fields(status=release.status.with_fields(earlier_failures=tuple(kept) or None))
 
 

@@ -11,7 +11,7 @@ from pydantic import BaseModel, ConfigDict, TypeAdapter, ValidationError
 from lockflight.api.auditrecord import AuditRecordSpec, record_name
 from lockflight.api.common import ChangeType, Digest, ObjectName, Schema, Tier, Time
 from lockflight.api.evidence import EvidenceWord
-from lockflight.api.failures import EvidenceFailure
+from lockflight.api.failures import Build, EvidenceFailure
 from lockflight.api.promotion import Action, Phase
 from lockflight.api.release import ReleaseType
 from lockflight.api.release_record import AdverseEvent, PrunedEntry
@@ -142,6 +142,7 @@ class RejectionFacts(_Facts):
     """Of a record ReleaseRejected."""
 
     change_name: str
+    build: Build | None = None
 
 
 class FailureFacts(_Facts):

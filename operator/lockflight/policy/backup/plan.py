@@ -26,6 +26,7 @@ from lockflight.policy.backup.objects import parse as parse
 from lockflight.policy.backup.proof import EFFECTS, Effect, Trail, describe
 from lockflight.policy.backup.serialized import Serialized
 from lockflight.policy.scans.keeping import after_restore
+from lockflight.policy.terms.builds import is_other_build
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import Revision, short_digest
 from lockflight.policy.terms.progress import promoted_application
@@ -227,7 +228,8 @@ class _Planner:
     def _add_later_failures(self, key: ObjectKey, release: Release, manifest: dict[str, Any]) -> None:
         subject = digest_subject(release)
         last = self._restrictions.get((subject.kind, subject.namespace, subject.name))
-        failures = with_earlier_failures(release, recorded_failures(last)).status.earlier_failures
+        own = (each for each in recorded_failures(last) if not is_other_build(each.build, release))
+        failures = with_earlier_failures(release, own).status.earlier_failures
         if last is not None and failures and failures != release.status.earlier_failures:
             manifest["status"]["earlierFailures"] = [each.dump() for each in failures]
             self._note(

@@ -20,6 +20,7 @@ from lockflight.policy.approvals.lasting import digest_subject
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.changes.past import decision_events, event_in_change, promotion_events, rollback_event
 from lockflight.policy.environments.fates import Fate, State
+from lockflight.policy.terms.builds import build_of, is_other_build
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import short_digest
 
@@ -72,6 +73,7 @@ def events_in_objects(
             source_uid=source.metadata.uid,
             event=event,
             at=event.at,
+            build=build_of(release),
         )
 
     for change in (each for each in changes if not each.spec.removes):
@@ -135,7 +137,7 @@ def _is_met(change: ChangeRequest, index: int) -> bool | None:
 def standing_events(
     release: Release, recorded: Mapping[str, AdverseEvent], shown: Iterable[AdverseEvent], names: Sequence[str] = ("",)
 ) -> tuple[AdverseEvent, ...]:
-    """The events of the release's digest that are not lifted.
+    """The events of the release's digest that are not lifted, except those of other builds.
 
     ``recorded`` are those under all ``names`` of its application, by ID.
     """
@@ -143,10 +145,15 @@ def standing_events(
     return tuple(each for each in events.values() if not each.lifted and _may_be_about(each, release, names))
 
 
+def is_about(event: AdverseEvent, release: Release) -> bool:
+    """Whether it has happened to the release, or to another one that is not known to differ from it."""
+    return event.release_digest == release.status.digest and not is_other_build(event.build, release)
+
+
 def _may_be_about(event: AdverseEvent, release: Release, names: Sequence[str]) -> bool:
     """An unreadable record may not tell its digest. Then its subject does, or else what existed at its time."""
     if event.release_digest != UNKNOWN_DIGEST:
-        return event.release_digest == release.status.digest
+        return is_about(event, release)
     if event.source_uid != UNKNOWN:
         return any(digest_subject(release, name).uid == event.source_uid for name in names)
     created_at = release.metadata.creation_timestamp

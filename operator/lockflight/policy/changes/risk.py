@@ -28,6 +28,7 @@ from lockflight.policy.snapshot import (
     Snapshot,
     TargetPromotions,
 )
+from lockflight.policy.terms.builds import deployed_build, is_other_build
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.former_digests import VERSION_1
 from lockflight.policy.terms.gate_traits import gates_where
@@ -159,11 +160,16 @@ def _has_failed(promotion: Promotion) -> bool:
 
 
 def failed_watch_in(
-    environment: str, release: Release, ignored_promotions: Collection[str] = (), promotions: Iterable[Promotion] = ()
+    environment: str,
+    release: Release,
+    ignored_promotions: Collection[str] = (),
+    promotions: Iterable[Promotion] = (),
+    recorded: Collection[RecordedPromotion] = (),
 ) -> bool:
     """Return whether the release failed a watch period in the environment, and has not passed one since.
 
-    ``promotions`` are those into the environment. They show whether the same content has failed under another name.
+    ``promotions`` are those into the environment, and ``recorded`` their records. They show whether the same content
+    has failed under another name.
     """
     passage = next((each for each in release.status.environments if each.name == environment), None)
     if passage is not None and passage.unhealthy and passage.promotion_uid not in ignored_promotions:
@@ -176,6 +182,7 @@ def failed_watch_in(
         and (each.status.application, each.status.release_digest) == (release.spec.application, release.status.digest)
         and each.spec.release_ref.name != release.metadata.name
         and each.metadata.uid not in ignored_promotions
+        and not is_other_build(deployed_build(each, recorded), release)
     )
 
 
@@ -304,7 +311,7 @@ def target_risk(inputs: GateInput) -> Risk:
             immutable=inputs.snapshot.immutable,
             removals=inputs.snapshot.removals if isinstance(inputs.snapshot.removals, tuple) else (),
             digest_version=plan.digest_version if isinstance(plan, Plan) else DIGEST_VERSION,
-            unhealthy=failed_watch_in(inputs.effective.name, inputs.release, own_uses, earlier),
+            unhealthy=failed_watch_in(inputs.effective.name, inputs.release, own_uses, earlier, recorded),
         )
     )
 

@@ -12,6 +12,7 @@ from lockflight.api.release_record import AdverseEvent
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.approvals.failures import evidence_failures
 from lockflight.policy.calendar.aboard import is_drop, place_of, stops_in_force
+from lockflight.policy.changes.adverse import is_about
 from lockflight.policy.changes.past import bad_reviews, hold_event, stamped
 
 _ROUTINE_IN_TESTS: Final = (EventType.FAILED, EventType.BACKED_OUT, EventType.ROLLED_BACK)
@@ -80,11 +81,11 @@ def predecessor_setbacks(
     """
     candidate = change.spec.replaces.release if change.spec.replaces else None
     covered, stack = covered_versions(change, release), release.metadata.namespace
-    by_digest = {each.status.digest: each for each in siblings}
+    siblings = tuple(siblings)
     for each in events:
-        if each.lifted or each.release_digest == release.status.digest:
+        if each.lifted or is_about(each, release):
             continue
-        earlier = by_digest.get(each.release_digest)
+        earlier = next((sibling for sibling in reversed(siblings) if is_about(each, sibling)), None)
         name = earlier.metadata.name if earlier else each.event.release or ""
         # Of a release that was deleted, only the name tells the version.
         version = earlier.spec.version if earlier else name.removeprefix(f"{each.application}-")
@@ -95,7 +96,7 @@ def predecessor_setbacks(
         is_rejection = event.type is EventType.REJECTED
         yield event.with_fields(**{"type": EventType.PREDECESSOR_REJECTED} if is_rejection else {"predecessor": True})
     others = [review for each in changes for review in bad_reviews(each)]
-    for earlier in (each for each in by_digest.values() if each.spec.version in covered):
+    for earlier in (each for each in siblings if each.spec.version in covered):
         others += [hold_event(earlier, earlier.hold)] if earlier.hold else []
         for failure in evidence_failures(earlier) if earlier.metadata.name == candidate else ():
             failed = HistoryEvent(type=EventType.FAILED, stack=stack, release=candidate)

@@ -54,7 +54,7 @@ def find_neighbor(query: NeighborQuery, revisions: Iterable[Revision]) -> Relate
         return replace(result, problem=f"{len(digests)} of its releases are partly deployed: promote one of them again")
     running = running_revisions(revisions)
     verified = all(each in running and _verified(each, query.environment, visits, releases) for each in installed)
-    return replace(result, release=releases.by_digest[digests.pop()], verified=verified)
+    return replace(result, release=releases.deployed_as(installed[0]), verified=verified)
 
 
 def _installed_revisions(

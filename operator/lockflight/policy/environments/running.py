@@ -11,6 +11,7 @@ from lockflight.api.release import Passage, Release
 from lockflight.api.release_record import UNKNOWN, RecordedPromotion
 from lockflight.api.running import MAX_RUNNING, RunningComponent
 from lockflight.policy.snapshot import ApplicationReleases, Snapshot, TargetPromotions
+from lockflight.policy.terms.builds import build_of, is_other_build
 from lockflight.policy.terms.helm_history import is_complete, revisions_since_complete, running_revisions
 from lockflight.policy.terms.plan import Revision, short_digest
 from lockflight.policy.terms.progress import execution_start
@@ -309,5 +310,7 @@ def redeploys_current_release(s: Snapshot) -> bool:
     if any(r.release_digest != short_digest(digest) for r in deployed):
         return False
     target = s.environment.target_of(s.release.spec.application) if s.environment is not None else None
+    if target is not None and is_other_build(build_of(s.releases_by_name.get(target.release)), s.release):
+        return False
     # After `helm uninstall` by hand only the environment knows what ran.
     return bool(deployed) or (target is not None and target.digest == digest)

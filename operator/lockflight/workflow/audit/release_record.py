@@ -1,6 +1,8 @@
 """Read and keep the lasting record of a release. Every function raises PortError."""
 
+import re
 from collections.abc import Iterable
+from typing import Final
 
 import structlog
 
@@ -9,7 +11,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Promotion
-from lockflight.api.release import EarlierPassage, Release
+from lockflight.api.release import RESTORED_FROM_ANNOTATION, EarlierPassage, Release, ResolvedImage
 from lockflight.api.release_record import AdverseEvent, RecordedPromotion, UsedVersion
 from lockflight.policy.approvals.lasting import earlier_passage, passages_of_pruned
 from lockflight.policy.changes.adverse import adverse_entries, standing_events
@@ -20,6 +22,7 @@ from lockflight.workflow.audit.adverse_events import fates_of, shown_events
 from lockflight.workflow.runtime.deps import Deps
 
 log = structlog.get_logger()
+_FILE_DIGEST: Final = re.compile("sha256:[0-9a-f]{64}")
 
 
 class ArchiveNeededError(Exception):
@@ -96,8 +99,9 @@ async def earlier_passages(deps: Deps, release: Release) -> tuple[EarlierPassage
         if (last := max(verified, key=lambda each: (not each.is_rollback, each.started_at), default=None)) is not None:
             start = await deps.hub.get("AuditRecord", deps.options.root_namespace, record_name(stack, last.sequence))
             passages.append(earlier_passage(last, environment, start.spec if isinstance(start, AuditRecord) else None))
-    recorded = {each.name: each for each in passages}
-    return tuple((recorded | {each.name: each for each in await _archived_passages(deps, release)}).values())
+    if (pruned := await _recorded_pruned(deps, release)) is not None:
+        passages += passages_of_pruned(pruned)
+    return tuple({each.name: each for each in passages}.values())
 
 
 async def used_versions(deps: Deps, release: Release) -> tuple[UsedVersion, ...]:
@@ -121,17 +125,31 @@ async def used_versions(deps: Deps, release: Release) -> tuple[UsedVersion, ...]
     return *recorded, *shown
 
 
-async def _archived_passages(deps: Deps, release: Release) -> tuple[EarlierPassage, ...]:
-    """Those of the pruned Release that it brings back. Raises ArchiveNeededError."""
+async def archived_images(deps: Deps, release: Release) -> tuple[ResolvedImage, ...]:
+    """The images of the pruned Release that it brings back. Raises ArchiveNeededError.
+
+    The audit trail names no file if that never reached UAT, or was pruned after the backup that was restored. Then its
+    author may name one. That grants nothing, because an author can choose any image anyway.
+    """
+    meta, pruned = release.metadata, await _recorded_pruned(deps, release)
+    if pruned is None and _FILE_DIGEST.fullmatch(file := meta.annotations.get(RESTORED_FROM_ANNOTATION, "")):
+        pruned = await _read_pruned(deps, meta.namespace, meta.name, file)
+    return pruned.status.images if pruned is not None and pruned.status.digest == release.status.digest else ()
+
+
+async def _recorded_pruned(deps: Deps, release: Release) -> Release | None:
+    """The pruned Release that it brings back, from the file that the audit trail names. Raises ArchiveNeededError."""
     used = next((each for each in await used_versions(deps, release) if each.digest == release.status.digest), None)
-    if used is None or used.file is None or deps.documents is None:
-        return ()
+    return await _read_pruned(deps, release.metadata.namespace, used.release, used.file) if used and used.file else None
+
+
+async def _read_pruned(deps: Deps, stack: str, name: str, file: str) -> Release | None:
     try:
-        archived = await read_pruned(deps.documents.archive, release.metadata.namespace, used.release, used.file)
+        archived = await read_pruned(deps.documents.archive, stack, name, file) if deps.documents else None
     except (TamperedError, ValueError) as error:
-        log.error("a pruned release proves nothing", release=used.release, problem=str(error))
-        return ()
+        log.error("a pruned release proves nothing", release=name, problem=str(error))
+        return None
     except PortError as error:
-        msg = f"the archive has the proofs of {used.release}, and will be asked again: {error}"
+        msg = f"the archive has the proofs of {name}, and will be asked again: {error}"
         raise ArchiveNeededError(msg) from error
-    return passages_of_pruned(archived.release) if archived and archived.release else ()
+    return archived.release if archived else None

@@ -319,7 +319,7 @@ async def _assess_target(  # noqa: PLR0913
         irreversible=planned.plan.irreversible,
         failed=failed,
         ended=ended,
-        unhealthy=failed_watch_in(environment.metadata.name, release, ignored_promotions, earlier),
+        unhealthy=failed_watch_in(environment.metadata.name, release, ignored_promotions, earlier, recorded),
         rehearsed=rollback_rehearsals(release, possible_rehearsals(deps, release), tiers, tier),
     )
     reversal = None

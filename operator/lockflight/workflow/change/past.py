@@ -11,7 +11,7 @@ from lockflight.api.history import EventType, HistoryEvent
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.policy.approvals.lasting import rejection_subject
+from lockflight.policy.approvals.lasting import rejection_subject, rejects_other_build
 from lockflight.policy.calendar.aboard import stops_in_force
 from lockflight.policy.calendar.boarding import UnknownTrain
 from lockflight.policy.calendar.times import InvalidTime
@@ -159,7 +159,8 @@ async def _recorded_events(deps: Deps, change: ChangeRequest, releases: Sequence
             environments = {*change.spec.environments, *(e.metadata.name for e in deps.store.list(Environment, stack))}
         for environment, name in product(sorted(environments), names_of(deps, release)):
             subject = rejection_subject(release, environment, name)
-            if (marker := await deps.audit.rule(subject.kind, subject.namespace, subject.name)) is None:
+            marker = await deps.audit.rule(subject.kind, subject.namespace, subject.name)
+            if marker is None or rejects_other_build(marker.spec, release):
                 continue
             if refusals is None:
                 refusals = await records_of(deps, AuditAction.REFUSED, lambda spec: spec.subject.kind == change.kind)

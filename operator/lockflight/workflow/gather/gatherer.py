@@ -25,7 +25,7 @@ from lockflight.policy.access.selftest import AdmissionStatus
 from lockflight.policy.approvals.context import context_digest, known_failures
 from lockflight.policy.approvals.decisions import questions
 from lockflight.policy.approvals.evidence import attestations_to_verify
-from lockflight.policy.approvals.lasting import rejected_change, rejection_subject
+from lockflight.policy.approvals.lasting import rejected_change, rejection_subject, rejects_other_build
 from lockflight.policy.audit.facts import UnreadableRecordError
 from lockflight.policy.changes.adverse import was_deployed_since, with_voiding_events
 from lockflight.policy.changes.risk import running_digest
@@ -356,7 +356,9 @@ async def _recorded_rejections(deps: Deps, s: Snapshot, release: Release) -> tup
     for name in names_of(deps, release):
         subject = rejection_subject(release, environment, name)
         record = await deps.audit.rule(subject.kind, subject.namespace, subject.name)
-        if record is not None and not was_deployed_since(release, environment, record.spec.instant):
+        if record is None or rejects_other_build(record.spec, release):
+            continue
+        if not was_deployed_since(release, environment, record.spec.instant):
             return (rejected_change(record.spec),)
     return ()
 

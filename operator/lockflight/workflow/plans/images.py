@@ -40,7 +40,14 @@ async def resolve_images(
 
 async def _ask(deps: Deps, release: Release, images: Collection[str]) -> tuple[Mapping[str, str], Mapping[str, str]]:
     """The references of images, and why others have none."""
-    digests = _images_of_base(deps, release, images)
+    spec, digests = release.spec, dict[str, str]()
+    if spec.based_on is not None and not spec.current_images and images:
+        # A fix has the images of its base, even if their tags were moved since.
+        base = deps.store.get(Release, release.metadata.namespace, spec.based_on.name)
+        if base is not None and base.status.digest is not None:
+            digests = {row.name: row.reference for row in base.status.images if row.name in images}
+        elif not release.status.images:
+            return {}, dict.fromkeys(images, _without_base(release, spec.based_on.name))
     unknown = [image for image in images if image not in digests]
     answers = await asyncio.gather(*(deps.images.resolve(image) for image in unknown), return_exceptions=True)
     unresolved: dict[str, str] = {}
@@ -54,13 +61,9 @@ async def _ask(deps: Deps, release: Release, images: Collection[str]) -> tuple[M
     return digests, unresolved
 
 
-def _images_of_base(deps: Deps, release: Release, images: Collection[str]) -> dict[str, str]:
-    """A Config release has the images of the release that it is based on, even if their tags were moved since."""
-    spec = release.spec
-    if spec.type is not ReleaseType.CONFIG or spec.based_on is None or not images:
-        return {}
-    base = deps.store.get(Release, release.metadata.namespace, spec.based_on.name)
-    return {row.name: row.reference for row in base.status.images if row.name in images} if base is not None else {}
+def _without_base(fix: Release, base: str) -> str:
+    other_way = ", or create another version with spec.currentImages" if fix.spec.type is ReleaseType.HOTFIX else ""
+    return f"a fix keeps the images of its base {base}, which is missing or not ready: create that{other_way}"
 
 
 async def _freeze(deps: Deps, release: Release, digests: Mapping[str, str]) -> Mapping[str, str]:

@@ -182,6 +182,8 @@ def _cache_key(inputs: _PlanInputs, real: Mapping[str, MergedValues], capabiliti
         {
             # The release digest covers neither the application nor whether components are reversible.
             "release": [release.metadata.name, release.spec.application, release.status.digest],
+            # A release that is created again may get other images.
+            "uid": release.metadata.uid,
             "reversible": list(release.spec.irreversible()),
             "helm": sorted(release.spec.helm_releases(environment.metadata.name)),
             "requires": [list(row) for row in requires_of(release)],

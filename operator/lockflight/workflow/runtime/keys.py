@@ -375,6 +375,7 @@ def _release(release: Release) -> object:
     return (
         status.digest,
         status.components,
+        status.images,
         status.artifacts,
         status.evidence,
         status.scan_reports,

@@ -574,7 +574,11 @@ IN_TWO_CLUSTERS = with_status(
     production(target={"clusters": ["a", "b"]}),
     targets=(
         TargetStatus.model_construct(
-            application="payments", namespace="a/payments-production", digest=digest("payments-2.4.0"), verified_at=NOW
+            release="payments-2.4.0",
+            application="payments",
+            namespace="a/payments-production",
+            digest=digest("payments-2.4.0"),
+            verified_at=NOW,
         ),
     ),
 )

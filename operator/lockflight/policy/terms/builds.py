@@ -1,0 +1,52 @@
+"""What tells releases with the same digest apart: a tag that has moved gives them other images. See ADR 0392."""
+
+from collections.abc import Iterable
+
+from lockflight.api.failures import MAX_BUILD_IMAGES, Build
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Release
+from lockflight.api.release_record import RecordedPromotion
+from lockflight.policy.terms.digests import canonical_digest
+
+
+def build_of(release: Release | None) -> Build | None:
+    """The build of a release; None until the tag of one of its images is resolved."""
+    return _build(release.spec.version, (each.reference for each in release.status.images)) if release else None
+
+
+def deployed_build(promotion: Promotion, recorded: Iterable[RecordedPromotion]) -> Build | None:
+    """The build in the plan of a promotion. Its release may be gone, so its record tells the version."""
+    version = next((each.version for each in recorded if each.promotion_uid == promotion.metadata.uid), None)
+    components = promotion.status.plan.components if promotion.status.plan else ()
+    return _build(version, {image for each in components for image in each.images})
+
+
+def is_other_build(build: Build | None, release: Release) -> bool:
+    """Whether the build has another version than the release, and is known to have another image behind a tag.
+
+    Only then does a "no" to the one not count for the other, although their release digests are equal.
+    """
+    if build is None or build.version == release.spec.version:
+        return False
+    references = (each.reference for each in release.status.images)
+    return any(_tag_hash(each) in build.tags and _hash(each) not in build.images for each in references)
+
+
+def is_same_content(one: Release, other: Release) -> bool:
+    """Whether they have the same digest, and are not known to be different builds."""
+    return one.status.digest == other.status.digest and not is_other_build(build_of(one), other)
+
+
+def _build(version: str | None, references: Iterable[str]) -> Build | None:
+    known = sorted(each for each in references if "@" in each)[:MAX_BUILD_IMAGES]
+    if not known or version is None:
+        return None
+    return Build(version=version, tags=tuple(map(_tag_hash, known)), images=tuple(map(_hash, known)))
+
+
+def _tag_hash(reference: str) -> str:
+    return _hash(reference.partition("@")[0])
+
+
+def _hash(text: str) -> str:
+    return canonical_digest(text)[-12:]
