@@ -670,6 +670,19 @@ CASES = [
         {**_ADOPTED, "spec.source": {"branch": "main"}},
     ),
     _fixed("Release", "takeOver", _RELEASE, instead={"spec.takeOver": False}, also=_UNHELD),
+    _fixed("Release", "currentImages", _RELEASE, instead={"spec.currentImages": True}, also=_UNHELD),
+    Case(
+        "Release",
+        "spec",
+        "a Config release has the images of basedOn: remove currentImages, or create a Hotfix",
+        {"spec.type": "Hotfix", "spec.basedOn": {"name": "payments-2.3.0"}, "spec.currentImages": True},
+        {
+            "spec.type": "Config",
+            "spec.version": "2.4.0+cfg.1",
+            "spec.basedOn": {"name": "payments-2.4.0"},
+            "spec.currentImages": True,
+        },
+    ),
     Case(
         "Release",
         "spec",
