@@ -1272,6 +1272,12 @@ spec:
                       format: date-time
                       pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                       type: string
+                    rolledBackAt:
+                      description: When the operator saw that it was rolled back. It stops no lower version that is built
+                        later.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
                     runningSince:
                       description: Since when the release has been running and verified without interruption.
                       format: date-time
@@ -1507,6 +1513,26 @@ spec:
               inUse:
                 description: True while the release is running in an environment or has an unfinished promotion.
                 type: boolean
+              lateFor:
+                description: The place that it last asked for as a late fix, then those that the release in that place
+                  had asked for. They stay when the changes end.
+                items:
+                  description: The candidate whose place on a train a release takes.
+                  properties:
+                    release:
+                      description: The Release that is replaced.
+                      maxLength: 253
+                      type: string
+                    train:
+                      description: Name of its train.
+                      maxLength: 253
+                      type: string
+                  required:
+                  - release
+                  - train
+                  type: object
+                maxItems: 32
+                type: array
               legacyEvidence:
                 description: How many of the first entries of evidence replace a failure even without a reason, because
                   the release was deployed by a version of Lockflight that asked for none.

@@ -104,6 +104,17 @@ class StageResult(Schema):
     more_checks: int | None = Field(None, description="Number of checks not listed.")
 
 
+class CandidateTerms(Schema):
+    """What was agreed for the release that a late fix replaces."""
+
+    release: ObjectName = Field(description="The Release that is replaced.")
+    change: ObjectName = Field(description="Its latest change.")
+    start: Time | None = Field(None, description="The start of that change's schedule.")
+    end: Time | None = Field(None, description="The end of that change's schedule.")
+    together: Annotated[tuple[ObjectName, ...], Field(max_length=64)] = Field((), description="Its spec.together.")
+    strategy: Annotated[str, Field(max_length=32)] | None = Field(None, description="That of its rollback plan.")
+
+
 class ChangeHistory(Schema):
     """What happened to the releases of this change before. It is for information: approvals are not bound to it."""
 
@@ -121,6 +132,7 @@ class ChangeHistory(Schema):
     together: Annotated[tuple[ObjectName, ...], Field(max_length=64)] | None = Field(
         None, description="spec.together as it was last seen, to notice a release that leaves the group."
     )
+    candidate: CandidateTerms | None = Field(None, description="For a late fix. It stays when that change is deleted.")
 
 
 class ChangeTrain(Schema):

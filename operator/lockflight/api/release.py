@@ -46,7 +46,7 @@ from lockflight.api.removals import MAX_DELETE_DATA, DataObjectName
 from lockflight.api.replacing import MAX_REPLACED, NEVER_REPLACED, KindAndName
 from lockflight.api.restored import Restorable
 from lockflight.api.reviews import SourceReading, SourceRequest
-from lockflight.api.routes import RouteStatus, Warnings
+from lockflight.api.routes import MAX_LATE_FIXES, Replacement, RouteStatus, Warnings
 from lockflight.api.scans import MAX_SCAN_REPORTS, MAX_SCANS, Scan, ScanReport
 
 HELM_NAME = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"
@@ -589,6 +589,10 @@ class Passage(Schema):
     replaced_at: Time | None = Field(
         None, description="While it does not run: when a promotion last began to replace or remove it."
     )
+    rolled_back_at: Time | None = Field(
+        None,
+        description="When the operator saw that it was rolled back. It stops no lower version that is built later.",
+    )
     promotion_uid: Uid = Field("", alias="promotionUID", description="UID of the Promotion that deployed it.")
     images: Annotated[tuple[Image, ...], Field(max_length=256)] = Field((), description="Images that were running.")
     commits: Annotated[tuple[Annotated[str, Field(max_length=64)], ...], Field(max_length=MOST_IMAGES)] | None = Field(
@@ -769,6 +773,11 @@ class ReleaseStatus(Schema):
     )
     route: RouteStatus | None = Field(
         None, description="The route that a change asks for, or on which it reached production. Absent: the usual one."
+    )
+    late_for: Annotated[tuple[Replacement, ...], Field(max_length=MAX_LATE_FIXES)] | None = Field(
+        None,
+        description="The place that it last asked for as a late fix, then those that the release in that place had "
+        "asked for. They stay when the changes end.",
     )
     back_merge: BackMerge | None = Field(None, description="For a Hotfix: set once it has been deployed to production.")
     obstacles: Annotated[tuple[Obstacle, ...], Field(max_length=32)] = Field(

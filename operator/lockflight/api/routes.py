@@ -7,6 +7,7 @@ from pydantic import Field
 
 from lockflight.api.common import SET, ObjectName, RoleCount, Schema, keyed
 
+MAX_LATE_FIXES = 32
 MAX_ROUTE_TEXT = 1024
 MAX_WARNINGS = 4
 

@@ -25,6 +25,8 @@ from lockflight.policy.analysis.reach import LONG_RANGE
 from lockflight.policy.analysis.rules import SHORTEN_RANGE, waits_for_ranges
 from lockflight.policy.approvals.failures import legacy_evidence, standing_failures
 from lockflight.policy.changes.lifecycle import missing_statements
+from lockflight.policy.changes.route_status import held_candidates
+from lockflight.policy.changes.standard import is_unfit
 from lockflight.policy.environments.effective import baseline_problems
 from lockflight.policy.plans.stand_ins import scalars
 from lockflight.policy.plans.values import ValuesSourceError, parse_values
@@ -117,6 +119,7 @@ def findings(installation: Installation, version: str, now: datetime) -> list[Fi
             found += _undone_fixes(namespace, root, [*objects, *shared], now) if namespace != root else ()
         found += _older_stack_chart(namespace, objects, root, version)
         found += _standing_failures(objects)
+        found += _exchanged_changes(objects)
         for obj in objects:
             found += _deciders(obj, persons)
             if isinstance(obj, ChangeRequest):
@@ -242,6 +245,24 @@ def _standing_failures(objects: Sequence[AnyObject]) -> Iterator[Finding]:
                 attest = f"lockflight -n {meta.namespace} attest {meta.name} --type {kind} --result {last.result}"
                 fix = f"after the upgrade, as {by}: {attest} --reason WHY"
                 yield _about(release, Level.ATTENTION, reasons.FAILURE_STANDS, message, fix)
+
+
+def _exchanged_changes(objects: Sequence[AnyObject]) -> Iterator[Finding]:
+    """The late fixes that will inherit a hold, and the changes that will take over a promotion that is stuck."""
+    releases = {each.metadata.name: each for each in objects if isinstance(each, Release)}
+    causes = (reasons.PATTERN_EXCEEDED, reasons.CHANGE_MISSING, reasons.AMBIGUOUS_CHANGE)
+    waiting = (each for each in objects if isinstance(each, Promotion) and each.status.phase is Phase.WAITING)
+    stuck = {each.spec.release_ref.name: each for each in waiting if any(g.reason in causes for g in each.status.gates)}
+    for change in (each for each in objects if isinstance(each, ChangeRequest) and _is_open_change(each)):
+        release, wanted = releases.get(change.spec.release), change.spec.replaces
+        command = f"lockflight -n {change.metadata.namespace}"
+        for held in held_candidates(release, wanted, releases) if release and wanted else ():
+            message, fix = f"it will inherit the hold of {held.metadata.name}", f"{command} unhold {held.metadata.name}"
+            yield _about(change, Level.ATTENTION, reasons.RELEASE_HELD, message, f"when that is settled, run {fix}")
+        if change.spec.release in stuck and not (is_unfit(change) or change.status.used_by):
+            message = f"promotion {stuck[change.spec.release].metadata.name} is stuck, and may go on under this change"
+            fix = f"if it must not, run {command} hold {change.spec.release} --reason WHY"
+            yield _about(change, Level.ATTENTION, reasons.AMBIGUOUS_CHANGE, message, fix)
 
 
 def _statements(

@@ -72,6 +72,8 @@ def ensure_promotion(  # noqa: PLR0913
         peers = list_for_application(app, Promotion, release.spec.application)
         relevant = _not_following_others(peers, change)
         existing = _existing_promotion(app, relevant, release, environment, action, removal, change)
+        if isinstance(existing, Promotion) and _abort_if_stranded(app, existing, change):
+            existing = None
         if isinstance(existing, Promotion):
             _check_same_values(app, existing, current_values=current_values)
             _check_same_change(existing, change)
@@ -93,6 +95,21 @@ def ensure_promotion(  # noqa: PLR0913
     subject = f"{release_name} to {environment_name}"
     msg = f"somebody else keeps creating promotions of {subject}: check {app.command('board')}, then try again"
     raise CliError(msg)
+
+
+def _abort_if_stranded(app: Session, existing: Promotion, change: str | None) -> bool:
+    """Abort a promotion whose change is gone, if another change can carry a new one. Returns whether it did."""
+    spec, gone = existing.spec, change_of(existing)
+    lacks_change = any(each.reason == reasons.CHANGE_MISSING for each in existing.status.gates)
+    if not lacks_change or existing.status.execution is not None or change == gone:
+        return False
+    foresight = Foresight(app, spec.release_ref.name, spec.environment_ref.name, spec.action, spec.removal)
+    prospect = foresight.prospect(change)
+    if prospect.refusal is not None or not prospect.usable or gone in prospect.usable:
+        return False
+    abort_promotion(app, existing.metadata.name)
+    app.note(f"aborted promotion {existing.metadata.name}, because its change {gone} does not exist")
+    return True
 
 
 def _confirm(app: Session, existing: Promotion) -> tuple[Manifest, str]:

@@ -37,6 +37,10 @@ def find_replacement(
         msg = f"{refused}: the rules of {environment} have no spec.routes.replacementApprovals (docs/routes.md)"
         raise CliError(msg, advice=instead)
     wanted, own = (replacement_of(each, destination.calendar, app.now()) for each in (replaced, fix))
+    for asked in (replaced.status.late_for or ())[:1]:
+        # A late fix that has lost its place is on the next train, but its own fix can still make the one it asked for.
+        former = asked.with_fields(release=candidate)
+        wanted = wanted if obstacle_to_replacing(s, fix, former, destination.calendar, app.now()) else former
     if wanted is None:
         raise CliError(f"{refused}, which is on no release train", advice=instead)
     if problem := obstacle_to_replacing(s, fix, wanted, destination.calendar, app.now()):

@@ -1,6 +1,6 @@
 """Which upstream environments a release has passed, and the proofs of it in the Release's status."""
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
@@ -354,8 +354,27 @@ def updated_passages(  # noqa: PLR0913
         if row is not None:
             row = _with_later_return(row, current.get(name))
             uncounted = without_counted(into_environment, current.get(name))
-            result[name] = with_soak(row, running_periods(row, release, uncounted), environment)
+            row = with_soak(row, running_periods(row, release, uncounted), environment)
+            others = (p for p in into_environment if not _is_of_release(p, release, digest))
+            result[name] = row.with_fields(rolled_back_at=_rolled_back_at(row, current.get(name), others, now))
     return tuple(row for _, row in sorted(result.items()))
+
+
+def _rolled_back_at(
+    row: Passage, stored: Passage | None, others: Iterable[Promotion], now: datetime
+) -> datetime | None:
+    """When it was first seen that a rollback has replaced its last deployment.
+
+    That is not the time of the rollback, so that an upgrade of the operator sets no existing build in motion.
+    """
+    if row.running_since is not None:
+        return None
+    if stored is not None and stored.rolled_back_at is not None and stored.deployed_at == row.deployed_at:
+        return stored.rolled_back_at
+    for each in sorted(others, key=start_order):
+        if each.status.deployed_at is not None and each.status.deployed_at >= row.deployed_at:
+            return now if each.spec.action is Action.ROLLBACK else None
+    return None
 
 
 def _with_later_return(passage: Passage, stored: Passage | None) -> Passage:

@@ -256,7 +256,7 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     else:
         routed, route_ends_at = await with_route(deps, release, promotions, effective_environments)
         trains, leaves_at = await assign_trains(deps, routed, promotions, effective_environments)
-        route = routed.status.route
+        route, status = routed.status.route, status.with_fields(late_for=routed.status.late_for)
     status = status.with_fields(
         environments=rows,
         passed=passed or None,

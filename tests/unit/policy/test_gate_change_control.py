@@ -360,6 +360,14 @@ def test_after_a_rollback_the_previous_change_covers_its_own() -> None:
     assert verdict(reasons.CHANGE_CONTROL, s).reason == reasons.BACK_OUT
 
 
+@pytest.mark.parametrize("name", ["payments-2.2.0", "payments-2.3.1"])
+def test_a_rollback_that_names_no_change_is_not_rejected_under_that_of_an_earlier_one(name: str) -> None:
+    earlier = use("earlier", finished=True).with_fields(rollback=True)
+    used = change(release_name=name, phase=ChangePhase.REVIEW, used_by=(earlier,))
+    found = verdict(reasons.CHANGE_CONTROL, back_out_world(changes=(used,)))
+    assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.NO_MATCHING_CHANGE)
+
+
 def test_a_change_that_was_not_used_here_covers_no_rollback() -> None:
     unused = change(phase=ChangePhase.REVIEW, used_by=(use(BROUGHT, environment="uat"),))
     found = verdict(reasons.CHANGE_CONTROL, back_out_world(changes=(unused,)))

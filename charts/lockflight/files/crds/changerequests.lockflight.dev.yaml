@@ -1554,6 +1554,42 @@ spec:
                 description: 'What happened to the releases of this change before.
                   It is for information: approvals are not bound to it.'
                 properties:
+                  candidate:
+                    description: For a late fix. It stays when that change is deleted.
+                    properties:
+                      change:
+                        description: Its latest change.
+                        maxLength: 253
+                        type: string
+                      end:
+                        description: The end of that change's schedule.
+                        format: date-time
+                        pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                        type: string
+                      release:
+                        description: The Release that is replaced.
+                        maxLength: 253
+                        type: string
+                      start:
+                        description: The start of that change's schedule.
+                        format: date-time
+                        pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                        type: string
+                      strategy:
+                        description: That of its rollback plan.
+                        maxLength: 32
+                        type: string
+                      together:
+                        description: Its spec.together.
+                        items:
+                          maxLength: 253
+                          type: string
+                        maxItems: 64
+                        type: array
+                    required:
+                    - release
+                    - change
+                    type: object
                   events:
                     description: Oldest first. Apart from sign-offs, they stay when
                       a change or a promotion is deleted.

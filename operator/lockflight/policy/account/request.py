@@ -77,6 +77,7 @@ def request_statements(change: ChangeRequest, zone: tzinfo | None, stack: str | 
     yield from _permissions(change)
     # The route of a bulk change has warnings about all of its stacks.
     yield from _route(change) if stack is None else ()
+    yield from _departures(change, zone)
     yield from _references(change)
 
 
@@ -126,6 +127,27 @@ def _route(change: ChangeRequest) -> Iterator[Statement]:
         yield unusual(Part.REQUEST, "New values", "the release's tests and sign-offs do not cover them")
     if spec.hotfix is not None:
         yield unusual(Part.REQUEST, "Hotfix for", spec.hotfix.defect, f"hotfix for {spec.hotfix.defect}")
+
+
+def _departures(change: ChangeRequest, zone: tzinfo | None) -> Iterator[Statement]:
+    """Where a late fix leaves what was agreed for its candidate. The conditions are among its setbacks."""
+    spec, terms = change.spec, change.status.history.candidate if change.status.history else None
+    if terms is None or spec.replaces is None:
+        return
+    lost = []
+    if (
+        terms.start
+        and terms.end
+        and (not spec.schedule or (spec.schedule.start, spec.schedule.end) != (terms.start, terms.end))
+    ):
+        lost.append(f"the schedule {period(terms.start, terms.end, zone)}")
+    if others := [name for name in terms.together if name not in (spec.together or ())]:
+        lost.append(f"going together with {', '.join(others)}")
+    if terms.strategy and terms.strategy != (spec.rollback_plan and spec.rollback_plan.strategy):
+        lost.append(f"the rollback plan {terms.strategy}")
+    if lost:
+        text = f"change {terms.change}, which had {'; '.join(lost)}"
+        yield unusual(Part.REQUEST, "Departs from", text, f"departs from {text}")
 
 
 def _references(change: ChangeRequest) -> Iterator[Statement]:

@@ -115,11 +115,12 @@ def higher_version(
 
 def higher_version_promoted(release: Release, promotions: Sequence[Promotion], releases: Sequence[Release]) -> bool:
     """Whether ``promotions``, all into one environment, include a successful or active one of a higher version."""
-    versions = {r.metadata.name: version_order(r.spec.version) for r in releases}
     own_version = version_order(release.spec.version)
+    higher = {r.metadata.name: r for r in releases if version_order(r.spec.version) > own_version}
     return any(
-        is_active_or_succeeded(p) and versions.get(p.spec.release_ref.name, own_version) > own_version
+        p.status.phase is not Phase.SUCCEEDED or not _was_gone(other, p.spec.environment_ref.name, release)
         for p in promotions
+        if is_active_or_succeeded(p) and (other := higher.get(p.spec.release_ref.name)) is not None
     )
 
 
@@ -128,7 +129,19 @@ def higher_version_was_deployed(
 ) -> bool:
     """Whether a higher version was ever deployed to the environment, even if its promotions were pruned since."""
     own_version = version_order(release.spec.version)
-    return any(version_order(r.spec.version) > own_version and was_deployed_to(r, environment, uids) for r in releases)
+    higher = (r for r in releases if version_order(r.spec.version) > own_version)
+    return any(was_deployed_to(r, environment, uids) and not _was_gone(r, environment, release) for r in higher)
+
+
+def rolled_back_at(release: Release, environment: str) -> datetime | None:
+    """Since when the release is known to be rolled back in the environment; None if it is not."""
+    return next((row.rolled_back_at for row in release.status.environments if row.name == environment), None)
+
+
+def _was_gone(higher: Release, environment: str, build: Release) -> bool:
+    """Whether it was rolled back before ``build`` was made, as a mistyped version is. Then it does not count."""
+    gone_at, built_at = rolled_back_at(higher, environment), build.metadata.creation_timestamp
+    return gone_at is not None and built_at is not None and gone_at <= built_at
 
 
 def was_deployed_to(release: Release, environment: str, uids: Mapping[str, str]) -> bool:

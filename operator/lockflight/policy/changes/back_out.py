@@ -123,7 +123,11 @@ def changes_for_rollback(
         (use.at, change) for use, change in uses if change.spec.release in other_releases and not use.rollback
     ]
     if not deployments:
-        return own or changes
+        # The last change of values may still cover the return to the values before. A used one permits nothing else.
+        of_release = {use.at: change for use, change in uses if change.spec.release == name}
+        latest = of_release[max(of_release)] if of_release else None
+        ends_at = back_out_until(latest, history.promotions.rollbacks) if latest else None
+        return own or ([latest] if latest and ends_at and now < ends_at else [])
     _, last = max(deployments, key=lambda entry: entry[0])
     before = next((each for each in history.verified_releases() if each.metadata.name != last.spec.release), None)
     until = back_out_until(last, history.promotions.rollbacks)

@@ -17,6 +17,7 @@ from lockflight.policy.approvals.required import lacks_submission
 from lockflight.policy.changes.automatic import AutomaticPromotion, moves_by_itself
 from lockflight.policy.changes.base_release import all_passages
 from lockflight.policy.changes.bulk import change_name_in_stack
+from lockflight.policy.changes.standard import is_unfit
 from lockflight.policy.environments.absence import why_it_stays_away
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.snapshot import EffectiveEnvironment
@@ -85,7 +86,8 @@ def following_promotions(follower: Follower) -> Iterator[AutomaticPromotion]:
         return
     stack, taken = release.metadata.namespace, {each.metadata.name for each in follower.promotions}
     for name, change in _environments_on_its_way(follower).items():
-        if Followed(environment=name, change_uid=change.metadata.uid) in followed or not _may_enter(follower, name):
+        has_had_one = Followed(environment=name, change_uid=change.metadata.uid) in followed
+        if has_had_one or not _may_enter(follower, name, change):
             continue
         meta = change.metadata
         reference = ChangeRef(name=meta.name, namespace=meta.namespace if meta.namespace != stack else None)
@@ -112,6 +114,7 @@ def _environments_on_its_way(follower: Follower) -> dict[str, ChangeRequest]:
 def _only_change(follower: Follower, environment: str) -> ChangeRequest | None:
     """Among several, people choose. An emergency is ordered together with its promotions."""
     changes = [each for each in follower.changes if _is_open(each) and environment in each.spec.environments]
+    changes = [each for each in changes if not is_unfit(each)] or changes
     if len(changes) != 1:
         return None
     (change,) = changes
@@ -159,15 +162,25 @@ def _leading_to(
     return way
 
 
-def _may_enter(follower: Follower, name: str) -> bool:
+def _may_enter(follower: Follower, name: str, change: ChangeRequest | None = None) -> bool:
     release, effective = follower.release, follower.environments[name]
     is_closed = effective.spec.retired or effective.problems or release.status.refusal_by(name)
-    is_under_way = any(not (each.status.phase and each.status.phase.final) for each in _into(follower, name))
+    still_open = (each for each in _into(follower, name) if not (each.status.phase and each.status.phase.final))
+    is_under_way = any(change is None or not _is_stranded(follower, each, change) for each in still_open)
     if is_closed or is_under_way or _is_manual(effective) or name in follower.restricted:
         return False
     return not _has_been_in(follower, name) and not why_it_stays_away(
         release, effective, follower.environments.values()
     )
+
+
+def _is_stranded(follower: Follower, promotion: Promotion, change: ChangeRequest) -> bool:
+    """Whether it waits under a deleted or unfit change, so that the promotion of ``change`` supersedes it."""
+    spec, stack = promotion.spec, promotion.metadata.namespace
+    if spec.follows is None or spec.change_request_ref is None or promotion.status.execution or is_unfit(change):
+        return False
+    followed = (each for each in follower.changes if change_name_in_stack(each, stack) == spec.follows.change)
+    return all(map(is_unfit, followed))
 
 
 def _is_manual(effective: EffectiveEnvironment) -> bool:

@@ -1,13 +1,16 @@
 """Finds the few promotions and releases of an application that matter for one release, among thousands of old ones."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import TypeVar
 
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.policy.changes.automatic import is_active_or_succeeded
+from lockflight.policy.changes.automatic import is_active_or_succeeded, rolled_back_at
 from lockflight.policy.terms.progress import start_order
 from lockflight.policy.terms.versions import version_order
+
+_T = TypeVar("_T")
 
 
 class ApplicationHistory:
@@ -35,14 +38,18 @@ class ApplicationHistory:
                 self._started[environment].append(promotion)
                 self.is_deploying |= status.verified_at is None and (status.phase is None or not status.phase.final)
         self._highest_promotions = [
-            max(rows, key=lambda p: version_order(releases[p.spec.release_ref.name].spec.version))
-            for rows in active.values()
+            promotion
+            for environment, rows in active.items()
+            for promotion in _highest(rows, lambda p: releases[p.spec.release_ref.name], environment)
         ]
         self.highest_releases = (
             *(releases[promotion.spec.release_ref.name] for promotion in self._highest_promotions),
             *_highest_deployed(releases.values()),
         )
-        """For each environment: the highest version that is promoted to it, and the highest that was deployed."""
+        """For each environment: the highest version that is promoted to it, and the highest that was deployed.
+
+        Below one that was rolled back there, the next one is included, too.
+        """
 
     def promotions_for(self, release: Release) -> tuple[Promotion, ...]:
         """The release's own promotions, those that replaced or restored it, and those of the highest versions."""
@@ -71,4 +78,12 @@ def _highest_deployed(releases: Iterable[Release]) -> Iterator[Release]:
         for row in release.status.environments:
             if row.digest == release.status.digest:
                 deployed[row.name, row.environment_uid].append(release)
-    return (max(rows, key=lambda release: version_order(release.spec.version)) for rows in deployed.values())
+    return (each for (name, _), rows in deployed.items() for each in _highest(rows, lambda release: release, name))
+
+
+def _highest(items: Iterable[_T], release_of: Callable[[_T], Release], environment: str) -> Iterator[_T]:
+    """From the highest version down to the first that was not rolled back in the environment."""
+    for each in sorted(items, key=lambda each: version_order(release_of(each).spec.version), reverse=True):
+        yield each
+        if rolled_back_at(release_of(each), environment) is None:
+            return

@@ -20,6 +20,7 @@ from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.tickets import TicketApproval
 from lockflight.policy.approvals.conditions import condition_of
+from lockflight.policy.changes.route_status import places_behind
 from lockflight.policy.changes.stages import failed_tests, for_status, stages_of, standing_sign_offs
 from lockflight.policy.environments.fates import Fate, Fates
 from lockflight.policy.terms.progress import failed_watch
@@ -60,6 +61,13 @@ def subjects_of(change: ChangeRequest) -> list[tuple[str, ...]]:
     return [(*name, change.spec.action or "Deploy") for name in releases_of(change)]
 
 
+def replaced_by_change(change: ChangeRequest, release: Release | None) -> list[str]:
+    """The releases that a late fix replaces under this change: the one that it names, and so on to the candidate."""
+    wanted = change.spec.replaces
+    places = (places_behind(release, wanted, {}) if release else (wanted,)) if wanted else ()
+    return [each.release for each in places]
+
+
 class Past:
     """An index of changes, promotions, and releases, which is built once for any number of histories."""
 
@@ -92,11 +100,12 @@ class Past:
             events += (*decision_events(other), *bad_reviews(other), *_holds(other))
         for name in releases_of(change):
             events += self._of_release(name, removes=change.spec.removes)
-        if (replaces := change.spec.replaces) is not None:
+        release = self._releases.get((change.metadata.namespace, change.spec.release))
+        for replaced in replaced_by_change(change, release):
             # A late fix ends the candidate's change, so its approvers have to take over what that was waiting for.
-            candidates = self._changes.get((change.metadata.namespace, replaces.release, "Deploy"), ())
-            decisions = (event for each in candidates for event in decision_events(each))
-            events += (each for each in decisions if each.type is EventType.CONDITION)
+            for each in self._changes.get((change.metadata.namespace, replaced, "Deploy"), ()):
+                events += (event for event in decision_events(each) if event.type is not EventType.REJECTED)
+                events += (event.with_fields(predecessor=True) for event in _holds(each))
         standing, changes = set(map(_identity, (*recorded, *events))), (change, *others.values())
         remembered = (
             each.with_fields(

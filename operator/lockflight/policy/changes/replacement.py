@@ -10,7 +10,7 @@ from lockflight.policy.calendar.boarding import UnknownTrain, board_late, calend
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.asked_route import goes_back
 from lockflight.policy.changes.base_release import has_reached_production, is_behind_production, was_taken_back
-from lockflight.policy.changes.route_status import successor_of
+from lockflight.policy.changes.route_status import places_behind, successor_of
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.versions import version_order
 
@@ -35,7 +35,9 @@ def obstacle_to_replacing(
         return f"calendar {calendar_key(calendar)}: {error}"
     if place is None or now >= place.production_until:
         return f"train {wanted.train} has left, or does not exist"
-    if any((each.name, each.replaces) == (wanted.train, wanted.release) for each in release.status.trains):
+    first = first_place(s, release, wanted)
+    has_place = any((each.name, each.replaces) == (first.train, first.release) for each in release.status.trains)
+    if has_place and (first == wanted or wanted in (release.status.late_for or ())):
         # The candidate was checked when it was replaced, and may have been deleted since.
         return None
     candidate = s.releases_by_name.get(wanted.release)
@@ -44,11 +46,21 @@ def obstacle_to_replacing(
     train = current_train(candidate, calendar, now)
     if has_reached_production(s, candidate) and not _is_candidate_again(s, candidate, train):
         return f"{wanted.release} has reached production, so it is no candidate anymore"
+    if first != wanted:
+        return obstacle_to_replacing(s, release, first, calendar, now)
     if train is None or not is_same_train(calendar, train, place):
         return f"{wanted.release} is not on train {wanted.train}"
     if train.missed and is_behind_production(s, candidate):
         return f"{wanted.release} missed its train, and production runs a higher version, so it is no candidate anymore"
     return None
+
+
+def first_place(s: Snapshot, release: Release, wanted: Replacement) -> Replacement:
+    """Return the place that the release really asks for: that of the candidate, also if it names a late fix of that.
+
+    A late fix loses its place as soon as its sign-off is rejected, or the next fix is approved.
+    """
+    return [each for each in places_behind(release, wanted, s.releases_by_name) if each.train == wanted.train][-1]
 
 
 def _is_candidate_again(s: Snapshot, release: Release, train: Boarded | None) -> bool:

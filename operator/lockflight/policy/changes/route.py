@@ -26,7 +26,7 @@ from lockflight.policy.changes.asked_route import requested_route as requested_r
 from lockflight.policy.changes.base_release import (
     wrong_base,
 )
-from lockflight.policy.changes.replacement import why_it_cannot_replace
+from lockflight.policy.changes.replacement import first_place, why_it_cannot_replace
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.environments.urgency import is_emergency
@@ -299,6 +299,7 @@ def _replacement(request: _Request, now: datetime) -> Route | RouteRequest:
     route = _approved_by(request, destination.routes.replacement_approvals or (), "after the cut-off", now)
     if isinstance(route, RouteRequest):
         return _before_approval(request, route, needs_train=False)
+    wanted = first_place(request.s, request.release, wanted)
     place = board_late(destination.calendar, wanted, now, request.release) if destination.calendar is not None else None
     until = min(filter(None, (route.until, place.production_until if place else None)), default=None)
     return replace(route, replaces=wanted, needs_lead_time=False, until=until)

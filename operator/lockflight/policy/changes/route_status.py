@@ -1,11 +1,11 @@
 """Reads the routes that the operator has written into a status. Pages, commands, mails, and tickets all say this."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
-from lockflight.api.routes import Replacement, RouteKind
+from lockflight.api.routes import MAX_LATE_FIXES, Replacement, RouteKind
 from lockflight.policy.environments.health_text import health_warnings
 from lockflight.policy.terms.versions import version_order
 
@@ -25,6 +25,26 @@ def successor_of(release: Release, releases: Iterable[Release]) -> Release | Non
         if replaces is not None and replaces.release in place and version_order(other.spec.version) > own:
             return other
     return None
+
+
+def places_behind(release: Release, wanted: Replacement, releases: Mapping[str, Release]) -> tuple[Replacement, ...]:
+    """The place that a late fix asks for. If it names another late fix, the places that this had asked for follow."""
+    named, stored = releases.get(wanted.release), release.status.late_for or ()
+    if named is None or version_order(named.spec.version) >= version_order(release.spec.version):
+        return stored if stored[:1] == (wanted,) else (wanted,)
+    return wanted, *(named.status.late_for or ())[1 - MAX_LATE_FIXES :]
+
+
+def held_candidates(release: Release, wanted: Replacement, releases: Mapping[str, Release]) -> list[Release]:
+    """The releases whose hold a late fix inherits: those that it replaces, and the earlier late fixes of those."""
+    replaced = {each.release for each in places_behind(release, wanted, releases)}
+    return [
+        each
+        for name, each in releases.items()
+        if each.hold is not None
+        and version_order(each.spec.version) < version_order(release.spec.version)
+        and not replaced.isdisjoint((name, *(place.release for place in each.status.late_for or ())))
+    ]
 
 
 def describe_lateness(replaces: Replacement) -> str:

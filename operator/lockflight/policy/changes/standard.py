@@ -6,7 +6,8 @@ from datetime import UTC, date, datetime, time, timedelta
 from typing import Final
 
 from lockflight.api import reasons
-from lockflight.api.common import RiskLevel
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import RiskLevel, find
 from lockflight.api.environment import StandardControl
 from lockflight.api.in_force import as_approved
 from lockflight.api.promotion import WaitingFor
@@ -189,3 +190,12 @@ def _exceeding_changes(pattern: Pattern, changes: PlanDifference, risk: RiskLeve
     yield from (f"{step} (external steps are not allowed)" for step in changes.steps)
     for name in (*changes.unstable, *changes.random_hooks):
         yield f"{name}, which renders differently each time, so its changes are not known"
+
+
+def is_unfit(change: ChangeRequest) -> bool:
+    """Whether it is a standard change that exceeds its pattern, and so gives way to another change.
+
+    One that is on hold does not, because that would be a way around the hold.
+    """
+    approved = find(change.status.conditions, reasons.APPROVED)
+    return approved is not None and approved.reason == reasons.PATTERN_EXCEEDED and change.spec.hold is None

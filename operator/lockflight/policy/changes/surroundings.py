@@ -6,7 +6,7 @@ from typing import Final
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.freezewindow import FreezeWindow
-from lockflight.api.history import EventType, HistoryEvent
+from lockflight.api.history import CandidateTerms, EventType, HistoryEvent
 from lockflight.api.release import Release
 from lockflight.api.release_record import AdverseEvent
 from lockflight.api.releasecalendar import ReleaseCalendar
@@ -57,6 +57,28 @@ def lost_companions(
                 by=stamped(drop.metadata.creator if drop else change.metadata.last_editor),
                 comment=drop.spec.reason if drop else None,
             )
+
+
+def candidate_terms(change: ChangeRequest, candidate: str, others: Iterable[ChangeRequest]) -> CandidateTerms | None:
+    """The terms of the latest change among ``others`` for the candidate, or those that a late fix has seen before."""
+    stored = change.status.history.candidate if change.status.history else None
+    stored = stored if stored is not None and stored.release == candidate else None
+    own = (each for each in others if each.spec.release == candidate and not each.spec.removes)
+    there = (each for each in own if set(each.spec.environments) & set(change.spec.environments))
+    latest = max(
+        there, key=lambda each: (each.spec.cancel is None, str(each.metadata.creation_timestamp)), default=None
+    )
+    if latest is None:
+        return stored
+    spec = latest.spec
+    return CandidateTerms(
+        release=candidate,
+        change=latest.metadata.name,
+        start=spec.schedule.start if spec.schedule else None,
+        end=spec.schedule.end if spec.schedule else None,
+        together=tuple(each for each in spec.together or () if each != candidate),
+        strategy=spec.rollback_plan.strategy.value if spec.rollback_plan else None,
+    )
 
 
 def covered_versions(change: ChangeRequest, release: Release) -> set[str]:

@@ -58,14 +58,18 @@ def superseded_by(s: Snapshot) -> Promotion | None:
 def promotion_instead(s: Snapshot) -> Promotion | None:
     """For a promotion that follows a change: another one of its release, which a person has asked for.
 
-    One under another change, such as an emergency, takes its place only by starting.
+    One under another change, such as an emergency, takes its place only by starting. One that follows another change
+    does so at once: the operator only creates it if this one's change was deleted, or is unfit.
     """
     own = s.promotion
     if own.spec.follows is None or own.status.execution is not None:
         return None
     for peer in s.other_promotions:
         spec, status = peer.spec, peer.status
-        if spec.follows is None and spec.action is Action.DEPLOY and spec.release_ref == own.spec.release_ref:
+        if spec.follows is not None and spec.release_ref == own.spec.release_ref and spec.follows != own.spec.follows:
+            if not spec.abort and creation_order(peer) > creation_order(own):
+                return peer
+        elif spec.follows is None and spec.action is Action.DEPLOY and spec.release_ref == own.spec.release_ref:
             is_open = not (spec.abort or (status.phase and status.phase.final))
             if status.execution or (is_open and spec.change_request_ref in (None, own.spec.change_request_ref)):
                 return peer

@@ -31,7 +31,7 @@ from lockflight.policy.changes.expected_route import SOMEBODY, expected_change
 from lockflight.policy.changes.override import freezes_for_promotion, promotion_target
 from lockflight.policy.changes.strategies import reversal_of
 from lockflight.policy.environments.soak_time import current_interruption, resumed
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import ApplicationReleases, Snapshot
 from lockflight.policy.terms.digests import canonical_digest, change_digest
 from lockflight.policy.terms.gate_traits import for_each_gate
 from lockflight.policy.terms.plan import Plan
@@ -155,14 +155,19 @@ def with_passage(release: Release, row: Passage) -> Release:
 
 
 def _releases_hold(s: Snapshot, verdict: Verdict, at: datetime, now: datetime) -> Snapshot:
-    """Hold: the holds on the release, its change, and its train are removed."""
-    release = s.release
-    if release is not None and release.hold is not None:
-        spec, status = release.spec.with_fields(hold=None), release.status.with_fields(earlier_hold=None)
-        release = release.with_fields(spec=spec, status=status)
+    """Hold: the holds on the release, its candidate, its change, and its train are removed."""
+    release = s.release and _without_hold(s.release)
+    releases = ApplicationReleases({name: _without_hold(each) for name, each in s.releases_by_name.items()})
     changes = tuple(c.with_fields(spec=c.spec.with_fields(hold=None)) for c in s.changes)
     freezes = tuple(each for each in s.freezes if each.spec.train is None or is_drop(each))
-    return replace(s, release=release, changes=changes, freezes=freezes)
+    return replace(s, release=release, releases_by_name=releases, changes=changes, freezes=freezes)
+
+
+def _without_hold(release: Release) -> Release:
+    if release.hold is None:
+        return release
+    spec, status = release.spec.with_fields(hold=None), release.status.with_fields(earlier_hold=None)
+    return release.with_fields(spec=spec, status=status)
 
 
 def _lifts_freezes(s: Snapshot, verdict: Verdict, at: datetime, now: datetime) -> Snapshot | None:

@@ -29,7 +29,7 @@ from lockflight.policy.changes.tickets import why_ticket_falls_short
 from lockflight.policy.environments.absence import service_in, why_change_has_ended
 from lockflight.policy.environments.effective import DEFAULT_ATTEMPTS, accepted_change_types, normal_change_approvals
 from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
-from lockflight.policy.snapshot import GateInput, Snapshot, needs_release_and_environment
+from lockflight.policy.snapshot import PLANNED_UID, GateInput, Snapshot, needs_release_and_environment
 from lockflight.policy.terms.digests import change_digest
 from lockflight.policy.terms.plan import Plan, PlanProblem
 from lockflight.policy.terms.verdicts import Verdict, denied, not_applicable, passed, waiting
@@ -62,10 +62,11 @@ def _under_change(inputs: GateInput, now: datetime) -> Verdict:
     if wrong_change is not None and rollback is not None:
         return waiting(reasons.BACK_OUT_NOT_COVERED, rollback.message)
     if wrong_change is not None:
-        return wrong_change
+        is_foreign = wrong_change.reason == reasons.CHANGE_FOR_ANOTHER_RELEASE and _is_only_tried(inputs, change)
+        return _no_change(inputs) if is_foreign else wrong_change
     used_up = _used_up(inputs, change, control.attempts or DEFAULT_ATTEMPTS)
     if used_up is not None:
-        return used_up
+        return _no_change(inputs) if _is_only_tried(inputs, change) else used_up
     if change.spec.type is ChangeType.STANDARD:
         return _pre_approved(inputs, change, now)
     if control.normal is None:
@@ -81,6 +82,14 @@ def _under_change(inputs: GateInput, now: datetime) -> Verdict:
     if refused_emergency is not None:
         return refused_emergency
     return _approved(inputs, change, control.normal, now, emergency)
+
+
+def _is_only_tried(inputs: GateInput, change: ChangeRequest) -> bool:
+    """Whether it is a rollback that names no change, and was only given a used one because that might cover it."""
+    promotion = inputs.snapshot.promotion
+    names_change = promotion.spec.change_request_ref is not None or promotion.status.change is not None
+    is_used = inputs.effective.name in used_environments(change)
+    return inputs.rollback and is_used and not names_change and promotion.metadata.uid != PLANNED_UID
 
 
 def _followed_change_ended(s: Snapshot) -> Verdict | None:

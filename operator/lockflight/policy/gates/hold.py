@@ -11,6 +11,7 @@ from lockflight.policy.calendar.boarding import UnknownTrain
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.replacement import place_in
 from lockflight.policy.changes.route import route_of
+from lockflight.policy.changes.route_status import held_candidates
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.settings import hold_in_force
 from lockflight.policy.environments.way_back import way_back
@@ -32,6 +33,8 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             reasons.RELEASE_HELD,
             f"release {name} is on hold ({hold.reason}): lockflight -n {inputs.snapshot.stack} unhold {name}",
         )
+    if (inherited := _inherited_hold(inputs, now)) is not None:
+        return inherited
     for change in _changes(inputs.snapshot):
         if change.spec.hold is not None:
             return waiting(
@@ -45,6 +48,29 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         action = "removal" if inputs.removal else "rollback"
         return passed(f"release {name} is on hold ({hold.reason}), which does not stop this {action}")
     return passed("nothing is on hold")
+
+
+def _inherited_hold(inputs: GateInput, now: datetime) -> Verdict | None:
+    """Return a verdict if it is a late fix of a release that is on hold.
+
+    It may be tested until it has the place, because ending the hold before that would set the candidate free.
+    """
+    s, release = inputs.snapshot, inputs.release
+    if s.promotion.spec.action is not Action.DEPLOY or not any(c.spec.replaces for c in (*s.changes, *s.route_changes)):
+        return None
+    has_place = route_of(s, now).replaces is not None
+    for change in (*s.changes, *(s.route_changes if has_place else ())):
+        wanted = change.spec.replaces
+        for held in held_candidates(release, wanted, s.releases_by_name) if wanted else ():
+            name, reason = held.metadata.name, held.hold.reason if held.hold else ""
+            message = f"it is a late fix of {name}, and inherits its hold ({reason}); when that is settled"
+            message += "" if has_place else f" and change {change.metadata.name} is approved"
+            return waiting(
+                reasons.RELEASE_HELD,
+                f"{message}, whoever may edit releases ends it for both: lockflight -n {s.stack} unhold {name}",
+                waiting_for=[WaitingFor(who="delivery team", what=f"end the hold of {name}")],
+            )
+    return None
 
 
 def _changes(s: Snapshot) -> tuple[ChangeRequest, ...]:

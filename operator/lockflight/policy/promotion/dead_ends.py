@@ -10,7 +10,7 @@ from lockflight.api.common import Tier, find
 from lockflight.api.environment import Environment, Require
 from lockflight.api.promotion import Action, Outcome, Phase, Promotion
 from lockflight.api.release import Passage, Release, ReleaseType
-from lockflight.policy.changes.automatic import higher_version, is_retried, was_deployed_to
+from lockflight.policy.changes.automatic import higher_version, is_retried, rolled_back_at, was_deployed_to
 from lockflight.policy.changes.emergency import is_emergency
 from lockflight.policy.changes.expected_route import is_built_for_a_route
 from lockflight.policy.changes.following import Follower, following_promotions, missing_change
@@ -172,7 +172,7 @@ def _refused(way: Way, name: str, now: datetime) -> DeadEnd | None:
     if (higher := higher_version(release, name, way.uids, succeeded, way.releases)) is not None:
         message = (
             f"version {release.spec.version} is lower than {higher.spec.version}, which was deployed to {name}, so it "
-            f"is not promoted there automatically: {_advice_for_lower_version(way, higher)}"
+            f"is not promoted there automatically: {_advice_for_lower_version(way, higher, name)}"
         )
         return DeadEnd(name, reasons.LOWER_VERSION, message)
     if (rejected := _rejected(way, name, now)) is not None:
@@ -191,9 +191,12 @@ def _rejected(way: Way, name: str, now: datetime) -> DeadEnd | None:
     return _rejection(name, refusal.verdict.reason, refusal.verdict.message) if refusal is not None else None
 
 
-def _advice_for_lower_version(way: Way, higher: Release) -> str:
+def _advice_for_lower_version(way: Way, higher: Release, environment: str) -> str:
     """Which environments a fix needs depends on calendars and approvals, which ``plan`` reads."""
     release, another = way.release, "create a release with a higher version"
+    if rolled_back_at(higher, environment) and not runs_higher_version(way.environments[environment], release):
+        promote = f"lockflight -n {way.stack} promote {release.metadata.name} --env {environment}"
+        return f"only builds from after its rollback are, so run {promote}"
     if release.spec.version.startswith(f"{higher.spec.version.partition('+')[0]}-"):
         return f"{another} (a version with a hyphen comes before the one without it)"
     in_use = (each for _, each in sorted(way.effective_environments.items()) if not each.spec.retired)

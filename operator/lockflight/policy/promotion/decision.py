@@ -99,6 +99,8 @@ def decide(s: Snapshot, verdicts: Sequence[NamedVerdict], now: datetime) -> Deci
         return Finish(Phase.ABORTED, reasons.ABORTED, words)
     if (other := promotion_instead(s)) is not None:
         message = f"somebody has asked for the same deployment with promotion {other.metadata.name}"
+        if other.spec.follows is not None:
+            message = f"promotion {other.metadata.name} takes its place, under change {other.spec.follows.change}"
         return Finish(Phase.SUPERSEDED, reasons.SUPERSEDED, message)
     newer = superseded_by(s)
     if newer is not None:

@@ -17,6 +17,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.base_release import all_passages
+from lockflight.policy.changes.route_status import held_candidates
 from lockflight.policy.terms.open_changes import is_open_or_owes
 from lockflight.policy.terms.versions import version_order
 
@@ -30,6 +31,7 @@ class Need(StrEnum):
     CHANGE = "a change for it is open, or still owes something"
     WAY_BACK = "a rollback in UAT or Production would return to it"
     BACK_MERGE = "it is a hotfix that has not been merged back"
+    HOLD = "a late fix inherits its hold"
     BASE = "a release that is needed is based on it, or includes it"
     # Nothing below keeps people from deleting a release.
     LAST_VERIFIED = "it is the last release that was verified in an environment, apart from what runs there"
@@ -54,7 +56,7 @@ class Need(StrEnum):
     @property
     def forbids_deletion(self) -> bool:
         """Whether the API server refuses to delete the release, whoever asks."""
-        return self in (Need.IN_USE, Need.CHANGE, Need.WAY_BACK, Need.BACK_MERGE, Need.BASE)
+        return self in (Need.IN_USE, Need.CHANGE, Need.WAY_BACK, Need.BACK_MERGE, Need.HOLD, Need.BASE)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -164,6 +166,9 @@ def _own_needs(objects: StackObjects) -> Reasons:
     for change in objects.changes:
         if change.spec.release and is_open_or_owes(change) and change.status.phase not in (None, ChangePhase.NEW):
             yield change.spec.release, Need.CHANGE
+        fix, wanted = objects.releases.get(change.spec.release), change.spec.replaces
+        if fix is not None and wanted is not None and is_open_or_owes(change):
+            yield from ((each.metadata.name, Need.HOLD) for each in held_candidates(fix, wanted, objects.releases))
     yield from ((name, Need.CHANGE) for name, each in objects.releases.items() if each.status.bulk_changes)
     for environment in objects.environments:
         if environment.spec.tier.rank >= Tier.UAT.rank:

@@ -22,9 +22,11 @@ from lockflight.policy.changes.past import (
     recorded_rejections,
     recorded_resumption,
     releases_of,
+    replaced_by_change,
     subjects_of,
 )
 from lockflight.policy.changes.surroundings import (
+    candidate_terms,
     covered_versions,
     former_companions,
     lost_companions,
@@ -66,8 +68,11 @@ async def with_past(deps: Deps, change: ChangeRequest, status: ChangeRequestStat
         current += await _predecessor_setbacks(deps, planned, releases)
     except PortError as error:
         problem = truncate(f"the audit trail cannot be read: {error}", 512)
-    history = _past(deps, change, releases).history(planned, recorded, current, deps.clock.now())
-    return status.with_fields(history=history.with_fields(incomplete=problem))
+    replaced = replaced_by_change(change, next(iter(releases), None))
+    related = list(_related_changes(deps, change, replaced))
+    terms = candidate_terms(change, replaced[-1], related) if replaced else None
+    history = _past(deps, change, releases, related).history(planned, recorded, current, deps.clock.now())
+    return status.with_fields(history=history.with_fields(incomplete=problem, candidate=terms))
 
 
 def _stops(deps: Deps, stack: str) -> list[FreezeWindow]:
@@ -170,8 +175,8 @@ async def _recorded_events(deps: Deps, change: ChangeRequest, releases: Sequence
     return events
 
 
-def _past(deps: Deps, change: ChangeRequest, releases: Sequence[Release]) -> Past:
-    store, changes = deps.store, list(_related_changes(deps, change))
+def _past(deps: Deps, change: ChangeRequest, releases: Sequence[Release], related: Sequence[ChangeRequest]) -> Past:
+    store, changes = deps.store, list(related)
     promotions = {
         each.metadata.uid: each
         for name in releases_of(change)
@@ -190,8 +195,8 @@ def _past(deps: Deps, change: ChangeRequest, releases: Sequence[Release]) -> Pas
     return Past(changes, promotions.values(), versions)
 
 
-def _related_changes(deps: Deps, change: ChangeRequest) -> Iterator[ChangeRequest]:
-    """The other changes for its releases and its candidate, or the other activities. Its own writes do not wake it."""
+def _related_changes(deps: Deps, change: ChangeRequest, replaced: Sequence[str]) -> Iterator[ChangeRequest]:
+    """The other changes for its own and the replaced releases, or the other activities. Its writes do not wake it."""
     store, candidates = deps.store, list[ChangeRequest]()
     if change.spec.activity is not None:
         scheduled = store.by_index(ChangeRequest, Index.CHANGES_SCHEDULED, change.metadata.namespace, "")
@@ -202,9 +207,9 @@ def _related_changes(deps: Deps, change: ChangeRequest) -> Iterator[ChangeReques
             ChangeRequest, Index.BULK_CHANGES_FOR, deps.options.root_namespace, f"{stack}/{name}"
         )
     subjects = set(subjects_of(change))
-    if (replaces := change.spec.replaces) is not None:
-        candidates += store.by_index(ChangeRequest, Index.CHANGES_NAMING, change.metadata.namespace, replaces.release)
-        subjects.add((change.metadata.namespace, replaces.release, "Deploy"))
+    for name in replaced:
+        candidates += store.by_index(ChangeRequest, Index.CHANGES_NAMING, change.metadata.namespace, name)
+        subjects.add((change.metadata.namespace, name, "Deploy"))
     for each in candidates:
         is_related = each.metadata.uid != change.metadata.uid and not subjects.isdisjoint(subjects_of(each))
         if is_related and (other := store.get(ChangeRequest, each.metadata.namespace, each.metadata.name)):

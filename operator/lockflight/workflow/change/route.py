@@ -7,9 +7,11 @@ from datetime import datetime
 from lockflight.api.common import Ref, Tier
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
+from lockflight.api.routes import Replacement
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.replacement import with_place
 from lockflight.policy.changes.route import Route, route_of
+from lockflight.policy.changes.route_status import places_behind
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.progress import start_order
 from lockflight.workflow.change.authorized import hypothetical_promotion
@@ -34,7 +36,7 @@ async def with_route(
     else:
         route = await _requested(deps, release, production)
         status = route.status() if route != Route() else None
-    release = release.with_fields(status=release.status.with_fields(route=status))
+    release = release.with_fields(status=release.status.with_fields(route=status, late_for=_late_for(deps, release)))
     if route.replaces is not None or any(each.replaces for each in release.status.trains):
         calendars = (calendar_of(deps, release.metadata.namespace, each) for each in production.values())
         for calendar in filter(None, calendars):
@@ -42,6 +44,12 @@ async def with_route(
             with suppress(InvalidTime):
                 release = with_place(release, calendar, route.replaces, now)
     return release, route.until
+
+
+def _late_for(deps: Deps, release: Release) -> tuple[Replacement, ...] | None:
+    for wanted in filter(None, (each.spec.replaces for each in route_changes_of(deps, release))):
+        return places_behind(release, wanted, deps.store.siblings(release.metadata.namespace, release.spec.application))
+    return release.status.late_for
 
 
 def _deployments(promotions: Sequence[Promotion], production: Mapping[str, object]) -> Iterator[Promotion]:

@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import Protocol
 
 from lockflight.api import reasons
-from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.changerequest import ChangeRequest, Use
 from lockflight.api.common import Tier, find
 from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
@@ -26,11 +26,13 @@ from lockflight.policy.changes.back_out import changes_for_rollback
 from lockflight.policy.changes.emergency import has_debts_for, is_emergency
 from lockflight.policy.changes.risk import rollback_rehearsals
 from lockflight.policy.changes.route import requested_route
-from lockflight.policy.environments.effective import merge_baseline
+from lockflight.policy.changes.standard import is_unfit
+from lockflight.policy.environments.effective import DEFAULT_ATTEMPTS, merge_baseline
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.targets import revisions_from_status
 from lockflight.policy.environments.waves import promotions_in
 from lockflight.policy.snapshot import (
+    PLANNED_UID,
     ApplicationReleases,
     Destination,
     EffectiveEnvironment,
@@ -296,13 +298,35 @@ def candidate_changes(context: ReadContext, promotion: Promotion) -> tuple[Chang
             context.store.get(ChangeRequest, bulk_change.metadata.namespace, bulk_change.metadata.name)
             covering.append(bulk_change)
     current = tuple(c for c in covering if c.status.phase is None or not c.status.phase.ended)
+    # Commands that ask beforehand refuse with the reason why a change permits nothing, instead of leaving it to wait.
+    explaining = current if promotion.metadata.uid == PLANNED_UID else ()
     if promotion.spec.action is not Action.ROLLBACK:
-        # A change that was carried out or canceled, and only waits for its review, permits nothing new.
-        current = tuple(c for c in current if c.spec.cancel is None and not _is_used_up(c, environment)) or current
-    elif len(current) > 1:
-        current = _chosen_for_rollback(context, promotion, current)
+        current = _chosen_for_deployment(context, promotion, current) or explaining
+    elif len(current) > 1 or any(c.spec.release == promotion.spec.release_ref.name for c in current):
+        current = _chosen_for_rollback(context, promotion, current) or explaining
     answers = {refused_at: c for c in covering if (refused_at := _refused_at(c, promotion)) is not None}
     return current or ((answers[max(answers)],) if answers else ())
+
+
+def _chosen_for_deployment(
+    context: ReadContext, promotion: Promotion, changes: tuple[ChangeRequest, ...]
+) -> tuple[ChangeRequest, ...]:
+    """Those that can carry a deployment or a removal. Without any, those that it has waited for, which say why not."""
+    name, created = promotion.spec.environment_ref.name, promotion.metadata.creation_timestamp
+
+    def uses(change: ChangeRequest) -> list[Use]:
+        there = (use for use in change.status.used_by if use.environment.rpartition("/")[2] == name)
+        return [use for use in there if use.promotion_uid != promotion.metadata.uid]
+
+    def is_used_up(change: ChangeRequest) -> bool:
+        environment = context.store.get(Environment, promotion.metadata.namespace, name) if uses(change) else None
+        control = effective_environment(context, environment).spec.change_control if environment else None
+        attempts = (control.attempts if control else None) or DEFAULT_ATTEMPTS
+        return len(uses(change)) >= attempts or any(use.finished or use.unhealthy for use in uses(change))
+
+    usable = tuple(each for each in changes if each.spec.cancel is None and not is_used_up(each))
+    awaited = (each for each in changes if all(created is not None and created < use.at for use in uses(each)))
+    return tuple(each for each in usable if not is_unfit(each)) or usable or tuple(awaited)
 
 
 def _chosen_for_rollback(
@@ -318,11 +342,6 @@ def _chosen_for_rollback(
     own_parts = [part for each in changes if (part := bulk.part_for_stack(each, stack)) is not None]
     chosen = {each.metadata.uid for each in changes_for_rollback(own_parts, release, history, context.now())}
     return tuple(each for each in changes if each.metadata.uid in chosen)
-
-
-def _is_used_up(change: ChangeRequest, environment: str) -> bool:
-    """Whether the change was carried out in the environment."""
-    return any(use.finished and use.environment.rpartition("/")[2] == environment for use in change.status.used_by)
 
 
 def bulk_changes(context: ReadContext, stack: str) -> Iterator[tuple[ChangeRequest, ChangeRequest]]:

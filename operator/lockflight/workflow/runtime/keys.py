@@ -383,6 +383,7 @@ def _release(release: Release) -> object:
         status.environments,
         status.trains,
         status.route,
+        status.late_for,
         status.followed,
         status.back_merge,
         status.source,

@@ -171,6 +171,11 @@ class Case:
         is_exempt = not self.is_strict and (takes_away or self.environment not in PATH)
         if "hold" in self.release.spec and not is_exempt:
             yield Obstacle(2, "hold on the release", "it is on hold")
+        asking = self._open_changes if self.is_strict else filter(None, [self.change])
+        for change in () if takes_away else asking:
+            candidate = self.facts.releases.get(change.spec.get("replaces", {}).get("release", ""))
+            if candidate is not None and "hold" in candidate.spec and not candidate.was_deleted:
+                yield Obstacle(2, "hold on the release", f"its candidate {candidate.name} is on hold")
         if self.change is not None and "hold" in self.change.spec:
             yield Obstacle(2, "hold on the change", f"{self.change.name} is on hold")
 

@@ -7,7 +7,7 @@ from lockflight.api.changerequest import ChangePhase
 from lockflight.api.common import condition
 from lockflight.api.delegation import Delegation
 from lockflight.api.promotion import Phase
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PLANNED_UID, Snapshot
 from lockflight.policy.terms.rights import Question, Rights
 from lockflight.workflow.gather import snapshot
 from lockflight.workflow.runtime.keys import Key, key_of
@@ -30,6 +30,7 @@ from tests.unit.workflow.gather.installation import (
 
 DEPLOY, REMOVE = b.promotion(), b.promotion(action="Remove")
 ROLLBACK = b.promotion("back", release_name=OLD.metadata.name, action="Rollback")
+LATER = with_meta(DEPLOY, creation_timestamp=b.NOW)
 USED, DONE = [b.use("u")], [b.use("u", finished=True)]
 BULK, HOTFIX = bulk_change(), b.release(type="Hotfix", basedOn={"name": OLD.metadata.name})
 
@@ -47,6 +48,11 @@ def refused(name: str, at: Any = b.ONE_HOUR_AGO, phase: Any = ChangePhase.REJECT
     return with_status(
         b.change(name, phase=phase), conditions=[condition("Approved", approved, "X", "", generation=1, now=at)]
     )
+
+
+def unfit(name: str, **given: Any) -> Any:
+    exceeded = condition("Approved", False, "PatternExceeded", "", generation=1, now=b.NOW)
+    return with_status(b.change(name, **given), conditions=[exceeded])
 
 
 def naming(name: str, namespace: str | None = None) -> Any:
@@ -70,7 +76,17 @@ def for_old(name: str = "old", **given: Any) -> Any:
         "a handover permits no removal": (REMOVE, [b.change("a", action="Remove", removal={"keepRunning": True})], []),
         "a canceled one gives way": (DEPLOY, [b.change("a", cancel={"reason": "not needed"}), b.change("b")], ["b"]),
         "a used one gives way": (DEPLOY, [b.change("a", used_by=[*DONE, *USED]), b.change("b")], ["b"]),
-        "alone, it says why it permits nothing": (DEPLOY, [b.change("a", used_by=DONE)], ["a"]),
+        "also if it is alone": (LATER, [b.change("a", used_by=DONE)], []),
+        "or has no attempt left": (LATER, [b.change("a", used_by=[b.use(uid) for uid in "uvw"])], []),
+        "unless it was used while the promotion waited": (
+            DEPLOY,
+            [b.change("a", used_by=[b.use("u", finished=True, at=b.NOW)])],
+            ["a"],
+        ),
+        "or a command asks beforehand": (with_meta(LATER, uid=PLANNED_UID), [b.change("a", used_by=DONE)], ["a"]),
+        "an unfit one gives way": (DEPLOY, [unfit("a"), b.change("b")], ["b"]),
+        "alone, it says why it does not fit": (DEPLOY, [unfit("a")], ["a"]),
+        "its hold is not escaped": (DEPLOY, [unfit("a", hold={"reason": "wait"}), b.change("b")], ["a", "b"]),
         "one in use does not give way": (DEPLOY, [b.change("a", used_by=USED), b.change("b")], ["a", "b"]),
         "nor one that was used elsewhere": (
             DEPLOY,
@@ -114,6 +130,16 @@ def for_old(name: str = "old", **given: Any) -> Any:
             ROLLBACK,
             [b.change("a", used_by=DONE), b.change("b", used_by=[*DONE, b.use("v", at=b.NOW, environment="uat")])],
             ["a"],
+        ),
+        "the last of two changes of values": (
+            ROLLBACK,
+            [for_old("a", used_by=DONE), for_old("b", used_by=[b.use("v", finished=True, at=b.NOW)])],
+            ["b"],
+        ),
+        "none once that no longer covers it": (
+            ROLLBACK,
+            [for_old(used_by=[b.use("v", finished=True, at=b.NOW - b.hours(25))])],
+            [],
         ),
         "or its own": (ROLLBACK, [for_old(), for_old("used", used_by=DONE)], ["old"]),
         "all, if its release was deleted": (
