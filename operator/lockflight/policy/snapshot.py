@@ -110,10 +110,35 @@ class ApplicationReleases(dict[str, Release]):
                 releases[version_label(release.spec.version), short_digest(release.status.digest)].append(release)
         return dict(releases)
 
-    def deployed_as(self, revision: Revision) -> Release | None:
-        """The release of a revision; if that was deleted, one with its digest."""
+    @cached_property
+    def with_tags(self) -> frozenset[str]:
+        """The short digests of the releases that name an image by tag."""
+        return frozenset(short_digest(each.status.digest or "") for each in self.values() if each.status.images)
+
+    def behind(self, revision: Revision) -> Release | None:
+        """The release that a revision has deployed or, if that was deleted, another one with its digest."""
         own = self.by_labels.get((revision.version, revision.release_digest))
         return own[-1] if own else self.by_digest.get(revision.release_digest)
+
+    def same_images(self, digest: str, *versions: str) -> bool:
+        """Whether these versions with one short digest deploy the same images. A tag may have moved between them.
+
+        A deleted release has lost its images, so it only equals one that names none by tag.
+        """
+        labels = {version_label(each) for each in versions if each}
+        found = [self.by_labels.get((each, digest)) for each in labels]
+        return (
+            len({frozenset(i.reference for i in each[-1].status.images) if each else frozenset() for each in found}) < 2
+        )
+
+    def is_build(self, release: Release, digest: str, version: str) -> bool:
+        """Whether this digest and version, in full or as labels, stand for the release's content and images."""
+        own = short_digest(release.status.digest or "")
+        return short_digest(digest) == own and self.same_images(own, release.spec.version, version)
+
+    def has_deployed(self, release: Release, revision: Revision) -> bool:
+        """The same for a revision."""
+        return self.is_build(release, revision.release_digest, revision.version)
 
     @cached_property
     def by_version(self) -> Mapping[str, list[Release]]:

@@ -74,4 +74,4 @@ def test_a_failed_watch_period_counts_for_the_same_images(content, counts):
 def test_a_revision_belongs_to_the_release_of_its_version():
     releases = ApplicationReleases({"first": FIRST, "second": built("1.1.0", app="second")})
     revision = Revision("payments-app", 1, HelmStatus.DEPLOYED, release_digest=short_digest(DIGEST), version="1.0.0")
-    assert releases.deployed_as(revision) is FIRST
+    assert releases.behind(revision) is FIRST

@@ -5,7 +5,6 @@ from datetime import datetime
 
 from lockflight.api.release import Passage, Release
 from lockflight.policy.snapshot import ApplicationReleases, Snapshot
-from lockflight.policy.terms.builds import build_of, is_other_build, is_same_content
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import Revision
 from lockflight.policy.terms.versions import is_version, version_order
@@ -46,16 +45,12 @@ def _what_runs_instead(s: Snapshot, base: Release, hotfix: Release) -> str | Non
     """What Helm's storage shows in place of the base or the hotfix; None if it shows those."""
     if runs_in_any_cluster(s, (base, hotfix)):
         return None
-    releases = ApplicationReleases.of(s.releases_by_name)
-
-    def is_expected(revision: Revision) -> bool:
-        running = releases.deployed_as(revision)
-        return running is not None and any(is_same_content(running, each) for each in (base, hotfix))
-
+    releases, expected = ApplicationReleases.of(s.releases_by_name), [r for r in (base, hotfix) if r.status.digest]
     deployed = running_revisions(s.revisions)
     if not deployed:
         return "nothing"
-    unexpected = sorted({each.version or "something else" for each in deployed if not is_expected(each)})
+    others = (each for each in deployed if not any(releases.has_deployed(release, each) for release in expected))
+    unexpected = sorted({each.version or "something else" for each in others})
     return ", ".join(unexpected).replace("_", "+") if unexpected else None
 
 
@@ -64,12 +59,9 @@ def runs_in_any_cluster(s: Snapshot, releases: Iterable[Release]) -> bool:
     others run something else."""
     if s.environment is None or not s.environment.clusters:
         return False
+    known = ApplicationReleases.of(s.releases_by_name)
     verified = [row for row in s.environment.status.targets if row.verified_at is not None]
-    return any(
-        row.digest == each.status.digest and not is_other_build(build_of(s.releases_by_name.get(row.release)), each)
-        for each in releases
-        for row in verified
-    )
+    return any(known.is_build(each, row.digest, row.version) for each in releases for row in verified)
 
 
 def _runs_in_production(s: Snapshot, release: Release) -> bool:

@@ -31,7 +31,6 @@ from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot, once_per_snapshot
-from lockflight.policy.terms.builds import is_same_content
 from lockflight.policy.terms.digests import change_digest
 from lockflight.policy.terms.versions import version_order
 
@@ -167,8 +166,8 @@ def returns_without_lead_time(s: Snapshot) -> bool:
     history = TargetHistory.of(s)
     running = max(map(version_order, history.last_versions()))
     earlier = (each for each in history.verified_releases() if version_order(each.spec.version) < running)
-    previous = next(earlier, None)
-    return previous is not None and is_same_content(previous, s.release)
+    last = next(earlier, None)
+    return last is not None and history.releases.is_build(s.release, last.status.digest or "", last.spec.version)
 
 
 def _without_change(s: Snapshot, release: Release, refused: Sequence[RouteRequest]) -> Route:

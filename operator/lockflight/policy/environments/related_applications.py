@@ -49,12 +49,12 @@ def find_neighbor(query: NeighborQuery, revisions: Iterable[Revision]) -> Relate
     if unknown is not None:
         message = f"the Release behind Helm release {unknown.helm_release} was deleted: create it again, unchanged"
         return replace(result, problem=message)
-    digests = {each.release_digest for each in installed}
-    if len(digests) > 1:
-        return replace(result, problem=f"{len(digests)} of its releases are partly deployed: promote one of them again")
+    found = {each.metadata.name: each for each in filter(None, map(releases.behind, installed))}
+    if len(found) > 1:
+        return replace(result, problem=f"{len(found)} of its releases are partly deployed: promote one of them again")
     running = running_revisions(revisions)
     verified = all(each in running and _verified(each, query.environment, visits, releases) for each in installed)
-    return replace(result, release=releases.deployed_as(installed[0]), verified=verified)
+    return replace(result, release=found.popitem()[1], verified=verified)
 
 
 def _installed_revisions(

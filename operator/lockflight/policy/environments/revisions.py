@@ -42,7 +42,7 @@ def earlier_revisions(s: Snapshot) -> Mapping[str, Revision | None]:
 
 
 def with_restored_images(s: Snapshot) -> Snapshot:
-    """The snapshot with the images that a rollback brings back. Its plan shows those of today's values.
+    """The snapshot with the images that a rollback brings back. If Helm's history lacks a part, its plan has today's.
 
     A passage has the images of only one cluster, so the plan stays as it is if there are several.
     """
@@ -138,7 +138,7 @@ def removal_plan(  # noqa: PLR0913
     if not rows:
         message = f"nothing to remove: Lockflight has deployed nothing of {application} in {namespace}"
         return PlanProblem(reasons.NOTHING_TO_REMOVE, message, final=True)
-    if short_digest(release.status.digest or "") not in {row.release_digest for row in rows}:
+    if not any(ApplicationReleases.of(releases).is_build(release, row.release_digest, row.version) for row in rows):
         deployed = sorted({row.release or row.version or row.helm_release for row in rows})
         message = (
             f"{release.metadata.name} is not deployed in {namespace}: the deployed release is {' or '.join(deployed)}"
@@ -166,13 +166,13 @@ def removable_helm_releases(
     revisions: Sequence[Revision], releases: Mapping[str, Release]
 ) -> tuple[RemovedHelmRelease, ...]:
     """The installed Helm releases that Lockflight deployed, each with its newest revision."""
-    by_digest = ApplicationReleases.of(releases).by_digest
+    known = ApplicationReleases.of(releases)
     removable: list[RemovedHelmRelease] = []
     for name in sorted({r.helm_release for r in revisions if r.promotion_uid}):
         latest = newest_revision(tuple(revisions), name)
         if latest is None or latest.status is HelmStatus.UNINSTALLED:
             continue
-        release = by_digest.get(latest.release_digest)
+        release = known.behind(latest)
         removable.append(
             RemovedHelmRelease(
                 helm_release=name,

@@ -1,7 +1,7 @@
 """The account of one target: which revision of each component runs, what ran before, and what was verified."""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from itertools import islice
 
@@ -11,7 +11,7 @@ from lockflight.api.release import Passage, Release
 from lockflight.api.release_record import UNKNOWN, RecordedPromotion
 from lockflight.api.running import MAX_RUNNING, RunningComponent
 from lockflight.policy.snapshot import ApplicationReleases, Snapshot, TargetPromotions
-from lockflight.policy.terms.builds import build_of, is_other_build
+from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.helm_history import is_complete, revisions_since_complete, running_revisions
 from lockflight.policy.terms.plan import Revision, short_digest
 from lockflight.policy.terms.progress import execution_start
@@ -63,9 +63,53 @@ class TargetHistory:
         promotion = self.promotions.by_uid.get(revision.promotion_uid)
         if promotion is not None:
             return promotion.status.verified_at is not None
-        return any(each.verified_at for each in self._on_record(revision.release_digest)) or self.releases.verified(
+        own = self.apart_from_other_images(revision.release_digest, revision.version)
+        return any(each.verified_at for each in own._on_record(revision.release_digest)) or own.releases.verified(  # noqa: SLF001
             self.environment, promotion_uid=revision.promotion_uid, release_digest=revision.release_digest
         )
+
+    def apart_from_other_images(self, digest: str, *versions: str) -> "TargetHistory":
+        """The history in which only what has the images of one of these versions has this short digest.
+
+        A release digest does not cover what tags resolve to. Each build with other images gets a digest of its own
+        here, so that it counts as another release in every question. Never store such a digest.
+        """
+
+        def is_other(its_digest: str | None, version: str) -> bool:
+            is_alike = short_digest(its_digest or "") == digest
+            return is_alike and not any(self.releases.same_images(digest, version, each) for each in versions)
+
+        def alias(version: str) -> str:
+            return canonical_digest([digest, version.replace("_", "+")])
+
+        if digest not in self.releases.with_tags:
+            return self
+        others = {
+            name: _with_digest(each, alias(each.spec.version))
+            for name, each in self.releases.items()
+            if is_other(each.status.digest, each.spec.version)
+        }
+        revisions = tuple(
+            replace(r, release_digest=short_digest(alias(r.version))) if is_other(r.release_digest, r.version) else r
+            for r in self.revisions
+        )
+        recorded = tuple(
+            each.with_fields(release_digest=alias(each.version))
+            if is_other(each.release_digest, each.version)
+            else each
+            for each in self.recorded
+        )
+        promotions = TargetPromotions(
+            p.with_fields(status=p.status.with_fields(release_digest=alias(version)))
+            if is_other(p.status.release_digest, version := self._version_or_name(p.spec.release_ref.name))
+            else p
+            for p in self.promotions
+        )
+        releases = ApplicationReleases(self.releases | others) if others else self.releases
+        return replace(self, promotions=promotions, releases=releases, revisions=revisions, recorded=recorded)
+
+    def _version_or_name(self, release: str) -> str:
+        return self.releases[release].spec.version if release in self.releases else release
 
     def _on_record(self, digest: str) -> list[RecordedPromotion]:
         """Those of the release with this short digest."""
@@ -126,7 +170,7 @@ class TargetHistory:
         """
         found = {}
         for revision in (each for top in self.newest() for each in self.in_place(top.helm_release) if each.version):
-            release = self.releases.by_digest.get(revision.release_digest)
+            release = self.releases.behind(revision)
             promotion = self.promotions.by_uid.get(revision.promotion_uid)
             version = revision.version.replace("_", "+")
             is_on_record = any(each.reversible is False for each in self._on_record(revision.release_digest))
@@ -261,6 +305,11 @@ class TargetHistory:
         return {each.release_digest for each in self.revisions if each.revision > numbers.get(each.helm_release, 0)}
 
 
+def _with_digest(release: Release, digest: str) -> Release:
+    passages = tuple(each.with_fields(digest=digest) for each in release.status.environments)
+    return release.with_fields(status=release.status.with_fields(digest=digest, environments=passages))
+
+
 def _left_changes_since(recorded: RecordedPromotion, since: datetime | None, arrived: str) -> bool:
     if since is None or not recorded.left_changes:
         return False
@@ -305,12 +354,9 @@ def redeploys_current_release(s: Snapshot) -> bool:
         return False
     if s.promotion.spec.action is not (Action.ROLLBACK if s.release.spec.adopts else Action.DEPLOY):
         return False
-    digest = s.release.status.digest
-    deployed = [r for r in running_revisions(s.revisions) if r.promotion_uid]
-    if any(r.release_digest != short_digest(digest) for r in deployed):
-        return False
+    releases = ApplicationReleases.of(s.releases_by_name)
+    if deployed := [r for r in running_revisions(s.revisions) if r.promotion_uid]:
+        return all(releases.has_deployed(s.release, r) for r in deployed)
     target = s.environment.target_of(s.release.spec.application) if s.environment is not None else None
-    if target is not None and is_other_build(build_of(s.releases_by_name.get(target.release)), s.release):
-        return False
     # After `helm uninstall` by hand only the environment knows what ran.
-    return bool(deployed) or (target is not None and target.digest == digest)
+    return target is not None and releases.is_build(s.release, target.digest, target.version)

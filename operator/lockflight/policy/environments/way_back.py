@@ -74,14 +74,16 @@ def way_back(
 ) -> WayBack:
     """The way back to a release or, without one, to the revisions that were verified last.
 
+    A release is known by its digest and its images.
     ``undoing`` are the UIDs of the promotions that are taken back. By default, those that deployed what runs.
     ``installed`` are the Helm releases that exist when the way is taken, if known. The others have lost their history.
     """
     wanted = short_digest(to.status.digest or "") if to is not None else None
-    if wanted is None:
+    if to is None:
         # A promotion that is being backed out would count as verified if its release was verified before.
         candidates = (each for each in history.revisions if each.promotion_uid not in (undoing or ()))
     else:
+        history = history.apart_from_other_images(wanted or "", to.spec.version)
         candidates = (each for each in history.revisions if each.release_digest == wanted)
     verified = [*filter(history.is_verified, candidates)]
     # New values for the release that runs are undone by its revision before.
@@ -91,6 +93,11 @@ def way_back(
     versions = {each.release_digest: each.version.replace("_", "+") for each in targets}
     if to is not None:
         versions = {wanted or "": to.spec.version}
+    else:
+        for digest in versions:
+            history = history.apart_from_other_images(
+                digest, *(r.version for r in targets if r.release_digest == digest)
+            )
     digests = set(versions)
     since, arrived = _first_arrival(history, versions)
     crossed = _crossed(history, targets, digests, since, arrived)

@@ -10,13 +10,12 @@ from datetime import datetime
 from lockflight.api import reasons
 from lockflight.api.environment import ImagePolicy
 from lockflight.api.release import ReleaseType
-from lockflight.policy.environments.revisions import revision_is_verified
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.settings import image_registries
 from lockflight.policy.plans.adoption import verified_or_adopted
 from lockflight.policy.plans.images import BY_DIGEST, digest_of, is_copy_of, parse_image, tag_of, without_tag
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
-from lockflight.policy.terms.plan import Plan, PlanProblem, short_digest
+from lockflight.policy.terms.plan import Plan, PlanProblem
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, not_applicable, passed, waiting
 from lockflight.policy.terms.versions import without_config
 from lockflight.policy.upstream import passed_environments, upstream_is_satisfied, upstream_path
@@ -108,11 +107,11 @@ def _same_images_as_upstream(inputs: GateInput, plan: Plan, rule: ImagePolicy, n
 
 def _is_in_helm_history(inputs: GateInput) -> bool:
     """Return whether Helm's history still has a verified revision of every component of the release."""
-    digest = short_digest(inputs.release.status.digest or "")
+    history = TargetHistory.of(inputs.snapshot)
     restorable = {
         r.helm_release
-        for r in inputs.snapshot.revisions
-        if r.release_digest == digest and revision_is_verified(inputs.snapshot, r)
+        for r in history.revisions
+        if history.releases.has_deployed(inputs.release, r) and history.is_verified(r)
     }
     return inputs.release.spec.helm_releases(inputs.effective.name) <= restorable
 

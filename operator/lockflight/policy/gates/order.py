@@ -16,7 +16,6 @@ from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.gates.way_ahead import next_step_upstream
 from lockflight.policy.plans.adoption import adopted_elsewhere, verified_or_adopted
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
-from lockflight.policy.terms.plan import short_digest
 from lockflight.policy.terms.verdicts import Verdict, denied, passed, waiting
 from lockflight.policy.upstream import check_environment, check_whole_path, upstream_path
 
@@ -95,9 +94,9 @@ def _never_verified(inputs: GateInput) -> str:
     problem = f"{name} was never verified in {environment}"
     if inputs.snapshot.environment is not None and (origin := inputs.snapshot.environment.restored) is not None:
         problem = f"{name} was not verified in {environment} before backup {origin.backup} or after the restore"
-    replaced = {top.release_digest for top in history.newest()}
+    newest = history.newest()
     for release in history.verified_releases():
-        is_other = {short_digest(release.status.digest or "")} != replaced
+        is_other = not newest or not all(history.releases.has_deployed(release, top) for top in newest)
         if is_other and way_back(history, release).obstacle is None:
             return f"{problem}: roll back to a release that was, such as {release.metadata.name}"
     return f"{problem}: roll back to a release that was, or deploy a new version"

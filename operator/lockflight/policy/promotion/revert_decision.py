@@ -75,10 +75,13 @@ def why_not_restorable(s: Snapshot, target: TargetStatus, drift: Drift) -> str |
     A back-out leaves a component alone that somebody has changed by hand, so its last revision is the failed one.
     """
     history = TargetHistory.of(s)
-    shown = {each.helm_release: each.release_digest for each in revisions_from_status(target)}
+    shown = {each.helm_release: each for each in revisions_from_status(target)}
     for revision in (each for each in s.revisions if (each.helm_release, each.revision) in drift.to_roll_back):
-        is_other_release = revision.release_digest not in ("", shown.get(revision.helm_release))
-        if is_other_release and not history.is_verified(revision):
+        own, digest = shown.get(revision.helm_release), revision.release_digest
+        is_shown = (
+            own and own.release_digest == digest and history.releases.same_images(digest, own.version, revision.version)
+        )
+        if digest and not is_shown and not history.is_verified(revision):
             return f"that would bring back {revision.version} of {revision.helm_release}, which was not verified here"
     return None
 

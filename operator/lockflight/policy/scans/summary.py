@@ -20,7 +20,7 @@ from lockflight.policy.terms.verdicts import format_utc
 def running_images(environment: str, revisions: Iterable[Revision], siblings: Mapping[str, Release]) -> set[str] | None:
     """The images of the releases that are deployed according to ``revisions``; None if some are unknown."""
     images: set[str] = set()
-    for release in map(ApplicationReleases.of(siblings).deployed_as, running_revisions(revisions)):
+    for release in map(ApplicationReleases.of(siblings).behind, running_revisions(revisions)):
         passages = [each for each in release.status.environments if each.name == environment] if release else []
         if not passages or passages[0].verified_at is None:
             return None

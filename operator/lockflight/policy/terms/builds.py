@@ -32,11 +32,6 @@ def is_other_build(build: Build | None, release: Release) -> bool:
     return any(_tag_hash(each) in build.tags and _hash(each) not in build.images for each in references)
 
 
-def is_same_content(one: Release, other: Release) -> bool:
-    """Whether they have the same digest, and are not known to be different builds."""
-    return one.status.digest == other.status.digest and not is_other_build(build_of(one), other)
-
-
 def _build(version: str | None, references: Iterable[str]) -> Build | None:
     known = sorted(each for each in references if "@" in each)[:MAX_BUILD_IMAGES]
     if not known or version is None:

@@ -40,7 +40,7 @@ from lockflight.policy.environments.waves import (
     recorded_deployment,
     without_nothing_to_remove,
 )
-from lockflight.policy.environments.way_back import WayBack
+from lockflight.policy.environments.way_back import WayBack, way_back
 from lockflight.policy.plans.adoption import nothing_changes
 from lockflight.policy.plans.definitions import goes_back
 from lockflight.policy.plans.difference import (
@@ -87,9 +87,10 @@ from lockflight.workflow.plans.generated import find_fates
 from lockflight.workflow.plans.gone_kinds import check_revisions
 from lockflight.workflow.plans.immutable import find_immutable_changes
 from lockflight.workflow.plans.kept_digest import with_kept_digest
-from lockflight.workflow.plans.planning import plan_for, rules_of, with_starting_commit_of
+from lockflight.workflow.plans.planning import plan_for, rules_of, used_no_secrets, with_starting_commit_of
 from lockflight.workflow.plans.removals import find_removals
 from lockflight.workflow.plans.rendering import redact, render
+from lockflight.workflow.plans.rollback import plan_rollback
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, target_value
@@ -253,6 +254,38 @@ def _summary_by_cluster(assessments: Mapping[str, Assessment], unreachable: Coll
     return summary if len(summary) <= _SUMMARY else summary[: _SUMMARY - 1] + "…"
 
 
+async def _as_rollback(  # noqa: PLR0913
+    deps: Deps,
+    planned: Planned | PlanProblem,
+    release: Release,
+    environment: Environment,
+    effective: EffectiveEnvironment,
+    revisions: tuple[Revision, ...] | PlanProblem,
+    uses: Collection[str],
+) -> Planned | PlanProblem:
+    """The plan of a change, which does not say that it is for a rollback. Its promotion or its lower version does.
+
+    ``uses`` are the UIDs of the promotions that have used it. They keep its plan the same after the rollback.
+    """
+    meta, application = environment.metadata, release.spec.application
+    promotions = deps.store.by_index(
+        Promotion, Index.PROMOTIONS_INTO_TARGET, meta.namespace, target_value(application, meta.name)
+    )
+    own = [p for p in promotions if p.spec.release_ref.name == release.metadata.name]
+    asked = [p.spec for p in own if p.metadata.uid in uses] or [p.spec for p in own if is_open(p)]
+    if isinstance(revisions, PlanProblem) or any(s.current_values or s.action is not Action.ROLLBACK for s in asked):
+        return planned
+    if not asked and not goes_back(running_version(revisions), release.spec.version):
+        return planned
+    here = TargetPromotions.of(promotions_in(environment, promotions))
+    recorded = only_on_record(await recorded_in_target(deps, environment, release), here, environment)
+    siblings = deps.store.siblings(meta.namespace, application)
+    targets = way_back(
+        TargetHistory(meta.name, meta.uid, here, siblings, revisions, recorded=recorded), release
+    ).revisions
+    return await plan_rollback(deps, planned, targets, release, environment, effective, has_own_change=True)
+
+
 async def _assess_target(  # noqa: PLR0913
     deps: Deps,
     release: Release,
@@ -282,6 +315,11 @@ async def _assess_target(  # noqa: PLR0913
         return PlanProblem(reasons.CANNOT_EVALUATE, str(error))
     if isinstance(planned, Planned) and not environment.cluster:
         planned = await with_kept_digest(deps, planned, release, effective, stored)
+    planned = (
+        planned
+        if removes
+        else await _as_rollback(deps, planned, release, environment, effective, revisions, ignored_promotions)
+    )
     if isinstance(planned, PlanProblem):
         return planned
     if release.awaits_adoption and not removes:
@@ -623,6 +661,8 @@ async def _changed_fields(deps: Deps, assessment: Assessment) -> Sequence[WholeC
         readable_lines = (
             _manifest_lines(new) | public if any(secrets) and any(each.secrets for each in running) else None
         )
+        if planned.secrets and not planned.charts:
+            readable_lines = public
         changes = whole_changes(
             before,
             new,
@@ -656,7 +696,13 @@ _HARMLESS: Final = re.compile(
 async def _render(
     deps: Deps, assessment: Assessment, component: PlannedComponent, *, upgrade: bool
 ) -> tuple[Objects, Objects]:
-    """A component rendered without secrets, twice if its output differs each time."""
+    """A component rendered without secrets, twice if its output differs each time.
+
+    A plan from Helm's history has no charts, and its objects contain the real secrets.
+    """
+    if not assessment.planned.charts:
+        restored = (await asyncio.to_thread(assessment.planned.approved[component.name].of, 1)).planned
+        return restored, restored
     job = HelmJob(
         namespace=assessment.plan.namespace,
         helm_release=component.helm_release,
@@ -685,14 +731,7 @@ async def _read_running(
     if has_withheld_secrets([revision], releases):
         # After a takeover, only its objects have the real secrets. With any secret, unknown lines are masked.
         return _RunningHelmRelease(recorded.objects, (*secrets, WITHHELD))
-    return _RunningHelmRelease(recorded.objects, () if _used_no_secrets(deps, revision) else secrets)
-
-
-def _used_no_secrets(deps: Deps, revision: Revision) -> bool:
-    """Whether the promotion that deployed it still exists and used no values from Secrets."""
-    promotion = deps.store.promotion(revision.promotion_uid)
-    plan = promotion.status.plan if promotion is not None else None
-    return plan is not None and not plan.uses_secrets
+    return _RunningHelmRelease(recorded.objects, () if used_no_secrets(deps, revision) else secrets)
 
 
 def _public_values(planned: Planned) -> Iterator[str]:

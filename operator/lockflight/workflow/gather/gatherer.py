@@ -43,6 +43,7 @@ from lockflight.policy.environments.waves import (
     planned_waves,
     unlisted_cluster,
 )
+from lockflight.policy.environments.way_back import deployments_under_change
 from lockflight.policy.gates import applies, may_read_secrets
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.scans.judgment import scan_questions, scan_rule
@@ -81,9 +82,10 @@ from lockflight.workflow.gather.tools import find_tool_problem
 from lockflight.workflow.plans.gone_kinds import check_way_back
 from lockflight.workflow.plans.immutable import find_immutable_changes
 from lockflight.workflow.plans.kept_digest import with_kept_digest
-from lockflight.workflow.plans.planning import CHART_UNAVAILABLE, plan_for, plan_from_history
+from lockflight.workflow.plans.planning import plan_for
 from lockflight.workflow.plans.removals import find_removals
 from lockflight.workflow.plans.returning_values import find_returning_values
+from lockflight.workflow.plans.rollback import plan_rollback
 from lockflight.workflow.plans.taking_over import find_claimed_objects
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
@@ -177,14 +179,11 @@ async def fresh_snapshot_without_helm(deps: Deps, promotion: Promotion) -> Snaps
         return await _add_rights(deps, build_snapshot(deps, await _read_objects(deps, promotion)), fresh=True)
 
 
-async def _plan_from_helm_history(
-    deps: Deps, snapshot: Snapshot, release: Release, environment: Environment, effective: EffectiveEnvironment
-) -> Planned | None:
-    """The plan of a rollback from Helm's history; None if it is not there or cannot be read."""
-    try:
-        return await plan_from_history(deps, snapshot, release, environment, effective)
-    except PortError:
-        return None
+def _has_begun_with(promotion: Promotion, planned: Planned | PlanProblem) -> bool:
+    status = promotion.status
+    if status.execution is None or status.plan is None or isinstance(planned, PlanProblem):
+        return False
+    return planned.plan.digest in (status.plan.digest, *(wave.plan_digest for wave in status.waves))
 
 
 def _is_rollback(promotion: Promotion) -> bool:
@@ -495,13 +494,12 @@ async def _read_bound_target(
     snapshot = replace(snapshot, drift=drift)
     if plan is None:
         plan = plan_removal(deps, release, environment, effective, revisions, snapshot.promotion.spec.removal)
-    elif (
-        isinstance(plan, PlanProblem) and plan.reason in CHART_UNAVAILABLE and any(rollback_targets(snapshot).values())
-    ):
-        plan = await _plan_from_helm_history(deps, snapshot, release, environment, effective) or plan
     if isinstance(plan, Planned) and not environment.cluster:
         stored = stored_for_promotion(snapshot.promotion, snapshot.change)
         plan = await with_kept_digest(deps, plan, release, effective, stored)
+    if any((targets := rollback_targets(snapshot)).values()) and not _has_begun_with(snapshot.promotion, plan):
+        is_own = snapshot.change is not None and not deployments_under_change(snapshot)
+        plan = await plan_rollback(deps, plan, targets, release, environment, effective, has_own_change=is_own)
     if isinstance(plan, Planned) and release.spec.adopts is not None:
         plan = await _starting_point_problem(deps, snapshot, release, effective, plan) or plan
     if isinstance(plan, PlanProblem):

@@ -3,7 +3,7 @@ digest."""
 
 import asyncio
 import json
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import Any, Final
@@ -16,9 +16,12 @@ from lockflight.api.environment import Environment
 from lockflight.api.release import ChartComponent, Release
 from lockflight.api.removals import RemovalOptions
 from lockflight.policy.environments.places import why_nothing_to_remove
-from lockflight.policy.environments.revisions import newest_revision, removal_plan, revision_is_verified
+from lockflight.policy.environments.revisions import removal_plan
+from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.settings import drift_rules_in_plan
+from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.plans.adoption import adopted_elsewhere, withheld_secret
+from lockflight.policy.plans.approved_objects import PackedApproval, pack_approval
 from lockflight.policy.plans.cluster_scoped import ClusterScope, defined_apis
 from lockflight.policy.plans.footprint import data_uses
 from lockflight.policy.plans.images import BY_DIGEST, PlannedImages, images_of
@@ -29,7 +32,7 @@ from lockflight.policy.plans.values import MergedValues, ValuesSourceError, merg
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms import former_digests
 from lockflight.policy.terms.digests import canonical_digest, release_digest
-from lockflight.policy.terms.plan import DataUse, PlannedComponent, PlanProblem, Revision, short_digest
+from lockflight.policy.terms.plan import DataUse, Footprint, PlannedComponent, PlanProblem, Revision
 from lockflight.policy.tools.artifact import unsupported_services, unsupported_values
 from lockflight.policy.tools.leaks import other_examples
 from lockflight.ports.charts import ChartError, PulledChart
@@ -310,11 +313,7 @@ def _assemble(
     problems = [part.component for part in parts if isinstance(part.component, PlanProblem)]
     if problems:
         raise _ProblemError(replace(problems[0], message="; ".join(each.message for each in problems)))
-    data = [use for part in parts for use in part.data]
-    for check in effective.spec.exit.verification if effective.spec.exit else ():
-        if check.job is not None:
-            job = {"kind": "Job", "metadata": {"name": check.name}, **check.job.template.model_dump()}
-            data += data_uses(f"verification {check.name}", [job])
+    data = [*(use for part in parts for use in part.data), *_data_of_verifications(effective)]
     secret_values = [source.values for source in inputs.sources if source.secret]
     plan = build_plan(
         stack=inputs.stack,
@@ -348,6 +347,13 @@ def _assemble(
         {name: merged.values for name, merged in rendered.values.items()},
         rendered.images,
     )
+
+
+def _data_of_verifications(effective: EffectiveEnvironment) -> Iterator[DataUse]:
+    for check in effective.spec.exit.verification if effective.spec.exit else ():
+        if check.job is not None:
+            job = {"kind": "Job", "metadata": {"name": check.name}, **check.job.template.model_dump()}
+            yield from data_uses(f"verification {check.name}", [job])
 
 
 def _for_tool(planned: Planned, tool: Tool, cause: str) -> Planned:
@@ -458,24 +464,37 @@ def planned_removal(
 async def plan_from_history(
     deps: Deps, s: Snapshot, release: Release, environment: Environment, effective: EffectiveEnvironment
 ) -> Planned | None:
-    """The plan of a rollback whose charts are no longer available, from Helm's history.
+    """``plan_from_revisions`` for the way back to a release. Raises PortError."""
+    targets = way_back(TargetHistory.of(s), release).revisions
+    return await plan_from_revisions(deps, targets, release, environment, effective)
 
-    None if the history lacks a verified revision of a component. The recorded values are applied. Raises
-    PortError.
+
+async def plan_from_revisions(
+    deps: Deps,
+    targets: Mapping[str, Revision | None],
+    release: Release,
+    environment: Environment,
+    effective: EffectiveEnvironment,
+) -> Planned | None:
+    """The plan of a rollback from the revisions that it restores, by Helm release. It needs neither charts nor values.
+
+    None if a component has no usable revision. Raises PortError.
     """
-    application, digest = release.spec.application, short_digest(release.status.digest or "")
+    application = release.spec.application
     target = environment.target_namespace(application)
-    verified = tuple(r for r in s.revisions if r.release_digest == digest and revision_is_verified(s, r))
     charts = {c.name: c.chart_digest for c in release.status.components}
     components: list[PlannedComponent] = []
-    values: list[Mapping[str, Any]] = []
+    footprints: list[Footprint] = []
+    approved: dict[str, PackedApproval] = {}
+    secrets: list[Mapping[str, Any]] = []
     data: list[DataUse] = []
     for part in release.spec.parts(effective.name):
-        revision = newest_revision(verified, part.helm_release(application))
+        revision = targets.get(part.helm_release(application))
         if revision is None or part.name not in charts:
             return None
-        recorded = await deps.helm.recorded(target, revision.helm_release, revision.revision)
-        if recorded is None:
+        recorded = await deps.revision_cache.recorded(deps.helm, target, revision)
+        footprint = await deps.revision_cache.footprint(deps.helm, deps.store, target, revision, deps.digest_key)
+        if recorded is None or footprint is None:
             return None
         planned = await asyncio.to_thread(
             component_plan,
@@ -492,8 +511,13 @@ async def plan_from_history(
         )
         if isinstance(planned, PlanProblem):
             return None
-        components.append(planned)
-        values.append(recorded.values)
+        # The labels above bind the objects. Those may contain secrets, and a rollback records the fields that it keeps.
+        components.append(replace(planned, manifest_digest=canonical_digest(list(planned.images))))
+        footprints.append(footprint)
+        twice = (recorded.objects, recorded.objects)
+        approved[part.name] = await asyncio.to_thread(pack_approval, twice, twice)
+        # It is unknown which recorded values came from Secrets, so all of them are kept out of messages.
+        secrets += () if used_no_secrets(deps, revision) else (recorded.values,)
         data += data_uses(part.name, recorded.objects, target)
     plan = build_plan(
         stack=environment.metadata.namespace,
@@ -505,12 +529,20 @@ async def plan_from_history(
         rules=_rules_for(release, effective, environment.cluster),
         secrets=(),
         secrets_key=b"",
+        steps=external_steps(release),
         replaceable=release.spec.replace or (),
         deletable=release.spec.delete_data or (),
         requires=requires_of(release),
     )
-    # It is unknown which recorded values came from Secrets, so all of them are kept out of messages.
-    return Planned(replace(plan, data=tuple(data)), {}, {}, secrets=tuple(values))
+    plan = replace(plan, parts=tuple(footprints), data=(*data, *_data_of_verifications(effective)))
+    return Planned(plan, {}, {}, approved, tuple(secrets))
+
+
+def used_no_secrets(deps: Deps, revision: Revision) -> bool:
+    """Whether the promotion that deployed it still exists and used no values from Secrets."""
+    promotion = deps.store.promotion(revision.promotion_uid)
+    plan = promotion.status.plan if promotion is not None else None
+    return plan is not None and not plan.uses_secrets
 
 
 def rules_of(effective: EffectiveEnvironment, cluster: str = "") -> Mapping[str, Any]:

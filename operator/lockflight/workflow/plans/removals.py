@@ -48,7 +48,6 @@ async def find_removals(  # noqa: PLR0913
     if planned.plan.hands_over:
         return ()
     if any(component.name not in planned.approved for component in planned.plan.components):
-        # A rollback whose charts are gone.
         return ()
     in_place, now = _revisions_to_compare(deps, release, planned, revisions), deps.clock.now()
     last = planned.removal_checks.get(action)

@@ -73,6 +73,7 @@ from lockflight.workflow.helm.take_over import take_over_objects
 from lockflight.workflow.live.compare import compare_applied
 from lockflight.workflow.live.replaced import find_replacement
 from lockflight.workflow.plans.rendering import comparable_objects
+from lockflight.workflow.plans.rollback import unplanned_images
 from lockflight.workflow.promotion import canaries, external, metrics
 from lockflight.workflow.promotion.adopt import adopt
 from lockflight.workflow.promotion.external import Pause
@@ -404,12 +405,21 @@ async def _note_deployed(
     recorded = await run.deps.helm.recorded(run.namespace, component.helm_release, revision)
     contents = recorded.contents if recorded is not None else None
     run.note(component.name, "Deployed", revision=revision, message=message, contents=contents)
+    summary = f"Component {component.name} is not as planned"
     if recorded is None:
-        return None
+        unread = f"revision {revision} of {component.helm_release} cannot be read, so its images are not known"
+        return Failure(f"component {component.name}: {unread}", summary=summary)
     run.deps.revision_cache.keep(run.namespace, component.helm_release, revision, recorded)
     run.applied[component.name] = comparable_objects(recorded.applied)
     if run.promotion.spec.action is Action.ROLLBACK:
-        return None
+        row = next(each for each in run.status.components if each.name == component.name)
+        staying = (*(field.object for field in row.kept or ()), *(row.left_out or ()))
+        images = await asyncio.to_thread(unplanned_images, run.planned, component.name, recorded.objects, staying)
+        problem = f"revision {revision} and the plan differ in these images: {', '.join(images)}"
+        advice = "promote the release that should run"
+        return (
+            Failure(run.shown(f"component {component.name}: {problem}; {advice}"), summary=summary) if images else None
+        )
     approval = run.planned.approved[component.name]
 
     def difference_from(number: int) -> str | None:
@@ -423,7 +433,7 @@ async def _note_deployed(
     # The renderings for an installation and for an upgrade are both approved, so either is enough.
     if await asyncio.to_thread(difference_from, _FIRST_INSTALLATION) is None:
         return None
-    return Failure(f"component {component.name}: {difference}", summary=f"Component {component.name} is not as planned")
+    return Failure(f"component {component.name}: {difference}", summary=summary)
 
 
 async def _apply_component(

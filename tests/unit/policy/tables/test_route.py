@@ -574,8 +574,8 @@ IN_TWO_CLUSTERS = with_status(
     production(target={"clusters": ["a", "b"]}),
     targets=(
         TargetStatus.model_construct(
-            release="payments-2.4.0",
             application="payments",
+            version="2.4.0",
             namespace="a/payments-production",
             digest=digest("payments-2.4.0"),
             verified_at=NOW,

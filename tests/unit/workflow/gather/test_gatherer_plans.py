@@ -35,8 +35,11 @@ async def test_only_a_rollback_uses_helms_history_if_the_chart_is_gone(promotion
     assert getattr(plan, "reason", None) == (None if is_planned else "RegistryUnreachable")
 
 
-async def test_helms_history_does_not_replace_a_chart_that_fails_to_render() -> None:
+async def test_only_a_rollback_with_todays_values_needs_its_chart_to_render() -> None:
     stack = replaced(BACK)
+    stack.helm.render_error = "no such value"
+    assert (await stack.fresh()).plan.components[0].values_from == ("Helm's history, revision 1",)
+    stack = replaced(b.promotion("back", action="Rollback", currentValues=True))
     stack.helm.render_error = "no such value"
     assert "no such value" in (await stack.fresh()).plan.message
 
