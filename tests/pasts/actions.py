@@ -7,7 +7,7 @@ from datetime import date, timedelta
 from lockflight.api import reasons
 from lockflight.workflow.live.compare import compare_targets
 from tests.pasts.people import People, RefusedError
-from tests.pasts.service import IMAGE, LOG_LEVEL, Deployed, Service, image_of
+from tests.pasts.service import IMAGE, LOG_LEVEL, Deployed, Service
 from tests.workflow.reader import recommended_in
 
 _TUESDAY, _THURSDAY = 1, 3
@@ -42,7 +42,9 @@ async def train(people: People, meanwhile=None, **spec) -> Done:
     await _test_in(people, release, "integration", "system-test")
     await service.until(str(day - timedelta(weeks=1)))
     await _test_in(people, release, "uat")
-    done = await _approved(people, await people.raise_change(release, "train"), "train", {IMAGE: image_of(version)})
+    done = await _approved(
+        people, await people.raise_change(release, "train"), "train", {IMAGE: service.image_of(version)}
+    )
     await people.promote(release, "production")
     if meanwhile:
         await meanwhile(day)
@@ -57,7 +59,7 @@ async def standard_change(people: People) -> Done:
     version = service.next_patch()
     release = await people.build(version)
     done = await _approved(
-        people, await people.raise_change(release, "standard"), "standard", {IMAGE: image_of(version)}
+        people, await people.raise_change(release, "standard"), "standard", {IMAGE: service.image_of(version)}
     )
     await _test_in(people, release, "integration", "system-test", "uat")
     await people.promote(release, "production")
@@ -73,7 +75,9 @@ async def hotfix(people: People) -> Done:
     service = people.service
     base, version = service.latest(), service.next_patch()
     release = await people.build_fix(version, base)
-    done = await _approved(people, await people.raise_change(release, "hotfix"), "hotfix", {IMAGE: image_of(version)})
+    done = await _approved(
+        people, await people.raise_change(release, "hotfix"), "hotfix", {IMAGE: service.image_of(version)}
+    )
     await _test_in(people, release, "system-test", "uat")
     await people.promote(release, "production")
     await service.advance(hours=25)
@@ -87,7 +91,7 @@ async def emergency(people: People) -> Done:
     service = people.service
     base, version = service.latest(), service.next_patch()
     release, change = await people.raise_emergency(version, base)
-    done = await _approved(people, change, "emergency", {IMAGE: image_of(version)})
+    done = await _approved(people, change, "emergency", {IMAGE: service.image_of(version)})
     await _is_live(people, release, version, is_repair=True)
     service.hotfixes.append(release)
     return done

@@ -6,7 +6,7 @@ from pathlib import Path
 from tests.pasts.actions import ACTIONS, Done, has_succeeded
 from tests.pasts.pasts import PASTS, service_with
 from tests.pasts.people import WAYS, People, RefusedError
-from tests.pasts.service import DATABASE, ENVIRONMENTS, IMAGE, Deployed, Objects, Service, database_of, image_of
+from tests.pasts.service import DATABASE, ENVIRONMENTS, IMAGE, Deployed, Objects, Service, database_of
 from tests.workflow.reader import recommended_in
 
 _NOTHING_RUNS = re.compile(r"-|→|\S+ (rejected|rolled back)")
@@ -29,6 +29,7 @@ async def check_cell(past: str, action: str, way: str, folder: Path) -> None:
     assert not is_ruled_out, "it was not refused"
     _check_plan(done, before, service.production())
     await _check_what_runs(service)
+    await _check_images(people)
     if done.intended:
         _check_intent(done, before, service)
         await _check_way_back(people, done, before, earlier)
@@ -69,7 +70,7 @@ async def _check_what_runs(service: Service) -> None:
         workloads = [fields for fields in objects.values() if IMAGE in fields]
         cell = line[heading.index(environment.upper()) :]
         version = cell.split()[0].removesuffix("?")
-        expected = [] if _NOTHING_RUNS.match(cell) else [(image_of(version), database_of(environment))]
+        expected = [] if _NOTHING_RUNS.match(cell) else [(service.image_of(version), database_of(environment))]
         assert [(each[IMAGE], each[DATABASE]) for each in workloads] == expected, f"{environment}: {line}"
 
 
@@ -85,6 +86,16 @@ async def _check_way_back(people: People, done: Done, before: Objects, earlier: 
     await has_succeeded(people, is_repair=True)
     assert service.production() == before
     await _check_what_runs(service)
+    await _check_images(people)
+
+
+async def _check_images(people: People) -> None:
+    """If the last promotion has succeeded, production runs exactly the images of its plan."""
+    service, promotion = people.service, people.newest("Promotion")
+    if promotion and await service.phase(promotion) == "Succeeded":
+        components = (await service.status("Promotion", promotion))["plan"].get("components", ())
+        running = {fields[IMAGE] for fields in service.production().values() if IMAGE in fields}
+        assert running == {image for each in components for image in each["images"]}
 
 
 async def _check_advice(people: People, refusal: str) -> None:

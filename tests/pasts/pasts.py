@@ -220,6 +220,23 @@ async def pruned(people):
     assert {"payments-1.0.0", first}.isdisjoint(each.metadata.name for each in service.cluster.everything())
 
 
+@past()
+async def moving_tag(people):
+    """Its releases differ only in what their image's tag named when they were built."""
+    people.service.has_moving_tag = True
+    await actions.train(people)
+    await actions.train(people)
+
+
+@past("installed")
+async def major_chart_upgrade(people):
+    """Production has a value for the new chart, which the schema of the earlier one refuses."""
+    await people.service.edit_environment("production", values={"queue": "live"})
+    people.service.chart_version = "2.0.0"
+    people.service.charts.publish("oci://registry.example/app", "2.0.0")
+    await actions.train(people)
+
+
 @past("new")
 async def in_two_clusters(people):
     service = people.service

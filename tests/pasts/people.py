@@ -4,7 +4,7 @@ import json
 from dataclasses import dataclass
 from itertools import count
 
-from tests.pasts.service import ENVIRONMENTS, Service, image_of
+from tests.pasts.service import ENVIRONMENTS, Service
 from tests.workflow.bank import EVIDENCE, IMPACT
 from tests.workflow.reader import HOLDERS, recommended_in
 
@@ -85,15 +85,17 @@ class ByCommand(People):
     async def build(self, version):
         """As CI does."""
         service = self.service
-        values = f"--values {self._file('values', image=image_of(version))}"
+        values = f"--values {self._file('values', image=self.service.push_image(version))}"
         for name in ENVIRONMENTS:
             values += f" --env-values {name}={self._file(name, **service.values_in(name))}"
         includes = "".join(f" --includes {each}" for each in service.hotfixes)
-        return await self._create(version, f"--chart oci://registry.example/app:1.0.0 {values}{includes}")
+        return await self._create(
+            version, f"--chart oci://registry.example/app:{service.chart_version} {values}{includes}"
+        )
 
     async def build_fix(self, version, base):
         """Only the image is typed."""
-        return await self._create(version, f"--hotfix-of {base.release} --set image={image_of(version)}")
+        return await self._create(version, f"--hotfix-of {base.release} --set image={self.service.push_image(version)}")
 
     async def build_config(self, version, base):
         return await self._create(version, f"--based-on {base.release} --set logLevel=debug")
@@ -107,7 +109,7 @@ class ByCommand(People):
     async def raise_emergency(self, version, base):
         """One command."""
         release = f"{self.service.application}-{version}"
-        fix = f"--set image={image_of(version)} --branch main --tag v{version} {_REPORTS}"
+        fix = f"--set image={self.service.push_image(version)} --branch main --tag v{version} {_REPORTS}"
         await self._with_rollback_plan(f"emergency deploy {release} --env production --incident INC-1 {fix}")
         return release, self.newest("ChangeRequest")
 
@@ -175,7 +177,7 @@ class AsYaml(People):
         component = {
             "name": "app",
             "chart": service.chart(),
-            "values": {"image": image_of(version), **(values or {})},
+            "values": {"image": self.service.push_image(version), **(values or {})},
             "reversible": reversible,
         }
         if service.helm_release != f"{service.application}-app":

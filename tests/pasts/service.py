@@ -8,7 +8,8 @@ from pathlib import Path
 from typing import Any
 
 from lockflight.policy.live.facts import ref_of
-from lockflight.ports.helm import HelmJob, Rendered
+from lockflight.ports.helm import HelmJob, Rendered, RenderError
+from tests.fakes.charts import FakeCharts
 from tests.fakes.pinned_tools import PinnedTools
 from tests.fakes.tools import merged
 from tests.workflow.company import Company
@@ -18,6 +19,8 @@ FIRST_TRAIN = date(2027, 1, 26)
 IMAGE = "spec.template.spec.containers[app].image"
 DATABASE = "spec.template.spec.containers[app].env[DATABASE].value"
 LOG_LEVEL = "spec.template.spec.containers[app].env[LOG_LEVEL].value"
+MOVING_TAG = "registry.example/app:main"
+_FIRST_CHART = FakeCharts().publish("oci://registry.example/app", "1.0.0")
 
 Objects = dict[str, dict[str, str]]
 """The fields of the objects in one namespace, by kind and name."""
@@ -34,6 +37,8 @@ def database_of(environment: str) -> str:
 
 def _render(job: HelmJob) -> Rendered:
     """A Deployment and a Service. Without its values, it uses a database that is wrong everywhere."""
+    if "queue" in job.values and job.chart.digest == _FIRST_CHART:
+        raise RenderError("values don't meet the schema: additional property queue is not allowed")
     variables = {"DATABASE": job.values.get("database", "localhost"), "LOG_LEVEL": job.values.get("logLevel", "info")}
     container = {
         "name": "app",
@@ -84,6 +89,10 @@ class Service(Company):
         self.runs: Deployed | None = None
         self.ran_before: Deployed | None = None
         """Where a rollback has to lead."""
+        self.has_moving_tag = False
+        """Whether all builds are pushed under one tag, so that their releases have the same digest."""
+        self.chart_version = "1.0.0"
+        self._pushed: dict[str, str] = {}
         self.hotfixes: list[str] = []
         self.reused: dict[str, Any] = {}
         """Values that it has in every environment since its adoption."""
@@ -99,6 +108,21 @@ class Service(Company):
 
     def use_tools(self) -> None:
         self.process.deps.tools = self.tools = PinnedTools(self.helm, self.faults.around, self._apply)
+
+    def chart(self) -> dict[str, Any]:
+        return super().chart() | {"version": self.chart_version}
+
+    def push_image(self, version: str) -> str:
+        """As CI does. Returns the name that the values get."""
+        if not self.has_moving_tag:
+            return image_of(version)
+        if "+" not in version:
+            self._pushed[version] = self.images.push(MOVING_TAG, version)
+        return MOVING_TAG
+
+    def image_of(self, version: str) -> str:
+        """What has to run for that version."""
+        return self._pushed.get(version.partition("+")[0], image_of(version))
 
     def values_in(self, environment: str) -> dict[str, Any]:
         return {"database": database_of(environment), **self.reused}

@@ -27,6 +27,8 @@ SAMPLE = (
     ("moved", "removal", "command"),
     ("left_and_returned", "revert_of_drift", "command"),
     ("pruned", "rollback", "command"),
+    ("moving_tag", "rollback", "command"),
+    ("major_chart_upgrade", "rollback", "yaml"),
     ("in_two_clusters", "emergency", "yaml"),
     ("in_two_clusters", "removal", "yaml"),
     ("deployed_by_argo_cd", "rollback", "yaml"),
