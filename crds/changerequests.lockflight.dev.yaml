@@ -3115,7 +3115,8 @@ spec:
               undoes:
                 description: The fixes that production would lose. Kept once the change was carried out there.
                 items:
-                  description: A fix that production would lose.
+                  description: A fix that production would lose. With route Rollback, it is a rollback that the release
+                    may undo.
                   properties:
                     acceptedBy:
                       description: Person who has accepted the loss.
@@ -3126,7 +3127,8 @@ spec:
                       maxLength: 317
                       type: string
                     fix:
-                      description: The Release of the fix, by which an approver accepts its loss.
+                      description: The Release of the fix, or rollback-of-RELEASE. An approver accepts its loss by this
+                        name.
                       maxLength: 317
                       type: string
                     message:

@@ -2685,6 +2685,37 @@ spec:
                       description: The Release that came last.
                       maxLength: 253
                       type: string
+                    takenBack:
+                      description: The rollbacks and back-outs that a release can still undo, oldest first.
+                      items:
+                        description: A release that was rolled back or backed out in production, and has not been verified
+                          there since.
+                        properties:
+                          at:
+                            description: When it was taken back.
+                            format: date-time
+                            pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                            type: string
+                          hasSuccessor:
+                            description: 'true: a release that a person has approved or accepted since then has gone live.'
+                            enum:
+                            - true
+                            type: boolean
+                          release:
+                            description: Name of the Release. It may be deleted.
+                            maxLength: 253
+                            type: string
+                          version:
+                            description: Its version.
+                            maxLength: 253
+                            type: string
+                        required:
+                        - release
+                        - version
+                        - at
+                        type: object
+                      maxItems: 32
+                      type: array
                     version:
                       description: Its version.
                       maxLength: 253

@@ -109,7 +109,7 @@ NEVER_ALONE = {
         Source="SourceNotRead",
         StandardPattern="CatalogApprovalsMissing NoRunningRelease StandardChangeExpired StandardChangeSuspended",
         Ticket="ChangeSystemUnavailable TicketMissing TicketNotApproved TicketRejected TicketUnreadable",
-        Version="BaseMissing NotAHotfix RouteNotPermitted VersionReused",
+        Version="BaseMissing NotAHotfix RollbackUnseen RouteNotPermitted VersionReused",
         any_gate="CannotEvaluate",
     ),
 }

@@ -63,6 +63,12 @@ FAULTS = (
         "row.production if production else row.candidate",
         "row.candidate",
     ),
+    Fault(
+        "what was rolled back returns on approvals from before",
+        "policy/changes/fixes/acceptance.py",
+        "waits = not (is_urgent or person) and _may_go_unseen(change, loss.taken_back)",
+        "waits = False",
+    ),
 )
 
 

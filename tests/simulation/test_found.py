@@ -1,5 +1,7 @@
 """Histories in which the simulation has found a fault, in steps that do not depend on a seed."""
 
+from unittest.mock import patch
+
 import pytest
 
 from tests.simulation.history import History, Step, play
@@ -32,12 +34,35 @@ def in_uat(version, name):
     )
 
 
+def ready_for_its_train(release):
+    return (
+        step("build", release=release),
+        step("sign_off", release=release, environment=SYSTEM_TEST),
+        *(step(each, release=release) for each in ("change", "approve")),
+        *(step(each, release=release, environment=UAT) for each in ("wait_for", "sign_off")),
+    )
+
+
 BACKED_OUT_AFTER_THE_BACKUP = (
     *shipped("1.0.0", "first", components=("app", "web")),
     step("back_up"),
     step("fail", component="app"),
     *shipped("1.1.0", "second", components=("app", "web")),
     step("restore"),
+)
+ROLLED_BACK_UNDER_ITS_SUCCESSOR = (
+    step("approve_rules"),
+    *ready_for_its_train("first"),
+    step("wait_for", release="first"),
+    *ready_for_its_train("second"),
+    step("wait_for", release="second"),
+    *ready_for_its_train("third"),
+    step("recall", release="earlier", back=1),
+    step("change", release="earlier", kind="Emergency"),
+    step("approve", release="earlier"),
+    step("promote", release="earlier", rollback=True),
+    step("review", release="earlier"),
+    step("wait_for", release="third"),
 )
 HISTORIES = {
     "drift is corrected after a back-out that left a component to whoever had rolled it back": (
@@ -295,6 +320,14 @@ def test_a_release_that_undoes_the_image_of_an_emergency_goes_once_the_loss_is_a
     fix = step("release", version="1.1.0", flaw="image"), *promoted("1.1.0", "fix", kind="Emergency")
     outcome = play(History(Rules(), (*shipped("1.0.0", "first"), *fix, step("recover", then="release"))))
     assert (outcome.findings, outcome.story[-1]) == ([], "    last ends as Succeeded"), "\n".join(outcome.story)
+
+
+def test_the_successor_of_what_was_rolled_back_goes_only_after_a_new_approval():
+    outcome = play(History(Settings(), (*ROLLED_BACK_UNDER_ITS_SUCCESSOR, step("obey", release="third"))))
+    assert (outcome.findings, outcome.story[-1]) == ([], "    production gets payments-1.2.0"), "\n".join(outcome.story)
+    with patch("lockflight.policy.changes.fixes.acceptance._may_go_unseen", return_value=False):
+        unguarded = play(History(Settings(), ROLLED_BACK_UNDER_ITS_SUCCESSOR))
+    assert [(each.invariant, each.kind) for each in unguarded.findings] == [(27, "an unseen return")]
 
 
 def test_nobody_approves_a_lift_that_the_operator_has_not_seen():

@@ -99,7 +99,8 @@ async def test_a_value_is_free_once_a_regular_release_has_kept_it_until_that_is_
     await running.approve("inc", "erin", role="ecab")
     await running.settle()
     assert await running.phase("back") == "Succeeded"
-    assert [each["fix"] for each in (await running.status("ChangeRequest", f"chg-{later}"))["undoes"]] == [fix]
+    undoes = (await running.status("ChangeRequest", f"chg-{later}"))["undoes"]
+    assert [each["fix"] for each in undoes if each["route"] != "Rollback"] == [fix]
 
 
 async def test_the_record_keeps_what_can_be_undone_and_does_not_grow(running: FakeWorld) -> None:

@@ -1,4 +1,4 @@
-"""The fixes that production has, and those that a release would undo. See ADR 0321."""
+"""The fixes and rollbacks that production has had, and those that a release would undo. See ADR 0321."""
 
 from typing import Annotated, Final, Literal
 
@@ -60,6 +60,17 @@ class Fix(Schema):
     undone_by: Successor | None = Field(None, description="The release that went live without it.")
 
 
+class TakenBack(Schema):
+    """A release that was rolled back or backed out in production, and has not been verified there since."""
+
+    release: ObjectName = Field(description="Name of the Release. It may be deleted.")
+    version: ObjectName = Field(description="Its version.")
+    at: Time = Field(description="When it was taken back.")
+    has_successor: Literal[True] | None = Field(
+        None, description="true: a release that a person has approved or accepted since then has gone live."
+    )
+
+
 class ApplicationFixes(Schema):
     """The fixes of one application. They stay when releases, promotions, and changes are deleted."""
 
@@ -71,13 +82,23 @@ class ApplicationFixes(Schema):
     fixes: Annotated[tuple[Fix, ...], Field(max_length=MAX_FIXES)] = Field(
         (), description="Oldest first, without those that were rolled back or that no release can undo anymore."
     )
+    taken_back: Annotated[tuple[TakenBack, ...], Field(max_length=MAX_FIXES)] | None = Field(
+        None, description="The rollbacks and back-outs that a release can still undo, oldest first."
+    )
+
+    @property
+    def can_be_undone(self) -> bool:
+        """Whether it has anything that a release could undo."""
+        return bool(self.fixes or self.taken_back)
 
 
 class UndoneFix(Schema):
-    """A fix that production would lose."""
+    """A fix that production would lose. With route Rollback, it is a rollback that the release may undo."""
 
     environment: FixName = Field(description="Name of the environment; in a bulk change, as STACK/ENVIRONMENT.")
-    fix: FixName = Field(description="The Release of the fix, by which an approver accepts its loss.")
+    fix: FixName = Field(
+        description="The Release of the fix, or rollback-of-RELEASE. An approver accepts its loss by this name."
+    )
     route: RouteKind
     message: Annotated[str, Field(max_length=MAX_UNDONE_TEXT)] = Field(description="What would be lost.")
     accepted_by: ObjectName | None = Field(None, description="Person who has accepted the loss.")
@@ -85,6 +106,11 @@ class UndoneFix(Schema):
         None, description="While the release waits for it: the roles in which one approver can accept the loss."
     )
     refused: Literal[True] | None = Field(None, description="true: it is a hotfix, whose loss nobody can accept.")
+
+    @property
+    def is_rollback(self) -> bool:
+        """Whether what would be undone is a rollback or a back-out, and no fix."""
+        return self.route is RouteKind.ROLLBACK
 
     @property
     def blocks(self) -> bool:

@@ -206,6 +206,7 @@ BASE_NOT_RUNNING = "BaseNotRunning"
 HOTFIX_NOT_INCLUDED = "HotfixNotIncluded"
 FIX_NOT_INCLUDED = "FixNotIncluded"
 FIX_UNDONE = "FixUndone"
+ROLLBACK_UNSEEN = "RollbackUnseen"
 
 REQUIREMENT_MISSING = "RequirementMissing"
 REQUIREMENT_NOT_MET = "RequirementNotMet"

@@ -44,6 +44,8 @@ class RecordedPromotion(Schema):
     change_type: ChangeType | None = None
     release_type: ReleaseType | None = None
     release_created_at: Time | None = None
+    backed_out_at: Time | None = None
+    """When it ended as RolledBack."""
 
 
 class AdverseEvent(Schema):

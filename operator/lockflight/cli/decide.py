@@ -106,7 +106,7 @@ _accept_loss_option = click.option(
     "accepts_loss_of",
     metavar="FIX",
     multiple=True,
-    help="Accept that production loses this fix, which the change names. Can be repeated.",
+    help="Accept that production loses this fix or rollback, which the change names. Can be repeated.",
 )
 _plan_option = click.option(
     "--plan",
@@ -225,11 +225,13 @@ def _decide_on_change(app: App, subject: Subject, decision: Decision, options: D
     if decision == APPROVED and subject.matter is not None and subject.matter.is_ratification:
         return decide(app, subject, decision, options, question=f"Ratify {subject.name}", result="ratified")
     if fixes := ", ".join(options.accepts_loss_of):
-        question, result = f"Accept the loss of {fixes}, and approve {subject.name}", f"approved without {fixes}"
+        question = f"Accept the loss of {fixes}, and approve {subject.name}"
+        result = f"approved despite the loss of {fixes}"
         return decide(app, subject, decision, options, question=question, result=result)
     written = decide(app, subject, decision, options, question=f"{VERBS[decision].capitalize()} {subject.name}")
     change = change_of(subject.matter) if written and decision == APPROVED and subject.matter else None
-    if change is not None and (waiting := awaiting_acceptance(change)):
+    # An approval is all that a rollback asks for.
+    if change is not None and (waiting := [each for each in awaiting_acceptance(change) if not each.is_rollback]):
         output.note(
             f"! this does not accept the loss of a fix, for which it still waits: {accept_command(change, waiting)}"
         )

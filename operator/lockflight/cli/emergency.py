@@ -110,6 +110,9 @@ def rollback(app: App, *, environment: str, application: str | None, to: str | N
     release, action = retreat.release, retreat.action
     if retreat.warning:
         output.note(f"! {retreat.warning}")
+    for running in target.targets_of(release.spec.application)[:1]:
+        for warning in retreat.stops(app, target, running):
+            output.note(f"! {warning}")
     if action is Action.REMOVE:
         output.note(f"the rollback plan of {release.metadata.name} is to uninstall it; its data stays")
     else:

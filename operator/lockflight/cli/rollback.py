@@ -107,6 +107,8 @@ def rollback(
         note_scaling(target, running.application)
     if retreat.warning:
         output.note(f"! {retreat.warning}")
+    for warning in retreat.stops(app, target, running):
+        output.note(f"! {warning}")
     # Scripts, which have no terminal, need no --yes: an incident is no time to find out.
     if app.terminal() and not confirm(app, question, yes=yes):
         output.note("nothing was changed")

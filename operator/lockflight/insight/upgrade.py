@@ -32,7 +32,7 @@ from lockflight.policy.plans.stand_ins import scalars
 from lockflight.policy.plans.values import ValuesSourceError, parse_values
 from lockflight.policy.terms.former_digests import stored_in_change
 from lockflight.policy.terms.persons import BUILT_IN, Persons
-from lockflight.policy.terms.undone_text import describe_ways_on
+from lockflight.policy.terms.undone_text import describe_ways_on, waiting_reason
 from lockflight.policy.terms.versions import parse_chart_version
 from lockflight.policy.tools.objects import Site
 from lockflight.policy.tools.settings.judgment import Effect, Judgment, unreadable
@@ -197,7 +197,7 @@ def _undone_fixes(stack: str, root: str, objects: Sequence[AnyObject], now: date
         is_refused = any(each.refused for each in undone)
         outcome = "not be deployed" if is_refused else "wait"
         message = f"it will {outcome} under change {change.metadata.name}: {'; '.join(each.message for each in undone)}"
-        reason = reasons.HOTFIX_NOT_INCLUDED if is_refused else reasons.FIX_NOT_INCLUDED
+        reason = reasons.HOTFIX_NOT_INCLUDED if is_refused else waiting_reason(undone)
         ways = describe_ways_on(release, undone, change)
         yield _about(release, Level.ATTENTION, reason, message, ways if is_refused else f"after the upgrade, {ways}")
 

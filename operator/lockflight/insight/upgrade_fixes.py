@@ -1,4 +1,4 @@
-"""The releases that will wait after an upgrade, because they would undo a fix that the installed version forgot."""
+"""The releases that will wait after an upgrade, because they would undo what the installed version forgot."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -20,7 +20,7 @@ from lockflight.policy.terms.services import service_of
 def waiting_releases(
     stack: str, root: str, objects: Sequence[AnyObject], now: datetime
 ) -> Iterator[tuple[ChangeRequest, Release, tuple[UndoneFix, ...]]]:
-    """Each open change with its release in the stack, if that undoes fixes. ``objects`` include those of ``root``."""
+    """Each open change with its release in the stack, if that will wait. ``objects`` include those of ``root``."""
     changes = (each for each in objects if isinstance(each, ChangeRequest) and _may_deploy(each, stack))
     if not (parts := [(each, part) for each in changes if (part := part_for_stack(each, stack)) is not None]):
         return
@@ -33,8 +33,7 @@ def waiting_releases(
         )
         for name in (each for each in part.spec.environments if each not in used):
             environment = gates.store.get(Environment, stack, name)
-            # An operator that keeps the record already holds the release back.
-            if release is None or environment is None or environment.status.fixes is not None:
+            if release is None or environment is None:
                 continue
             names = (*service_of(environment, release).ran_as, release.spec.application)
             recorded = tuple(each for application in names for each in records.promotions(application, name))
@@ -42,7 +41,12 @@ def waiting_releases(
             s = replace(
                 s, recorded_promotions=recorded, changes=(part,), bulk_change=change if change is not part else None
             )
-            if undone := tuple(each for each in undone_fixes(s, now) if each.blocks):
+            undone = tuple(each for each in undone_fixes(s, now) if each.blocks)
+            if environment.status.fixes is not None:
+                # An operator that keeps the record already holds the release back for fixes, and perhaps for rollbacks.
+                known = {each.fix for each in change.status.undoes or ()}
+                undone = tuple(each for each in undone if each.is_rollback and each.fix not in known)
+            if undone:
                 yield change, release, undone
 
 

@@ -57,7 +57,8 @@ def missing_hotfixes(app: Session, comebacks: Sequence[Comeback]) -> Iterator[st
         release, fix = comeback.displaced.release, comeback.displaced.fix
         own = releases_of_application(app, release.spec.application)
         losses = (loss for each in environments for loss in losses_shown(release, own, each, each.spec, coming=fix))
-        for lacked, loss in {loss.fix.release: loss for loss in losses if not loss.is_rollback}.items():
+        fixes = {loss.fix.release: loss for loss in losses if not (loss.is_rollback or loss.taken_back)}
+        for lacked, loss in fixes.items():
             late = f"after the cut-off, raise its change with --replaces {name}"
             if loss.is_undeclared_hotfix:
                 yield (

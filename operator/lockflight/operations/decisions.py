@@ -208,7 +208,7 @@ class Decider:
             raise CliError(msg)
         vote = replace(vote, role=self._role(matter, vote))
         if vote.accepts_loss_of and vote.role not in (roles := _roles_to_accept(matter, vote.accepts_loss_of)):
-            msg = f"the role {vote.role} cannot accept the loss of a fix"
+            msg = f"the role {vote.role} cannot accept the loss"
             raise ForbiddenError(msg, advice=f"ask somebody with the role {' or '.join(roles)}")
         for index in vote.confirms:
             conditions_to_confirm(matter, vote.role, index)

@@ -30,6 +30,7 @@ from lockflight.operations.objects import (
 )
 from lockflight.operations.promotions import TRIES, change_of, check_existing_promotion, numbered, requires_change
 from lockflight.operations.session import Session
+from lockflight.operations.stopped_releases import stopped_releases
 from lockflight.policy.changes.automatic import promotion_name
 from lockflight.policy.changes.back_out import back_out_until, has_replaced_for_good, plans_uninstall
 from lockflight.policy.changes.bulk import change_name_in_stack
@@ -77,6 +78,10 @@ class Retreat:
     """Whether ``release`` keeps running, with the values that it had before."""
     returning: ReturningValues | None = None
     """The environment's earlier values that come back with ``release``."""
+
+    def stops(self, app: Session, target: Environment, running: TargetStatus) -> list[str]:
+        """Warnings about the waiting releases that it stops."""
+        return list(stopped_releases(app, target, running, None if self.action is Action.REMOVE else self.release))
 
     @property
     def warning(self) -> str | None:

@@ -29,7 +29,7 @@ INVARIANTS = {
     21: "releases that belong together wait for each other",
     22: "adopting is no way around the environments",
     26: "going back is never slower than a hotfix",
-    27: "no fix is undone unseen",
+    27: "no fix and no rollback is undone unseen",
     28: "a later decision beats an earlier approval",
     29: "one identity",
 }

@@ -188,12 +188,15 @@ async def test_a_later_build_waits_only_if_it_reverts_the_values(tmp_path):
     assert "does not keep instantPayments" in (await obstacles(company, reverts))[0]
 
 
-async def test_a_fix_that_was_rolled_back_holds_nothing_back(tmp_path):
+async def test_a_fix_that_was_rolled_back_is_not_lost_and_one_more_approval_suffices(tmp_path):
     company = await live(tmp_path)
     await switched_off(company)
     printed = await company.run("jo", "rollback payments --env production --yes")
     assert "going back to payments-1.0.0 undoes emergency fix switch-off in production" in printed
     assert await runs(company) == "1.0.0"
+    assert await company.gate(PROMOTION, "Version") == "RollbackUnseen"
+    await company.advance(minutes=1)
+    await company.run("chris", f"approve {CHANGE} --role cab")
     assert await company.gate(PROMOTION, "Version") == "Passed"
     assert await obstacles(company, CANDIDATE) == []
 

@@ -24,7 +24,7 @@ from lockflight.policy.environments.fates import Fate, Fates
 from lockflight.policy.scans.summary import scan_rows
 from lockflight.policy.terms.services import describe_absence
 from lockflight.policy.terms.status_text import join_names
-from lockflight.policy.terms.undone_text import awaiting_acceptance
+from lockflight.policy.terms.undone_text import awaiting_acceptance, what_is_undone
 
 MAX_LINES: Final = 6
 """Per environment. The last one says how much is left out."""
@@ -188,6 +188,6 @@ def why_not_ready(change: ChangeRequest) -> str:
 def still_needed(change: ChangeRequest) -> str:
     """Such as "Needs 2 CAB approvals"; empty if nobody is asked."""
     missing = roles_asked(change.status)
-    if not missing and awaiting_acceptance(change):
-        return "Needs a decision on a fix that it would undo"
+    if not missing and (waiting := awaiting_acceptance(change)):
+        return f"Needs a decision on {what_is_undone(waiting)} that it would undo"
     return needs(missing, "ratification" if owes_ratification(change) else "approval") if missing else ""

@@ -68,7 +68,7 @@ def _lines(row: Passenger, zone: ZoneInfo, now: datetime, holders: Holders) -> I
     if row.why or not next_tasks:
         start = "" if next_tasks or row.fate else _start_in_parentheses(row.start, zone, now)
         yield f"{row.why}{start}" or "-", "-", "-"
-    yield from ((f"undoes a fix: {each}", "-", "-") for each in row.progress.undoes)
+    yield from ((each, "-", "-") for each in row.progress.undoes)
     for fate in row.earlier:
         yield f"earlier: {fate.explain(zone)}", "-", "-"
     for task in sorted(next_tasks, key=lambda task: (task.by is None, task.by or now)):

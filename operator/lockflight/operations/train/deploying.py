@@ -210,8 +210,9 @@ def _rollback(member: Member, environment: str) -> Item:
     topics = ("no change covers its rollback anymore, so a new one has to be approved",) if needs_change else ()
     # Returning values are no topic: a script must not end well without having rolled back.
     alone = app.command(f"rollback {application} --env {environment}")
-    warnings = (f"{retreat.warning} (for this release alone: {alone})",) if retreat.warning else ()
+    warnings: tuple[str, ...] = (f"{retreat.warning} (for this release alone: {alone})",) if retreat.warning else ()
     basis = (running.promotion_uid, release.metadata.uid, *warnings)
+    warnings = (*warnings, *retreat.stops(app, target, running))
     rights = (("create", CHANGE_REQUEST.plural),) if needs_change else ()
     return replace(
         item(text), act=act, topics=topics, warnings=warnings, basis=basis, rights=rights, promotes_to=environment

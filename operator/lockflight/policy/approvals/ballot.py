@@ -229,13 +229,26 @@ class Ballot(Generic[E]):
 
     def accepted_losses(self, roles: Collection[str], rights: Rights, now: datetime) -> dict[str, str]:
         """Who has accepted the loss of which fix, in a valid approval in one of ``roles`` that was not withdrawn."""
-        objections, accepted = self._objections(rights), dict[str, str]()
+        accepted: dict[str, str] = {}
+        for entry, _ in self._standing(roles, rights, now):
+            accepted = dict.fromkeys(entry.accepts_loss_of or (), _decider(entry)) | accepted
+        return accepted
+
+    def approver_since(self, since: datetime, name: str, roles: Collection[str], rights: Rights, now: datetime) -> str:
+        """Who has approved after that time, or has accepted the loss of ``name`` in that second. Empty if nobody."""
+        for entry, seen_at in self._standing(roles, rights, now):
+            if seen_at > since or (seen_at == since and name in (entry.accepts_loss_of or ())):
+                return _decider(entry)
+        return ""
+
+    def _standing(self, roles: Collection[str], rights: Rights, now: datetime) -> Iterator[tuple[Approval, datetime]]:
+        """The valid approvals in these roles that were not withdrawn, each with the time when it was first seen."""
+        objections = self._objections(rights)
         for index, entry in enumerate(self.entries):
             end = self._end(self.first_seen.get(index, now))
             is_valid = entry.role in roles and (end is None or now < end)
             if isinstance(entry, Approval) and is_valid and self._still_stands(index, objections, rights.persons):
-                accepted = dict.fromkeys(entry.accepts_loss_of or (), _decider(entry)) | accepted
-        return accepted
+                yield entry, self.first_seen.get(index, now)
 
     def _still_stands(self, index: int, objections: Collection[int], persons: Persons) -> bool:
         """Whether it is a valid approval that its person has not withdrawn. A later approval takes nothing back."""

@@ -356,6 +356,8 @@ class ReleaseRecords:
             self._update(uid, failed=True)
         if facts.left_changes is False:
             self._update(uid, left_changes=False)
+        if facts.phase is Phase.ROLLED_BACK:
+            self._update(uid, backed_out_at=spec.instant)
 
     def _add_linked(self, spec: AuditRecordSpec) -> None:
         """From now on, this record stands for those that have left."""

@@ -1,4 +1,4 @@
-"""The part of gate Version for tier Production: no fix is undone unseen."""
+"""The part of gate Version for tier Production: no fix and no rollback is undone unseen."""
 
 from collections.abc import Sequence
 from datetime import datetime
@@ -13,7 +13,7 @@ from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.snapshot import GateInput, Snapshot
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import short_digest, version_label
-from lockflight.policy.terms.undone_text import describe_blocking, describe_undone
+from lockflight.policy.terms.undone_text import describe_blocking, describe_undone, waiting_reason
 from lockflight.policy.terms.verdicts import Verdict, denied, passed, waiting
 
 _MAX_MESSAGE: Final = 4096
@@ -34,7 +34,8 @@ def with_fixes(otherwise: Verdict, inputs: GateInput, now: datetime) -> Verdict:
         return otherwise
     message = describe_blocking(inputs.release, undone, inputs.snapshot.change)
     if not message:
-        return passed("; ".join(map(describe_undone, undone))[:_MAX_MESSAGE], reasons.FIX_UNDONE, otherwise.retry_at)
+        reason = otherwise.reason if all(each.is_rollback for each in undone) else reasons.FIX_UNDONE
+        return passed("; ".join(map(describe_undone, undone))[:_MAX_MESSAGE], reason, otherwise.retry_at)
     if any(each.refused for each in undone):
         closed = waiting if _outlasts_hotfix(inputs.snapshot) else denied
         return closed(reasons.HOTFIX_NOT_INCLUDED, message)
@@ -59,7 +60,7 @@ def _awaiting_acceptance(undone: Sequence[UndoneFix], message: str) -> Verdict:
     fixes = ", ".join(each.fix for each in undone if each.roles)
     role = next(role for each in undone for role in each.roles or ())
     decision = WaitingFor(who=role, what=f"accept the loss of {fixes}, unless the team replaces the release"[:1024])
-    return waiting(reasons.FIX_NOT_INCLUDED, message, waiting_for=[decision])
+    return waiting(waiting_reason(undone), message, waiting_for=[decision])
 
 
 def _running_without_release(inputs: GateInput) -> str | None:

@@ -21,6 +21,7 @@ from lockflight.policy.environments.outage import OUTAGE_ADVICE, outage_of
 from lockflight.policy.notifications.message import Item, item_id, plain
 from lockflight.policy.notifications.requests import Rule, environments_of
 from lockflight.policy.terms.services import service_of
+from lockflight.policy.terms.undone_text import awaiting_acceptance, what_is_undone
 from lockflight.policy.terms.verdicts import format_utc
 
 _AFTER_END: Final = timedelta(days=7)
@@ -57,7 +58,7 @@ def change_notices(change: ChangeRequest, now: datetime) -> Iterator[Item]:
 def undoing_notices(
     release: Release, environments: Mapping[str, Environment], changes: Iterable[ChangeRequest]
 ) -> Iterator[Item]:
-    """Tell the channels and the requesters that a candidate would undo a fix. Other builds only say so themselves."""
+    """Tell the channels and the requesters that a candidate would undo a fix or a rollback. No other build is news."""
     meta = release.metadata
     open_changes = [each for each in changes if not (each.status.phase and each.status.phase.ended)]
     tiers = {environments[each.name].spec.tier for each in release.status.environments if each.name in environments}
@@ -68,10 +69,14 @@ def undoing_notices(
     for obstacle in (each for each in release.status.obstacles if each.gate == reasons.VERSION):
         for environment in (environments[name] for name in obstacle.environments if name in environments):
             name, applications = environment.metadata.name, service_of(environment, release).names
-            records = (each for each in environment.status.fixes or () if each.application in applications)
+            records = [each for each in environment.status.fixes or () if each.application in applications]
+            latest = [fix.release for each in records for fix in each.fixes[-1:]]
+            waiting = [each for change in open_changes for each in awaiting_acceptance(change)]
+            latest += (each.fix for each in waiting if each.is_rollback)
+            what = what_is_undone(waiting) if waiting and obstacle.waits else "a fix"
             news = replace(
-                _about(release, "release.undoesFix", f"{meta.name} would undo a fix in {name}"),
-                id=item_id(meta.uid, "undoes", name, *(fix.release for each in records for fix in each.fixes[-1:])),
+                _about(release, "release.undoesFix", f"{meta.name} would undo {what} in {name}"),
+                id=item_id(meta.uid, "undoes", name, *latest),
                 details=(plain(obstacle.message, len(obstacle.message)),),
                 command=f"lockflight -n {meta.namespace} why {meta.name}",
                 environments=((meta.namespace, name),),

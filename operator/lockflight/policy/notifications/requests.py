@@ -46,7 +46,7 @@ from lockflight.policy.terms.debts import describe_debt, open_debts
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.policy.terms.rights import AssumedRights
 from lockflight.policy.terms.status_text import describe_versions
-from lockflight.policy.terms.undone_text import accept_command, awaiting_acceptance, undone_rows
+from lockflight.policy.terms.undone_text import accept_command, awaiting_acceptance, undone_rows, what_is_undone
 from lockflight.policy.terms.verdicts import format_utc
 
 DUE_SOON: Final = timedelta(days=1)
@@ -153,7 +153,7 @@ def _acceptance_requests(change: ChangeRequest, release: Release | None) -> Iter
             kind=change.kind,
             name=meta.name,
             at=meta.creation_timestamp or _LONG_AGO,
-            title=plain(f"Decide whether {meta.name} may undo a fix: {change.spec.title}"),
+            title=plain(f"Decide whether {meta.name} may undo {what_is_undone(losses)}: {change.spec.title}"),
             details=(*_undone(change), ways),
             page=("changes", meta.namespace, meta.name),
             command=f"{accept_command(change, losses)} --role {asked.role}",

@@ -24,7 +24,7 @@ from lockflight.policy.terms.gate_traits import gates_where
 from lockflight.policy.terms.plan import Plan, PlanProblem
 from lockflight.policy.terms.progress import gates_closed_despite_approval
 from lockflight.policy.terms.rights import Rights
-from lockflight.policy.terms.undone_text import describe_blocking
+from lockflight.policy.terms.undone_text import describe_blocking, waiting_reason
 from lockflight.policy.terms.verdicts import Verdict, passed, waiting
 
 _MAX_MESSAGE_LENGTH = 1024
@@ -204,7 +204,7 @@ def check_authorized(
     if not targets:
         return waiting(reasons.NOT_AUTHORIZED, "the environments in spec.environments do not exist")
     if blocking := [each.message for each in status.undoes or () if each.blocks]:
-        return waiting(reasons.FIX_NOT_INCLUDED, "; ".join(blocking[:3]))
+        return waiting(waiting_reason(status.undoes or ()), "; ".join(blocking[:3]))
     verdicts = ((s, row) for s in targets for row in evaluate(_still_asked(gates, s), s, now))
     rows = [(s, row) for s, row in verdicts if not skips(s, row.gate, row.verdict)]
     times = [row.verdict.retry_at for _, row in rows if row.verdict.retry_at and row.verdict.retry_at > now]

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
+from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.fixes import UndoneFix
 from lockflight.api.release import Release
@@ -23,13 +24,27 @@ def undone_rows(change: ChangeRequest, stack: str | None = None) -> Iterator[tup
     """What those who decide on the change are told. Of a bulk change, only what concerns ``stack``, if one is given."""
     for each in change.status.undoes or ():
         if stack is None or each.environment.rpartition("/")[0] in ("", stack):
-            yield "Undoes", describe_undone(each)
+            yield "After a rollback" if each.is_rollback else "Undoes", describe_undone(each)
 
 
 def awaiting_acceptance(change: ChangeRequest) -> tuple[UndoneFix, ...]:
     """The losses for which the change waits."""
     has_ended = change.spec.cancel is not None or (change.status.phase is not None and change.status.phase.ended)
     return () if has_ended else tuple(each for each in change.status.undoes or () if each.roles)
+
+
+def _only_rollbacks(undone: Iterable[UndoneFix]) -> bool:
+    return all(each.is_rollback for each in undone if each.blocks)
+
+
+def waiting_reason(undone: Iterable[UndoneFix]) -> str:
+    """The reason of a release that waits for these losses."""
+    return reasons.ROLLBACK_UNSEEN if _only_rollbacks(undone) else reasons.FIX_NOT_INCLUDED
+
+
+def what_is_undone(undone: Iterable[UndoneFix]) -> str:
+    """What follows "undo" in a title about the losses that hold a release back."""
+    return "a rollback" if _only_rollbacks(undone) else "a fix"
 
 
 def _fix_names(undone: Iterable[UndoneFix]) -> list[str]:
@@ -83,5 +98,7 @@ def describe_ways_on(release: Release, undone: Sequence[UndoneFix], change: Chan
     waiting = [each for each in undone if each.roles]
     roles = " or ".join(dict.fromkeys(role for each in waiting for role in each.roles or ()))
     accept = accept_command(change, waiting) if change else f"they approve its change with {_options(waiting)}"
+    if _only_rollbacks(waiting):
+        return f"if the cause of the rollback does not affect it, have somebody with the role {roles} say so: {accept}"
     acceptance = f"have somebody with the role {roles} accept the loss: {accept}"
     return f"replace it with a new version that contains the fix, or {acceptance}"

@@ -92,7 +92,7 @@ async def _rollback_form(visit: Visit, values: Values) -> Form:
             button=f"{'Uninstall' if request.removes else 'Roll back to'} {release.spec.version}",
             fields=fields,
             happens=happens,
-            warnings=_returning_values(visit, retreat),
+            warnings=[*_returning_values(visit, retreat), *map(Line, retreat.stops(app, target, running))],
             missing=actions.still_missing(visit, app, objects, release, promotion, ran_before=is_direct),
             others=actions.other_releases(visit, others, "to"),
             basis=[change, actions.basis_of(app, release, target)],
@@ -133,7 +133,7 @@ async def _emergency_form(visit: Visit, values: Values) -> Form:
             command = app.command(f"emergency rollback {application} --env {environment} --incident INCIDENT")
             command += "" if action is PromotionAction.REMOVE else f" --to {release.metadata.name}"
             command += " --current-values" if current_values else ""
-            warnings = _returning_values(visit, retreat)
+            warnings = [*_returning_values(visit, retreat), *map(Line, retreat.stops(app, target, running))]
         fields = [*_incident_fields(visit, objects, release, target), *(() if plan else ROLLBACK_FIELDS)]
 
         def emergency(app: PageSession, values: Values) -> emergencies.Emergency:

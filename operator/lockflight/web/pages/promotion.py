@@ -43,6 +43,7 @@ _DECIDED_ON_THE_CHANGE: Final = (
     reasons.PLAN_CHANGED,
     reasons.CONDITION_UNMET,
     reasons.FIX_NOT_INCLUDED,
+    reasons.ROLLBACK_UNSEEN,
 )
 
 

@@ -53,7 +53,7 @@ def _undone_by_use(deps: Deps, change: ChangeRequest, name: str) -> Sequence[Und
 
 async def _undone_in(deps: Deps, change: ChangeRequest, target: BulkTarget) -> Sequence[UndoneFix]:
     environment = deps.store.get(Environment, target.stack, target.environment)
-    if environment is None or not any(each.fixes for each in environment.status.fixes or ()):
+    if environment is None or not any(each.can_be_undone for each in environment.status.fixes or ()):
         return ()
     promotion = hypothetical_promotion(change, Ref(name=target.release), target.environment)
     reference = ChangeRef(name=change.metadata.name, namespace=change.metadata.namespace)

@@ -11,8 +11,9 @@ from lockflight.api.fixes import MAX_UNDONE_TEXT, ApplicationFixes, UndoneFix
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Obstacle, Release
 from lockflight.policy.changes.fixes.acceptance import judge_losses
-from lockflight.policy.changes.fixes.record import Production, losses_shown
+from lockflight.policy.changes.fixes.record import Production, is_backed_out, losses_shown
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.progress import promoted_application
 from lockflight.policy.terms.services import service_of
 from lockflight.policy.terms.undone_text import describe_blocking
 from lockflight.policy.terms.versions import version_order
@@ -33,7 +34,11 @@ async def current_fixes(
         return None
     records = {each.application: each for each in environment.status.fixes or ()}
     running = {each.application: each for each in sorted(targets, key=lambda each: version_order(each.version))}
-    for application in sorted({*records, *running}):
+    with deps.store.without_tracking():
+        meta = environment.metadata
+        promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_INTO, meta.namespace, meta.name)
+    backed_out = {promoted_application(each) for each in promotions if is_backed_out(each)}
+    for application in sorted({*records, *running, *backed_out}):
         target = running.get(application)
         try:
             production = await _production(deps, environment, effective, application, target)
@@ -46,7 +51,11 @@ async def current_fixes(
         if record is not None:
             records[application] = production.trimmed(record)
     renamed = {former for name in running if name in records for former in service_of(environment, name).ran_as}
-    kept = (each for name, each in sorted(records.items()) if name in running or (each.fixes and name not in renamed))
+    kept = (
+        each
+        for name, each in sorted(records.items())
+        if name in running or (each.can_be_undone and name not in renamed)
+    )
     return tuple(sorted(kept, key=lambda each: each.application not in running))[:_MAX_APPLICATIONS] or None
 
 
@@ -83,22 +92,28 @@ def fix_obstacles(
     environments: Mapping[str, Environment],
     effective_environments: Mapping[str, EffectiveEnvironment],
 ) -> Iterator[Obstacle]:
-    """The fixes for which production will hold the release back. The change for it knows of acceptances."""
+    """The fixes and rollbacks for which production will hold the release back. Its change knows of acceptances."""
     for name, environment in environments.items():
         effective = effective_environments[name]
-        if not any(each.fixes for each in environment.status.fixes or ()):
+        if not any(each.can_be_undone for each in environment.status.fixes or ()):
             continue
         with deps.store.without_tracking():
             _, releases = with_former_names(deps, environment, release, ())
         losses = losses_shown(release, releases, environment, effective.spec)
         undone = judge_losses(losses, release.metadata.name, effective, {})
-        if not any(each.blocks for each in undone):
+        # Only its change tells whether a rollback holds it back.
+        if not any(each.blocks for each in undone) and not _has_taken_back(environment, release):
             continue
         change, judged = _judged_by_change(deps, release, name)
-        undone = judged or undone
+        undone = judged if any(not each.is_rollback for each in judged) else (*undone, *judged)
         if message := describe_blocking(release, undone, change)[:MAX_UNDONE_TEXT]:
             waits = not any(each.refused for each in undone)
             yield Obstacle(environments=(name,), gate=reasons.VERSION, message=message, waits=waits or None)
+
+
+def _has_taken_back(environment: Environment, release: Release) -> bool:
+    names = service_of(environment, release).names
+    return any(each.taken_back for each in environment.status.fixes or () if each.application in names)
 
 
 def _judged_by_change(

@@ -334,7 +334,7 @@ def _of_status(obj: AnyObject) -> object:
             servers = obj.status.metrics_servers, obj.status.git_servers
             soaks = tuple((row.digest, each) for row in obj.status.health or () for each in interruptions_of(row))
             places = obj.status.removed_targets, tuple((e.release, e.namespace) for e in obj.status.left_behind or ())
-            fixes = tuple(each.fixes for each in obj.status.fixes or () if each.fixes)
+            fixes = tuple((each.fixes, each.taken_back) for each in obj.status.fixes or () if each.can_be_undone)
             pasts = places, obj.status.renames, obj.status.departures, fixes
             return obj.status.approvals, obj.status.governance, servers, invalid_queries(obj), drift, soaks, pasts
         case ReleaseCalendar():

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from datetime import date, datetime, timedelta
 
 from tests.simulation.judge.model import PRODUCTION, VALID_FOR
-from tests.simulation.judge.process.facts import BOARD, PATTERN, Change, Facts, Release, Setback, Word
+from tests.simulation.judge.process.facts import BOARD, PATTERN, Change, Facts, Promotion, Release, Setback, Word
 
 MARGIN = timedelta(minutes=1)
 """The operator needs a few seconds for what happens at one instant in the model."""
@@ -131,6 +131,16 @@ class Reading:
         words = {each.person: each for each in change.words}.values() if self.is_strict else change.words
         standing = (each for each in words if each.person in approvers and self._stands(change, each, goes_back=False))
         return {name for each in standing for name in each.entry.get("acceptsLossOf", ())}
+
+    def is_approved_since(self, change: Change, promotion: Promotion) -> bool:
+        """Whether a member of the board stands by a yes from after that rollback or back-out."""
+        approvers = self.approvers(change, "cab")
+        words = (each for each in change.words if each.person in approvers and each.decision == "Approved")
+        if self.is_strict:
+            return promotion.ended_at is not None and any(
+                each.at > promotion.ended_at and self._stands(change, each, goes_back=False) for each in words
+            )
+        return any(each.moment > promotion.started for each in words)
 
     def has_condition(self, change: Change) -> bool:
         last = {each.person: each for each in change.words}

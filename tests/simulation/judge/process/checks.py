@@ -158,7 +158,7 @@ def entered(facts: Facts, promotion: Promotion, phase: str, why: str, now: datet
     if phase != promotion.phase and promotion.started and promotion.environment in PATH and not promotion.is_removal:
         _note_setback(facts, promotion, phase)
     if phase != promotion.phase and phase in FINAL:
-        promotion.ended = facts.moment()
+        promotion.ended, promotion.ended_at = facts.moment(), now
     promotion.phase = phase
 
 

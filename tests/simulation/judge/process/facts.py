@@ -172,6 +172,7 @@ class Promotion:
     """What a rollback takes out of production."""
     verified_at: datetime | None = None
     ended: int = 0
+    ended_at: datetime | None = None
     results: dict[str, str] = field(default_factory=dict)
     sign_offs: list[Word] = field(default_factory=list)
     is_deleted: bool = False

@@ -1,9 +1,9 @@
-"""Which fixes a release would undo, from when it was built, what it was built from, and its values."""
+"""Which fixes and rollbacks a release would undo, from when it was built, what it was built from, and its values."""
 
 from collections.abc import Iterator
 
 from tests.simulation.judge.model import PRODUCTION
-from tests.simulation.judge.process.facts import Facts, Promotion, Release, Target
+from tests.simulation.judge.process.facts import Change, Facts, Promotion, Release, Target
 
 _ROUTES = ("Emergency", "Hotfix", "Standard", "Values")
 
@@ -58,6 +58,38 @@ def perhaps_undone_by(facts: Facts, release: Release) -> Iterator[Release]:
         has_values = known is None or release.base == known.name or release.setting == known.setting
         if not has_values or not contains(facts, release, fix, is_strict=True):
             yield fix
+
+
+def taken_back(facts: Facts, change: Change, *, is_strict: bool) -> Iterator[tuple[Promotion, Release]]:
+    """The rollbacks and back-outs after which somebody has to look at the change, each with what it took back."""
+    release, started = change.release, facts.target(change.release, PRODUCTION).started
+    for promotion in started:
+        gone = _taken_back_by(promotion, is_strict=is_strict)
+        if gone is None or gone is release:
+            continue
+        live = [each for each in started if each.started > promotion.started and each.verified_at]
+        if any(each.release.order == gone.order for each in live):
+            continue
+        if is_strict:
+            is_older = not promotion.ended or release.built < promotion.ended
+            is_answered = False
+        else:
+            is_older = promotion.started_at is not None and release.created < promotion.started_at
+            words = (word for each in live if each.change and not each.is_rollback for word in each.change.words)
+            is_answered = any(each.moment > promotion.started for each in words)
+        if (is_older and release.order >= gone.order) or (change.type == "Standard" and not is_answered):
+            yield promotion, gone
+
+
+def _taken_back_by(promotion: Promotion, *, is_strict: bool) -> Release | None:
+    if promotion.is_rollback:
+        gone = promotion.undoes
+        is_certain = gone is not None and gone.order > promotion.release.order and promotion.phase == "Succeeded"
+        return gone if is_certain or is_strict else None
+    if is_strict:
+        return promotion.release if promotion.is_removal or promotion.phase != "Succeeded" else None
+    is_new = promotion.replaces is None or promotion.replaces.order < promotion.release.order
+    return promotion.release if promotion.phase == "RolledBack" and is_new else None
 
 
 def _is_ordinary_for(release: Release, fix: Promotion, target: Target) -> bool:

@@ -153,6 +153,7 @@ class Case:
             return
         yield from self._later_decisions()
         yield from self._lost_fixes()
+        yield from self._unseen_returns()
         if not self.is_alone:
             yield from self._companions()
 
@@ -321,6 +322,13 @@ class Case:
             # The loss of a hotfix cannot be accepted.
             if lost == "hotfix" or fix.name not in accepted:
                 yield Obstacle(27, f"lost {lost}", f"it undoes {fix.name}")
+
+    def _unseen_returns(self) -> Iterator[Obstacle]:
+        if self.change is None or self.runs_already:
+            return
+        for promotion, gone in fixes.taken_back(self.facts, self.change, is_strict=self.is_strict):
+            if not self.reading.is_approved_since(self.change, promotion):
+                yield Obstacle(27, "an unseen return", f"nobody has approved it since {gone.name} was taken back")
 
     # The release
 

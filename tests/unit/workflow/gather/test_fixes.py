@@ -89,6 +89,14 @@ async def test_the_record(objects: list[Any], environment: Any, targets: list[An
     assert await versions(Installation(*objects), environment, *targets) == expected
 
 
+async def test_a_renamed_application_keeps_what_was_taken_back_under_its_former_name() -> None:
+    taken_back = {"release": "billing-2.3.5", "version": "2.3.5", "at": b.NOW - b.hours(24)}
+    environment = showing(fixes=[record("billing") | {"taken_back": [taken_back]}], renames=[RENAME])
+    deps = Installation(NEW).deps
+    found = await current_fixes(deps, environment, effective_environment(deps, environment), [row(NEW)])
+    assert [(each.application, each.taken_back[0].release) for each in found] == [("payments", "billing-2.3.5")]
+
+
 async def test_the_record_stands_still_while_the_audit_trail_cannot_be_read() -> None:
     site = Installation(NEW)
     site.cluster.reach = failing(UnreachableError("no answer"))

@@ -1,18 +1,18 @@
-"""Whether the loss of a fix holds a release back, and who has accepted it. See ADR 0322."""
+"""Whether the loss of a fix or of a rollback holds a release back, and who has accepted it. See ADR 0322."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import RiskLevel
-from lockflight.api.fixes import MAX_UNDONE_TEXT, UndoneFix
+from lockflight.api.common import ChangeType, RiskLevel
+from lockflight.api.fixes import MAX_UNDONE_TEXT, TakenBack, UndoneFix
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
 from lockflight.api.routes import RouteKind
 from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.changes.bulk import qualified_name
 from lockflight.policy.changes.fixes.record import fixes_of
-from lockflight.policy.changes.fixes.undoing import Loss, describe_undeclared, undone_by
+from lockflight.policy.changes.fixes.undoing import Loss, describe_undeclared, undone_by, undone_rollback
 from lockflight.policy.environments.effective import normal_change_approvals
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
@@ -24,14 +24,15 @@ def undone_fixes(s: Snapshot, now: datetime) -> tuple[UndoneFix, ...]:
     if release is None or effective is None or s.promotion.spec.action is Action.REMOVE or s.adopts:
         return ()
     record = fixes_of(s)
-    losses = undone_by(release, record, s.releases_by_name, effective.name, effective.spec)
     change = s.change if s.change is not None and s.change.spec.release == release.metadata.name else None
+    is_standard = change is not None and change.spec.type is ChangeType.STANDARD
+    losses = undone_by(release, record, s.releases_by_name, effective.name, effective.spec, is_standard=is_standard)
     accepted = _accepted(s, change, accepting_roles(effective), now) if losses and change else {}
     is_urgent = change is not None and is_emergency(change)
     stack = s.stack if s.bulk_change is not None else None
     raised_at = change.metadata.creation_timestamp if change is not None else None
     is_overtaken = record is not None and raised_at is not None and raised_at < record.at
-    return judge_losses(
+    fixes = judge_losses(
         losses,
         release.metadata.name,
         effective,
@@ -40,6 +41,48 @@ def undone_fixes(s: Snapshot, now: datetime) -> tuple[UndoneFix, ...]:
         bulk_stack=stack,
         is_overtaken=is_overtaken,
     )
+    return (*fixes, *_judge_rollbacks(s, losses, effective, change, now))
+
+
+def _judge_rollbacks(
+    s: Snapshot, losses: Iterable[Loss], effective: EffectiveEnvironment, change: ChangeRequest | None, now: datetime
+) -> Iterator[UndoneFix]:
+    """The rollbacks among the losses, each with who has approved the release since, or who still has to."""
+    release, roles = s.promotion.spec.release_ref.name, accepting_roles(effective)
+    is_urgent = s.promotion.spec.action is Action.ROLLBACK or (change is not None and is_emergency(change))
+    for loss in losses:
+        if loss.taken_back is None or (loss.taken_back.release == release and not is_urgent):
+            continue
+        environment, name = (
+            qualified_name(s.stack, each) if s.bulk_change else each for each in (effective.name, loss.fix.release)
+        )
+        person, waits = "", False
+        if change is not None:
+            ballot = change_approvals_for_target(s, change, (), change.status.plan_digest, now=now)
+            deciding = [each.role for each in change.status.approvals] if is_emergency(change) else roles
+            person = ballot.approver_since(loss.taken_back.at, name, deciding, s.rights, now)
+            waits = not (is_urgent or person) and _may_go_unseen(change, loss.taken_back)
+        yield UndoneFix(
+            environment=environment,
+            fix=name,
+            route=loss.fix.route,
+            message=loss.describe(release, effective.name)[:MAX_UNDONE_TEXT],
+            accepted_by=person or None,
+            roles=(roles or None) if waits else None,
+        )
+
+
+def _may_go_unseen(change: ChangeRequest, taken_back: TakenBack) -> bool:
+    """Whether the change could be carried out although nobody has decided on it since the rollback."""
+    return change.spec.type is ChangeType.STANDARD or any(each.at <= taken_back.at for each in change.status.observed)
+
+
+def is_stopped_by(taken_back: TakenBack, release: Release, change: ChangeRequest) -> bool:
+    """Whether a rollback that is about to happen makes the release wait under that change."""
+    if is_emergency(change) or release.metadata.name == taken_back.release:
+        return False
+    loss = undone_rollback(release, taken_back, is_standard=change.spec.type is ChangeType.STANDARD)
+    return loss is not None and _may_go_unseen(change, taken_back)
 
 
 def judge_losses(  # noqa: PLR0913
@@ -52,7 +95,7 @@ def judge_losses(  # noqa: PLR0913
     bulk_stack: str | None = None,
     is_overtaken: bool = False,
 ) -> tuple[UndoneFix, ...]:
-    """Which of the losses hold the release back. ``accepted`` says who has accepted the loss of which fix.
+    """Which of the lost fixes hold the release back. ``accepted`` says who has accepted the loss of which fix.
 
     ``is_overtaken``: something was deployed after its change was raised, so whoever approved a rollback may not know.
     """
@@ -75,7 +118,7 @@ def judge_losses(  # noqa: PLR0913
             refused=is_refused or None,
         )
 
-    return tuple(map(judged, losses))
+    return tuple(judged(each) for each in losses if each.taken_back is None)
 
 
 def undeclared_hotfix(release: Release, hotfix: Release, environment: str) -> UndoneFix:

@@ -1,22 +1,29 @@
-"""Keeps the record of the fixes in a production environment up to date with what has arrived there since.
+"""Keeps the record of fixes and rollbacks in a production environment up to date with what has happened there.
 
 The record is in the status of the Environment, which cannot be deleted while something runs. Promotions and the audit
 trail continue it, and they begin it on an installation whose earlier operator kept none.
 """
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Final
 
 from lockflight.api.common import ChangeType, Tier
 from lockflight.api.environment import Environment, EnvironmentSpec
-from lockflight.api.fixes import MAX_FIXES, ApplicationFixes, Fix, Successor
+from lockflight.api.fixes import MAX_FIXES, ApplicationFixes, Fix, Successor, TakenBack
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.release_record import RecordedPromotion
 from lockflight.api.routes import RouteKind
-from lockflight.policy.changes.fixes.undoing import Build, Loss, code_version, undone_by, values_in_force
+from lockflight.policy.changes.fixes.undoing import (
+    Build,
+    Loss,
+    code_version,
+    undone_by,
+    undone_rollback,
+    values_in_force,
+)
 from lockflight.policy.changes.fixes.values import changed_values, with_originals
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.source.origin import commit_of
@@ -25,11 +32,12 @@ from lockflight.policy.terms.services import Service, service_of
 from lockflight.policy.terms.versions import version_order
 
 _KEPT_FOR_ROLLBACKS: Final = 3
-"""How many of the latest fixes stay on record in any case, because a rollback may return to them."""
+"""How many of the latest fixes and rollbacks stay on record in any case, because a rollback may return to them."""
 _NOTHING: Final = "0.0.0-0"
 """The version after a first deployment was taken back."""
 _LONG_AGO: Final = datetime.fromtimestamp(0, UTC)
 _FIX_ROUTES: Final = (RouteKind.EMERGENCY, RouteKind.HOTFIX, RouteKind.STANDARD)
+_APPROVED_BY_PERSONS: Final = (ChangeType.NORMAL, ChangeType.EMERGENCY)
 _ROUTE_OF_CHANGE: Final = {ChangeType.EMERGENCY: RouteKind.EMERGENCY, ChangeType.STANDARD: RouteKind.STANDARD}
 
 
@@ -44,6 +52,12 @@ class _Arrival:
     route: RouteKind | None = None
     type: ReleaseType | None = None
     created_at: datetime | None = None
+    is_rollback: bool = False
+    verified_at: datetime | None = None
+    is_approved: bool = False
+    """Whether its change was one that persons approve."""
+    knows_rollbacks: bool = False
+    """Whether it could undo rollbacks, and a person has approved or accepted it since all of them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -73,13 +87,65 @@ class Production:
         )
         record = max(rows, key=lambda each: (each.at, each.application == application), default=None)
         arrivals = self._arrivals()
+        taken_back = self._taken_back(record, arrivals)
         if record is not None:
             uids, last = [each.promotion_uid for each in arrivals], record
             seen = uids.index(last.promotion_uid) + 1 if last.promotion_uid in uids else 0
             arrivals = arrivals[seen:] if seen else [each for each in arrivals if each.at > last.at]
         for arrival in arrivals:
             record = self._after(record, arrival)
-        return record
+        if record is None and taken_back:
+            # The first deployment was backed out.
+            record = self.with_running(None, taken_back[-1].release, _NOTHING)
+        return record and record.with_fields(application=application, taken_back=taken_back or None)
+
+    def _taken_back(self, record: ApplicationFixes | None, arrivals: Sequence[_Arrival]) -> tuple[TakenBack, ...]:
+        """What is on record as taken back, and what the promotions and the audit trail tell, oldest first.
+
+        They are read from their beginning, because an earlier operator has kept the record without its rollbacks.
+        """
+        found = {each.version: each for each in (record.taken_back if record else None) or ()}
+        running: _Arrival | None = None
+        events: list[_Arrival | TakenBack] = [*arrivals, *self._back_outs()]
+        for event in sorted(events, key=lambda each: each.at):
+            own, before = version_order(event.version), version_order(running.version if running else _NOTHING)
+            if isinstance(event, TakenBack):
+                # If the release that runs fails with new values, it stays.
+                left = event if own > before else None
+            else:
+                at, left = event.verified_at or event.at, None
+                if running is not None and event.is_rollback and own < before:
+                    left = TakenBack(release=running.release, version=running.version, at=at)
+                if event.verified_at is not None:
+                    found = {each.version: each for each in self._outlasting(found.values(), event)}
+                running = event
+            if left is not None and (left.version not in found or found[left.version].at < left.at):
+                found[left.version] = left
+        return tuple(sorted(found.values(), key=lambda each: each.at))
+
+    def _outlasting(self, taken_back: Iterable[TakenBack], live: _Arrival) -> Iterator[TakenBack]:
+        """What is still taken back after that release has gone live."""
+        release = self.releases.get(live.release)
+        built_at = live.created_at or (release.metadata.creation_timestamp if release else None) or _LONG_AGO
+        for each in taken_back:
+            if live.at < each.at or (live.is_rollback and live.version != each.version):
+                yield each
+            elif live.version != each.version:
+                is_informed = live.knows_rollbacks or (live.is_approved and built_at >= each.at)
+                yield each.with_fields(has_successor=True) if is_informed else each
+
+    def _back_outs(self) -> Iterable[TakenBack]:
+        """The deployments that were taken back before they had succeeded."""
+        found = {
+            each.promotion_uid: TakenBack(release=each.release, version=each.version, at=each.backed_out_at)
+            for each in self.recorded
+            if each.backed_out_at is not None and not (each.is_rollback or each.unreadable)
+        }
+        for each in filter(is_backed_out, self.promotions):
+            release, at = self.releases.get(each.spec.release_ref.name), each.status.finished_at
+            if release is not None and at is not None:
+                found[each.metadata.uid] = TakenBack(release=release.metadata.name, version=release.spec.version, at=at)
+        return found.values()
 
     def with_running(self, record: ApplicationFixes | None, release: str, version: str) -> ApplicationFixes:
         """The record if that release runs, although no promotion that is known has brought it."""
@@ -87,13 +153,23 @@ class Production:
         return self._after(record, _Arrival(release=release, version=version, at=at, promotion_uid=uid))
 
     def trimmed(self, record: ApplicationFixes) -> ApplicationFixes:
-        """The record without the fixes that no release can undo anymore, whether it exists or is built later."""
-        older = record.fixes[:-_KEPT_FOR_ROLLBACKS]
-        if not older:
+        """The record without what no release can undo anymore, whether it exists or is built later."""
+        older, rollbacks = record.fixes[:-_KEPT_FOR_ROLLBACKS], record.taken_back or ()
+        if not older and len(rollbacks) <= _KEPT_FOR_ROLLBACKS:
             return record
         name, running = self.environment.metadata.name, self.releases.get(record.release)
         lowest = version_order(record.version)
-        ahead = (each for each in self.releases.values() if version_order(each.spec.version) > lowest)
+        ahead = [each for each in self.releases.values() if version_order(each.spec.version) > lowest]
+        open_rollbacks = [
+            rollback
+            for rollback in rollbacks[:-_KEPT_FOR_ROLLBACKS]
+            if any(undone_rollback(each, rollback, is_standard=True) for each in ahead) or not rollback.has_successor
+        ]
+        record = record.with_fields(
+            taken_back=(*open_rollbacks, *rollbacks[-_KEPT_FOR_ROLLBACKS:])[-MAX_FIXES:] or None
+        )
+        if not older:
+            return record
         lacked = {
             loss.fix.release for each in ahead for loss in undone_by(each, record, self.releases, name, self.rules)
         }
@@ -130,14 +206,25 @@ class Production:
         at = execution_start(promotion)
         if promotion.spec.action is Action.REMOVE:
             # Any other removal leaves the fixes on record, for the day on which the application returns.
-            return _Arrival(release=name, version=_NOTHING, at=at, promotion_uid=uid) if promotion.rolls_back else None
+            removal = _Arrival(release=name, version=_NOTHING, at=at, promotion_uid=uid, is_rollback=True)
+            return removal if promotion.rolls_back else None
         release = self.releases.get(name)
         if release is None:
             return recorded
         change_type = status.authorization.change_type if status.authorization else None
         route = _ROUTE_OF_CHANGE.get(change_type) if change_type and not promotion.rolls_back else None
         arrival = recorded or _Arrival(release=name, version=release.spec.version, at=at, promotion_uid=uid)
-        return replace(arrival, at=at, route=route or arrival.route)
+        undone = (status.authorization.undoes if status.authorization else None) or ()
+        informed = [each.accepted_by is not None for each in undone if each.is_rollback]
+        return replace(
+            arrival,
+            at=at,
+            route=route or arrival.route,
+            is_rollback=promotion.rolls_back,
+            verified_at=status.verified_at,
+            is_approved=change_type in _APPROVED_BY_PERSONS,
+            knows_rollbacks=bool(informed) and all(informed),
+        )
 
     def _after(self, record: ApplicationFixes | None, arrival: _Arrival) -> ApplicationFixes:
         own, fixes = version_order(arrival.version), record.fixes if record else ()
@@ -159,6 +246,7 @@ class Production:
             promotion_uid=arrival.promotion_uid,
             at=arrival.at,
             fixes=fixes,
+            taken_back=record.taken_back if record else None,
         )
 
     def _unseen_base(self, record: ApplicationFixes | None, release: Release | None) -> Release | None:
@@ -235,6 +323,15 @@ def _as_of(fix: Fix, version: str) -> Fix:
     )
 
 
+def is_backed_out(promotion: Promotion) -> bool:
+    """Whether it is a deployment that has changed its target, and has taken that back."""
+    status = promotion.status
+    if promotion.spec.action is not Action.DEPLOY or status.execution is None or status.finished_at is None:
+        return False
+    has_gone_back = status.execution.remediation in ("Rollback", "Uninstall") and not has_left_changes(promotion)
+    return has_gone_back or status.phase is Phase.ROLLED_BACK
+
+
 def _has_settled(promotion: Promotion) -> bool:
     """Whether it no longer works on its target."""
     status = promotion.status
@@ -258,6 +355,9 @@ def _recorded_arrival(recorded: RecordedPromotion) -> _Arrival | None:
         route=_ROUTE_OF_CHANGE.get(recorded.change_type) if recorded.change_type and not recorded.is_rollback else None,
         type=recorded.release_type,
         created_at=recorded.release_created_at,
+        is_rollback=recorded.is_rollback,
+        verified_at=recorded.verified_at,
+        is_approved=recorded.change_type in _APPROVED_BY_PERSONS,
     )
 
 

@@ -7,7 +7,7 @@ from functools import cached_property
 from typing import Final
 
 from lockflight.api.environment import EnvironmentSpec
-from lockflight.api.fixes import ApplicationFixes, Fix, FixedValue, Successor
+from lockflight.api.fixes import ApplicationFixes, Fix, FixedValue, Successor, TakenBack
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.routes import RouteKind
 from lockflight.policy.changes.fixes.values import hash_in
@@ -16,6 +16,7 @@ from lockflight.policy.source.origin import commit_of
 from lockflight.policy.terms.versions import version_order
 
 _MAX_PATHS: Final = 8
+_MAX_NAME: Final = 253
 _NOUNS: Final = {
     RouteKind.EMERGENCY: "emergency fix",
     RouteKind.HOTFIX: "hotfix",
@@ -26,7 +27,7 @@ _NOUNS: Final = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Loss:
-    """What a release would take away of one fix."""
+    """What a release would take away of one fix, or of one rollback."""
 
     fix: Fix
     lacks_fix: bool = False
@@ -34,9 +35,22 @@ class Loss:
     values: tuple[FixedValue, ...] = ()
     is_undeclared_hotfix: bool = False
     is_rollback: bool = False
+    taken_back: TakenBack | None = None
+    """What the release may bring back. ``fix`` then stands for its rollback."""
+    is_standard: bool = False
+    """Whether it is only the standard change that may bring it back, because no person approves one."""
 
     def describe(self, release: str, environment: str) -> str:
         """The loss as a sentence. It names values, but shows none."""
+        if self.taken_back is not None:
+            earlier, taken_back = self.taken_back.release, f"was rolled back in {environment}"
+            if self.is_standard:
+                return (
+                    f"{release} has a standard change, and no approved release went live since {earlier} {taken_back}"
+                )
+            if earlier == release:
+                return f"this brings back {release}, which {taken_back}"
+            return f"{release} may bring back {earlier}, because it was built before that {taken_back}"
         fix = f"{_NOUNS.get(self.fix.route, 'fix')} {self.fix.release}"
         if self.is_rollback:
             return f"going back to {release} undoes {fix} in {environment}"
@@ -62,10 +76,38 @@ def undone_by(
     releases: Mapping[str, Release],
     environment: str,
     rules: EnvironmentSpec,
+    *,
+    is_standard: bool = False,
 ) -> tuple[Loss, ...]:
-    """The fixes in ``record`` that the release would undo, oldest first. ``releases`` are its application's."""
-    if record is None or not record.fixes or release.spec.version == record.version:
+    """The fixes and then the rollbacks in ``record`` that the release would undo. ``releases`` are its application's.
+
+    ``is_standard``: it would be deployed under a standard change.
+    """
+    if record is None or not record.can_be_undone or release.spec.version == record.version:
         return ()
+    rollbacks = (undone_rollback(release, each, is_standard=is_standard) for each in record.taken_back or ())
+    return (*_lost_fixes(release, record, releases, environment, rules), *filter(None, rollbacks))
+
+
+def undone_rollback(release: Release, taken_back: TakenBack, *, is_standard: bool = False) -> Loss | None:
+    """The loss of that rollback, if the release may bring back what was taken back. Values are not compared."""
+    is_older = any(time < taken_back.at for time in _times_of(release))
+    is_higher = version_order(release.spec.version) >= version_order(taken_back.version)
+    may_contain = release.metadata.name == taken_back.release or (is_older and is_higher)
+    if not may_contain and (not is_standard or taken_back.has_successor):
+        return None
+    name = f"rollback-of-{taken_back.release}"[:_MAX_NAME]
+    rollback = Fix(release=name, version=taken_back.version, route=RouteKind.ROLLBACK, created_at=taken_back.at)
+    return Loss(fix=rollback, taken_back=taken_back, is_standard=not may_contain)
+
+
+def _lost_fixes(
+    release: Release,
+    record: ApplicationFixes,
+    releases: Mapping[str, Release],
+    environment: str,
+    rules: EnvironmentSpec,
+) -> tuple[Loss, ...]:
     own = version_order(release.spec.version)
     standing = [each for each in record.fixes if each.undone_by is None]
     if own < version_order(record.version):
