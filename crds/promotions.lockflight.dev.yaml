@@ -632,6 +632,14 @@ spec:
                       type: string
                     maxItems: 16
                     type: array
+                  skippedSignOffs:
+                    description: Earlier environments whose sign-offs an emergency skipped on its way to production. Later
+                      environments still ask for them.
+                    items:
+                      maxLength: 253
+                      type: string
+                    maxItems: 64
+                    type: array
                   undoes:
                     description: The fixes that it undoes, and who has accepted that.
                     items:

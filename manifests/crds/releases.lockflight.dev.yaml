@@ -1267,6 +1267,10 @@ spec:
                       description: UID of the Promotion that deployed it.
                       maxLength: 64
                       type: string
+                    rejectedIn:
+                      description: UID of the Promotion whose sign-off was rejected, until a later one is signed off.
+                      maxLength: 64
+                      type: string
                     replacedAt:
                       description: 'While it does not run: when a promotion last began to replace or remove it.'
                       format: date-time
@@ -1288,6 +1292,14 @@ spec:
                       format: date-time
                       pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                       type: string
+                    skippedSignOffs:
+                      description: Earlier environments whose sign-offs an emergency skipped on its way to production.
+                        Later environments still ask for them.
+                      items:
+                        maxLength: 253
+                        type: string
+                      maxItems: 64
+                      type: array
                     unhealthy:
                       description: Why it failed its watch period. Until a later one is healthy, it has not passed the
                         environment.

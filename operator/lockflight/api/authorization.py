@@ -10,7 +10,7 @@ from pydantic import Field
 
 from lockflight.api.approval_conditions import ApprovalConditions
 from lockflight.api.change_records import Incident
-from lockflight.api.common import ChangeType, Comment, Label, ObjectName, Schema
+from lockflight.api.common import ChangeType, Comment, Label, ObjectName, Schema, SkippedSignOffs
 from lockflight.api.fixes import UndoneFixes
 from lockflight.api.tickets import TicketKey
 
@@ -64,6 +64,7 @@ class Authorization(Schema):
     skipped: Annotated[tuple[Annotated[str, Field(max_length=32)], ...], Field(max_length=16)] = Field(
         (), description="The gates that an emergency skipped."
     )
+    skipped_sign_offs: SkippedSignOffs | None = None
     may_skip_metrics: Literal[True] | None = Field(
         None, description="true: an approved emergency whose rules let it continue if metrics have no value."
     )

@@ -273,6 +273,14 @@ Image = Annotated[str, Field(min_length=1, max_length=512)]
 Label = Annotated[str, Field(pattern=LABEL, min_length=1, max_length=40)]
 """A DNS label of at most 40 characters: applications, components, environments, roles, evidence types."""
 
+SkippedSignOffs = Annotated[
+    tuple[ObjectName, ...],
+    Field(
+        max_length=64,
+        description="Earlier environments whose sign-offs an emergency skipped on its way to production. Later "
+        "environments still ask for them.",
+    ),
+]
 NoTests = Annotated[
     tuple[ObjectName, ...], Field(max_length=16, description="The verifications that ran nothing, for lack of tests.")
 ]

@@ -28,6 +28,7 @@ from lockflight.api.common import (
     Ref,
     Schema,
     Semver,
+    SkippedSignOffs,
     Text,
     Time,
     Timeout,
@@ -569,6 +570,10 @@ class Passage(Schema):
     no_tests: NoTests | None = None
     signed_off_at: Time | None = Field(
         None, description="When the release had passed the environment: verified and signed off."
+    )
+    skipped_sign_offs: SkippedSignOffs | None = None
+    rejected_in: Uid | None = Field(
+        None, description="UID of the Promotion whose sign-off was rejected, until a later one is signed off."
     )
     withdrawn: Annotated[str, Field(max_length=1024)] | None = Field(
         None, description="Who withdrew the sign-off. While this is set, the release has not passed the environment."

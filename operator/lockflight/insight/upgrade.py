@@ -28,6 +28,7 @@ from lockflight.policy.changes.lifecycle import missing_statements
 from lockflight.policy.changes.route_status import held_candidates
 from lockflight.policy.changes.standard import is_unfit
 from lockflight.policy.environments.effective import baseline_problems
+from lockflight.policy.gates.bypass import earlier_sign_offs
 from lockflight.policy.plans.stand_ins import scalars
 from lockflight.policy.plans.values import ValuesSourceError, parse_values
 from lockflight.policy.terms.former_digests import stored_in_change
@@ -115,7 +116,9 @@ def findings(installation: Installation, version: str, now: datetime) -> list[Fi
         rules = [obj for obj in (*objects, *shared) if isinstance(obj, Environment)]
         # Without their baselines, valid environments would look invalid.
         if ("Environment", root) not in installation.refused:
-            found += _invalid_environments(StackObjects(namespace, root, rules, now))
+            stack = StackObjects(namespace, root, rules, now)
+            found += _invalid_environments(stack)
+            found += _skipped_sign_offs(stack) if namespace != root else ()
             found += _undone_fixes(namespace, root, [*objects, *shared], now) if namespace != root else ()
         found += _older_stack_chart(namespace, objects, root, version)
         found += _standing_failures(objects)
@@ -190,6 +193,20 @@ def _invalid_environments(stack: StackObjects) -> Iterator[Finding]:
             if problem.startswith("spec.changeControl.standard is"):
                 fix = f"add changeControl.standard to the baseline in {stack.options.root_namespace}, or {fix}"
             yield _about(environment, Level.ATTENTION, reasons.ENVIRONMENT_INVALID, problem, fix)
+
+
+def _skipped_sign_offs(stack: StackObjects) -> Iterator[Finding]:
+    for each in earlier_sign_offs(stack.effective_environments):
+        if each.entered.spec.change_control is None:
+            entered, production = each.entered.name, each.production.name
+            message = (
+                f"an approved emergency for {production} will enter it without the sign-offs in "
+                f"{', '.join(each.given_in)}, and owe them"
+            )
+            fix = f"nothing, or take SignOffs out of changeControl.emergency.bypass of {production}"
+            yield Finding(
+                Level.INFO, reasons.SKIPS_EARLIER_SIGN_OFFS, stack.stack, f"Environment {entered}", message, fix
+            )
 
 
 def _undone_fixes(stack: str, root: str, objects: Sequence[AnyObject], now: datetime) -> Iterator[Finding]:

@@ -397,6 +397,8 @@ class Snapshot(_WithAnswers):
     """Before the deployment: why the release cannot take over objects that it asks for."""
     followed_change: ChangeRequest | None = None
     """The change in the promotion's spec.follows."""
+    productions_ahead: tuple[EffectiveEnvironment, ...] = ()
+    """If the release has an emergency: the environments of tier Production to which this one leads."""
 
     @property
     def removes_without_namespace(self) -> bool:

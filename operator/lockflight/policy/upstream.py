@@ -237,7 +237,21 @@ def _deleted_namesake(s: Snapshot, environment: str) -> str:
     return f" (it passed an earlier {environment}, which was deleted)" if is_recorded else ""
 
 
+def skipped_sign_offs(s: Snapshot, upstream: str) -> tuple[str, ...]:
+    """The environments on the way here without whose sign-offs an emergency took the release to ``upstream``."""
+    passage = find_passage(s, upstream)
+    return tuple(name for name in passage.skipped_sign_offs or () if name in s.upstream) if passage else ()
+
+
 def check_environment(inputs: GateInput, upstream: str) -> Verdict:
+    """Whether the release passed one upstream environment, and has the sign-offs that it skipped to get there."""
+    verdicts = [check_passage(inputs, name) for name in (*skipped_sign_offs(inputs.snapshot, upstream), upstream)]
+    closed = (each for each in verdicts if not each.open)
+    # An emergency may go around what is merely missing, so that must not hide a "no".
+    return min(closed, key=lambda each: each.reason == reasons.UPSTREAM_NOT_PASSED, default=passed())
+
+
+def check_passage(inputs: GateInput, upstream: str) -> Verdict:
     """Whether the release was verified and signed off in one upstream environment, and nothing was withdrawn."""
     s, release = inputs.snapshot, inputs.release.metadata.name
     environment = s.upstream.get(upstream)
@@ -258,12 +272,9 @@ def check_environment(inputs: GateInput, upstream: str) -> Verdict:
     if row is None:
         before = _deleted_namesake(s, upstream)
         return waiting(reasons.UPSTREAM_NOT_PASSED, f"{release} has not been deployed to {upstream} yet{before}")
+    if (rejection := _rejection(inputs, row)) is not None:
+        return rejection
     for promotion in s.upstream_promotions:
-        if promotion.metadata.uid == row.promotion_uid and promotion.status.phase is Phase.REJECTED:
-            return denied(
-                reasons.UPSTREAM_SIGN_OFF_REJECTED,
-                f"the sign-off of {release} in {upstream} was rejected (promotion {promotion.metadata.name})",
-            )
         row = _with_watch(row, promotion)
     if row.unhealthy is not None:
         return waiting(
@@ -280,15 +291,26 @@ def check_environment(inputs: GateInput, upstream: str) -> Verdict:
         message = f"the sign-off of {release} in {upstream} was withdrawn: {withdrawn_by}"
         return waiting(reasons.UPSTREAM_RESULT_WITHDRAWN, f"{message}; {_how_to_pass_again(inputs, upstream)}")
     rows = {name: passage for name in s.upstream if (passage := find_passage(s, name)) is not None}
-    withdrawn = next(
-        withdrawn_results(inputs.release, [upstream], s.upstream, rows, s.sign_offs_owed, s.rights.persons), None
-    )
+    withdrawn = next(withdrawn_results(inputs.release, [upstream], s.upstream, rows, persons=s.rights.persons), None)
     if withdrawn is not None:
         name, message = withdrawn
         is_evidence = not (rows[name].withdrawn or rows[name].unhealthy)
         step = "add the evidence again, or promote another version" if is_evidence else _how_to_pass_again(inputs, name)
         return waiting(reasons.UPSTREAM_RESULT_WITHDRAWN, f"{message}; {step}")
     return passed()
+
+
+def _rejection(inputs: GateInput, row: Passage) -> Verdict | None:
+    """A rejected sign-off lasts until a later one is given, also if its promotion is deleted or repeated."""
+    message = f"the sign-off of {inputs.release.metadata.name} in {row.name} was rejected"
+    for promotion in inputs.snapshot.upstream_promotions:
+        if promotion.metadata.uid == row.promotion_uid and promotion.status.phase is Phase.REJECTED:
+            return denied(reasons.UPSTREAM_SIGN_OFF_REJECTED, f"{message} (promotion {promotion.metadata.name})")
+    if row.rejected_in is None or row.signed_off_at is not None:
+        return None
+    if row.rejected_in == row.promotion_uid:
+        return denied(reasons.UPSTREAM_SIGN_OFF_REJECTED, message)
+    return waiting(reasons.UPSTREAM_RESULT_WITHDRAWN, f"{message}: its later promotion there has to be signed off")
 
 
 def _how_to_pass_again(inputs: GateInput, upstream: str) -> str:
@@ -300,8 +322,6 @@ def _sign_off_withdrawn_since(
     inputs: GateInput, upstream: str, effective: EffectiveEnvironment, row: Passage
 ) -> str | None:
     """Check the promotion itself, because the release's status may not show the withdrawal yet."""
-    if upstream in inputs.snapshot.sign_offs_owed:
-        return None
     needs = tuple(effective.spec.exit.sign_offs) if effective.spec.exit else ()
     for promotion in inputs.snapshot.upstream_promotions:
         status = promotion.status
@@ -434,6 +454,8 @@ def _with_deployment(row: Passage | None, promotion: Promotion, uid: str) -> Pas
         )
     if status.verified_at is None:
         return base
+    if promotion.spec.action is Action.DEPLOY and status.authorization is not None:
+        base = base.with_fields(skipped_sign_offs=status.authorization.skipped_sign_offs)
     base = base.with_fields(beside=merge_neighbors(base.beside, status.beside), no_tests=status.without_tests or None)
     images = tuple(sorted({i for c in (status.plan.components if status.plan else ()) for i in c.images}))
     commits = sorted({each.commit for each in status.artifacts or () if each.commit and each.problem is None})
@@ -449,9 +471,14 @@ def _with_deployment(row: Passage | None, promotion: Promotion, uid: str) -> Pas
             return base.with_fields(deployed_at=status.deployed_at, verified_at=status.verified_at)
         case Phase.SUCCEEDED if not status.adoption:
             return base.with_fields(
-                **arrived, signed_off_at=status.finished_at, withdrawn=None, images=images[:_MAX_IMAGES]
+                **arrived,
+                signed_off_at=status.finished_at,
+                withdrawn=None,
+                rejected_in=None,
+                images=images[:_MAX_IMAGES],
             )
         case Phase.REJECTED:
+            base = base.with_fields(rejected_in=promotion.metadata.uid)
             return base.with_fields(**arrived, signed_off_at=None, withdrawn=None, images=images[:_MAX_IMAGES])
         case _ if base.signed_off_at is not None:
             # The earlier sign-off does not cover the new deployment's images.

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from itertools import takewhile
+from itertools import groupby, takewhile
 from typing import Final
 
 from lockflight.api.common import ChangeType, RiskLevel, RoleCount, Tier, listed, parse_duration
@@ -36,6 +36,7 @@ from lockflight.policy.calendar.windows import (
 )
 from lockflight.policy.changes.standard import valid_until
 from lockflight.policy.environments.effective import baseline_problems, normal_change_approvals
+from lockflight.policy.gates.bypass import earlier_sign_offs
 from lockflight.policy.limits.expiry import rule_ends
 from lockflight.policy.terms.baselines import baseline_for_tier
 from lockflight.policy.terms.persons import persons_of
@@ -73,6 +74,7 @@ def find_conflicts(process: Process, holders: Holders | None) -> list[Finding]:
     """Everything that is wrong now or in the next 12 months, each once. Without ``holders``, quorums are left out."""
     findings = [finding for rule in process.rules for finding in _of_rule(process, rule)]
     findings += [finding for stage in process.stages for finding in _of_environment(process, stage)]
+    findings += _of_emergencies(process)
     findings += _of_calendars(process)
     if holders is not None:
         findings += _of_quorums(process, holders)
@@ -129,6 +131,18 @@ def _of_environment(process: Process, stage: Stage) -> Iterator[Finding]:
             f"spec.calendarRef names {effective.spec.calendar_ref.name}, which does not exist: create the "
             f"ReleaseCalendar in {namespaces}",
         )
+
+
+def _of_emergencies(process: Process) -> Iterator[Finding]:
+    for stack, stages in groupby(process.stages, key=lambda stage: stage.stack):
+        for each in earlier_sign_offs({stage.effective.name: stage.effective for stage in stages}):
+            if each.stop_emergency:
+                message = (
+                    f"an emergency for {each.production.name} will wait here for the sign-offs in "
+                    f"{', '.join(each.given_in)}, because this environment's own change control comes first: to skip "
+                    "them, list SignOffs in its changeControl.emergency.bypass, and name it in the emergency"
+                )
+                yield Finding(f"Environment {stack}/{each.entered.name}", message, is_conflict=False)
 
 
 # Calendars

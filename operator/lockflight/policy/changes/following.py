@@ -53,7 +53,7 @@ def followed_destination(name: str, environments: Mapping[str, EffectiveEnvironm
     if effective is None or effective.spec.auto_promote or _is_manual(effective):
         return None
     destinations = sorted(filter(is_followed_to, environments.values()), key=lambda each: each.name != name)
-    return next((each.name for each in destinations if name in _leading_to(each, environments)), None)
+    return next((each.name for each in destinations if name in leading_to(each, environments)), None)
 
 
 def missing_change(follower: Follower, name: str) -> str | None:
@@ -137,7 +137,7 @@ def _route(follower: Follower, production: EffectiveEnvironment, change: ChangeR
     """The environments of the route that the release does not enter by ``autoPromote``."""
     is_hotfix = change.spec.hotfix is not None and follower.release.spec.type is ReleaseType.HOTFIX
     rule = follower.hotfix_rules.get(production.name) if is_hotfix else None
-    way = _leading_to(production, follower.environments)
+    way = leading_to(production, follower.environments)
     skipped = {
         name for name, each in way.items() if rule and each is not production and each.spec.tier not in rule.tiers
     }
@@ -148,7 +148,7 @@ def _route(follower: Follower, production: EffectiveEnvironment, change: ChangeR
             yield name
 
 
-def _leading_to(
+def leading_to(
     production: EffectiveEnvironment, environments: Mapping[str, EffectiveEnvironment]
 ) -> dict[str, EffectiveEnvironment]:
     """The environment, and all that a release has to pass before. Where any one of several will do, people choose."""

@@ -4,7 +4,7 @@ Gates, the queue, forecasts, and advice all read this one answer. It is worked o
 route ends with its authority. See docs/routes.md and ADR 0258.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
@@ -141,6 +141,17 @@ def route_of(s: Snapshot, now: datetime, *, for_gates: bool = True) -> Route:
         as_values = Route(kind=RouteKind.VALUES, authority=f"it already runs in {s.effective.name}")
         return replace(permitted or as_values, runs_here=True, needs_train=False)
     return route
+
+
+def emergencies_ahead(s: Snapshot) -> Iterator[tuple[ChangeRequest, EffectiveEnvironment, bool]]:
+    """Yield each usable emergency of the release, a production that it has yet to enter, and if it is approved."""
+    for change in filter(is_emergency, s.route_changes):
+        request = _Request.of(s, change, is_own=False)
+        if request is None or _why_unusable(request) or _has_rejection(change):
+            continue
+        ahead = set(change.spec.environments) - {use.environment for use in change.status.used_by}
+        is_approved = isinstance(_approved_by_status(request), Route)
+        yield from ((change, each, is_approved) for each in s.productions_ahead if each.name in ahead)
 
 
 def replacement_approvals(change: ChangeRequest, environments: Iterable[EffectiveEnvironment]) -> tuple[RoleCount, ...]:

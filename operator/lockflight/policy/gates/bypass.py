@@ -1,6 +1,10 @@
-"""Which gates an approved emergency skips. They are shown as Bypassed, and each becomes a debt to settle later."""
+"""Which gates an approved emergency skips. They are shown as Bypassed, and each becomes a debt to settle later.
 
-from collections.abc import Callable, Mapping
+An environment without change control lets an emergency for production skip only sign-offs. The release's proof keeps
+those, so that each later environment asks for them again. In production, the emergency then owes them.
+"""
+
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
@@ -8,16 +12,19 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import Tier
 from lockflight.api.environment import Require
 from lockflight.api.promotion import Outcome, WaitingFor
 from lockflight.policy.changes.emergency import is_emergency
+from lockflight.policy.changes.following import leading_to
+from lockflight.policy.changes.route import emergencies_ahead
 from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
 from lockflight.policy.scans.judgment import unscanned_images
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
 from lockflight.policy.source.judgment import replaced_commits, reviews_of
 from lockflight.policy.terms.gate_traits import SKIPS, gates_where
 from lockflight.policy.terms.verdicts import SkippedGate, Verdict
-from lockflight.policy.upstream import check_environment, find_passage
+from lockflight.policy.upstream import check_environment, find_passage, skipped_sign_offs
 
 _RELEASED_ORDER: Final = (
     Bypass.SOAK,
@@ -72,7 +79,10 @@ class EmergencyBypass:
     def _skipped(self, verdict: Verdict, owes: tuple[SkippedGate, ...]) -> Verdict:
         name, incident = self.change.metadata.name, self.change.spec.incident
         if not self.approved:
-            message = f"{verdict.message}; emergency {name} skips this gate once it is approved: see gate ChangeControl"
+            s = self.snapshot
+            is_controlled = s.effective is not None and s.effective.spec.change_control is not None
+            see = "gate ChangeControl" if is_controlled else f"lockflight -n {s.stack} why {name}"
+            message = f"{verdict.message}; emergency {name} skips this gate once it is approved: see {see}"
             # Waiting, not Denied, because a denial would end the promotion.
             row = WaitingFor(who=EMERGENCY_APPROVERS, what=f"approval of {name}, which skips this gate")
             return Verdict(
@@ -93,6 +103,8 @@ def _unproven_since(s: Snapshot, gate: str) -> tuple[str, ...] | None:
 def emergency_bypass(s: Snapshot, change_control: Verdict) -> EmergencyBypass | None:
     """Return what the promotion's emergency skips, or None. ``change_control`` is the verdict of that gate."""
     change, effective = s.change, s.effective
+    if effective is not None and effective.spec.change_control is None:
+        return _on_the_way_to_production(s)
     if change is None or effective is None or s.release is None or not is_emergency(change):
         return None
     rule = emergency_terms(effective.spec.change_control)
@@ -102,6 +114,49 @@ def emergency_bypass(s: Snapshot, change_control: Verdict) -> EmergencyBypass | 
         # The original change already permits this rollback.
         return None
     return EmergencyBypass(s, change, rule, approved=change_control.outcome is Outcome.PASSED)
+
+
+def _on_the_way_to_production(s: Snapshot) -> EmergencyBypass | None:
+    """What an emergency for production skips in an earlier environment that has no change control of its own."""
+    if s.effective is None or s.effective.spec.change_control is not None:
+        return None
+    found = (
+        EmergencyBypass(s, change, replace(terms, bypass=frozenset({Bypass.SIGN_OFFS})), is_approved)
+        for change, production, is_approved in emergencies_ahead(s)
+        if (terms := _terms_with_sign_offs(production)) is not None
+    )
+    return max(found, key=lambda each: each.approved, default=None)
+
+
+def _terms_with_sign_offs(environment: EffectiveEnvironment) -> EmergencyTerms | None:
+    terms = emergency_terms(environment.spec.change_control)
+    return terms if terms is not None and Bypass.SIGN_OFFS in terms.bypass else None
+
+
+@dataclass(frozen=True, slots=True)
+class EarlierSignOffs:
+    """Sign-offs that a test environment asks for, and that the rules of a production after it let an emergency skip."""
+
+    production: EffectiveEnvironment
+    entered: EffectiveEnvironment
+    given_in: tuple[str, ...]
+    stop_emergency: bool
+    """Whether an emergency has to pass ``entered``, whose own change control does not let it skip them."""
+
+
+def earlier_sign_offs(environments: Mapping[str, EffectiveEnvironment]) -> Iterator[EarlierSignOffs]:
+    """Yield them for the environments of a stack."""
+    signing = {name for name, each in environments.items() if each.spec.exit and each.spec.exit.sign_offs}
+    for production in (each for each in environments.values() if each.spec.tier is Tier.PRODUCTION):
+        if (terms := _terms_with_sign_offs(production)) is None:
+            continue
+        for entered in leading_to(production, environments).values():
+            given_in = tuple(name for name in entered.promotes_from if name in signing)
+            if given_in and entered.spec.tier is not Tier.PRODUCTION:
+                insists = entered.spec.change_control is not None and _terms_with_sign_offs(entered) is None
+                yield EarlierSignOffs(
+                    production, entered, given_in, insists and not may_skip_environment(terms, entered)
+                )
 
 
 def skips(s: Snapshot, gate: str, verdict: Verdict) -> bool:
@@ -116,7 +171,9 @@ def skips(s: Snapshot, gate: str, verdict: Verdict) -> bool:
 def may_skip_order(s: Snapshot, now: datetime, evaluate_one: Judge) -> bool:
     """Return whether the promotion's emergency, approved or not, may skip the environments that are missing."""
     rule = emergency_terms(s.effective.spec.change_control) if s.effective is not None else None
-    if rule is None or s.change is None or not is_emergency(s.change):
+    if (ahead := _on_the_way_to_production(s)) is not None:
+        rule = ahead.terms
+    elif rule is None or s.change is None or not is_emergency(s.change):
         return False
     shortcut = _shorter_path(s, rule)
     return shortcut is not None and evaluate_one(reasons.ORDER, shortcut[0], now).open
@@ -177,10 +234,14 @@ def _proof_of(inputs: GateInput, name: str, rule: EmergencyTerms, visited: froze
     """Return the proof for one environment, or for those before it if the emergency may skip it."""
     verdict = check_environment(inputs, name)
     if verdict.open:
-        row = find_passage(inputs.snapshot, name)
-        signed = row is None or row.signed
-        missing = f"{inputs.release.metadata.name} is not signed off in {name} yet"
-        return _UpstreamProof((name,), () if signed else (SkippedGate(Bypass.SIGN_OFFS, missing, name),))
+        s, release = inputs.snapshot, inputs.release.metadata.name
+        passages = filter(None, (find_passage(s, each) for each in (name, *skipped_sign_offs(s, name))))
+        debts = (
+            SkippedGate(Bypass.SIGN_OFFS, f"{release} is not signed off in {each.name} yet", each.name)
+            for each in passages
+            if not each.signed
+        )
+        return _UpstreamProof((name,), tuple(debts))
     environment = inputs.snapshot.upstream.get(name)
     if (
         verdict.reason != reasons.UPSTREAM_NOT_PASSED

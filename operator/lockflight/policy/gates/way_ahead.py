@@ -96,8 +96,9 @@ def _seen_from(inputs: GateInput, name: str) -> GateInput:
     """Enough of the input for a promotion to an upstream environment to tell its route and its path."""
     s, effective = inputs.snapshot, inputs.snapshot.upstream[name]
     calendar = s.calendar if effective.spec.calendar_ref is not None else None
+    owed = s.sign_offs_owed if effective.spec.change_control is None else frozenset()
     there = replace(
-        s, effective=effective, calendar=calendar, changes=(), plan=None, other_clusters=(), sign_offs_owed=frozenset()
+        s, effective=effective, calendar=calendar, changes=(), plan=None, other_clusters=(), sign_offs_owed=owed
     )
     return replace(inputs, snapshot=there, effective=effective)
 

@@ -13,7 +13,7 @@ from lockflight.policy.changes.review import review_command_for
 from lockflight.policy.snapshot import GateInput, Snapshot
 from lockflight.policy.terms.commands import promote_command
 from lockflight.policy.terms.verdicts import Verdict, format_utc
-from lockflight.policy.upstream import check_environment, find_passage
+from lockflight.policy.upstream import check_passage, find_passage, skipped_sign_offs
 
 
 def how_to_decide(debt: Debt, change: ChangeRequest, ratification: Ratification | None, role: str) -> str:
@@ -44,8 +44,11 @@ def how_to_make_up(debt: Debt, verdict: Verdict, s: Snapshot) -> str | None:
     if verdict.reason == reasons.NOT_RUNNING_UPSTREAM:
         for name in s.effective.promotes_from:
             passage = find_passage(s, name)
-            if passage is None or passage.running_since is None or not check_environment(inputs, name).open:
+            if passage is None or passage.running_since is None:
                 return _how_to_pass(inputs, name)
+            for each in (*skipped_sign_offs(s, name), name):
+                if not check_passage(inputs, each).open:
+                    return _how_to_pass(inputs, each)
     return verdict.message
 
 
@@ -59,7 +62,7 @@ def how_successor_settles(debt: Debt, departure: Departure, changes: Iterable[Ch
 
 
 def _how_to_pass(inputs: GateInput, name: str) -> str | None:
-    s, release, verdict = inputs.snapshot, inputs.release.metadata.name, check_environment(inputs, name)
+    s, release, verdict = inputs.snapshot, inputs.release.metadata.name, check_passage(inputs, name)
     if verdict.outcome is Outcome.DENIED or verdict.reason in (reasons.UPSTREAM_MISSING, reasons.UPSTREAM_RETIRED):
         return None
     there = (each for each in s.upstream_promotions if each.spec.environment_ref.name == name)

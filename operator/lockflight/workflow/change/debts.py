@@ -34,7 +34,7 @@ from lockflight.policy.source.origin import commit_of
 from lockflight.policy.terms.gate_traits import Settlement, debts_settled_by
 from lockflight.policy.terms.rights import Rights
 from lockflight.policy.terms.verdicts import Verdict, passed
-from lockflight.policy.upstream import check_environment
+from lockflight.policy.upstream import check_passage
 from lockflight.workflow.change.authorized import hypothetical_promotion
 from lockflight.workflow.gather import gatherer
 from lockflight.workflow.gather.artifacts import with_artifact_facts
@@ -167,7 +167,7 @@ def _evaluate_debt(row: Debt, s: Snapshot, now: datetime, *, only_reviews: bool 
         return None
     inputs = GateInput(s, s.release, s.environment, s.effective)
     if row.gate in (Bypass.ORDER, Bypass.SIGN_OFFS) and row.upstream is not None:
-        verdict = check_environment(inputs, row.upstream)
+        verdict = check_passage(inputs, row.upstream)
         return Verdict(verdict.outcome, verdict.reason, verdict.message or f"passed {row.upstream}")
     if row.gate == Bypass.PROVENANCE:
         return provenance.evaluate_debt(inputs, now)

@@ -211,10 +211,12 @@ def _with_environment(context: ReadContext, objects: Objects, snapshot: Snapshot
     if artifact_rules(effective):
         snapshot = replace(snapshot, signing=signing_of(context, objects.environments))
     destinations = tuple(_destinations(context, objects, effective))
-    # Some routes skip environments, and results can be withdrawn: then all upstream ones matter.
+    has_emergency = any(map(is_emergency, (*objects.changes, *objects.hotfix_changes)))
+    # Some routes skip environments or sign-offs, and results can be withdrawn: then all upstream ones matter.
     all_upstream = (
         bool(destinations)
-        or any(is_emergency(change) for change in objects.changes)
+        or has_emergency
+        or (release is not None and any(each.skipped_sign_offs for each in release.status.environments))
         or (release is not None and (release.spec.type is ReleaseType.HOTFIX or may_have_withdrawn_results(release)))
     )
     upstream = _upstream_environments(context, objects, effective, all_upstream=all_upstream)
@@ -233,6 +235,7 @@ def _with_environment(context: ReadContext, objects: Objects, snapshot: Snapshot
         change_system=system,
         metrics_delay=delay,
         destinations=destinations,
+        productions_ahead=tuple(each for _, each in _productions(context, objects, effective)) if has_emergency else (),
     )
 
 
@@ -414,17 +417,26 @@ def hotfix_changes_of(context: ReadContext, release: Release | None) -> tuple[Ch
     return route_changes_of(context, release) if release is not None and release.spec.type is ReleaseType.HOTFIX else ()
 
 
-def _destinations(context: ReadContext, objects: Objects, start: EffectiveEnvironment) -> Iterator[Destination]:
-    """The environments with routes to which ``start`` leads. One in tier Production follows only its own."""
+def _productions(
+    context: ReadContext, objects: Objects, start: EffectiveEnvironment, *, needs_routes: bool = False
+) -> Iterator[tuple[Environment, EffectiveEnvironment]]:
+    """The environments of tier Production to which ``start`` leads. One of that tier leads only to itself."""
     for environment in (each for each in objects.environments if each.spec.tier is Tier.PRODUCTION):
         effective = apply_baseline(context, environment, objects.baselines, objects.environments)
-        if effective.spec.routes is None:
+        if needs_routes and effective.spec.routes is None:
             continue
         if start.spec.tier is Tier.PRODUCTION:
             leads_there = start.name == effective.name
         else:
             leads_there = start.name in _upstream_environments(context, objects, effective, all_upstream=True)
         if leads_there:
+            yield environment, effective
+
+
+def _destinations(context: ReadContext, objects: Objects, start: EffectiveEnvironment) -> Iterator[Destination]:
+    """The environments with routes to which ``start`` leads."""
+    for environment, effective in _productions(context, objects, start, needs_routes=True):
+        if effective.spec.routes is not None:
             calendar = calendar_of(context, environment.metadata.namespace, effective)
             deployed = frozenset(each.digest for each in environment.status.targets)
             yield Destination(
