@@ -60,7 +60,12 @@ async def do_next_step(company: Company, name: str) -> None:
         company.clock.move_to(datetime.fromisoformat(time[1]).replace(tzinfo=UTC))
         await company.advance(minutes=1)
         return
-    command = steps[0][steps[0].index("lockflight ") :].replace("OUTCOME", "Successful").replace("RESULT", "Passed")
+    command = (
+        steps[0][steps[0].index("lockflight ") :]
+        .replace("OUTCOME", "Successful")
+        .replace("RESULT", "Passed")
+        .replace("SUMMARY", "mended")
+    )
     if " why " in command:
         await do_next_step(company, command.split()[-1])
     elif "1 more approval" in steps[0]:
