@@ -44,6 +44,7 @@ ANONYMIZED, ACCEPT, REVERT = (
 HAS_FORMAT_3 = "ChangeSystem" in first("api.kinds:BY_NAME")
 HAS_FORMAT_4 = "delete_data" in first("api.release:ReleaseSpec").model_fields
 HAS_FORMAT_5 = "together" in SPEC
+HAS_FORMAT_6 = "undoes" in first("api.changerequest:ChangeRequestStatus").model_fields
 INTERRUPTED = object()
 """What a situation returns if the operator must not work any more."""
 
@@ -55,6 +56,8 @@ if HAS_FORMAT_4:
     import since_format_4
 if HAS_FORMAT_5:
     import since_format_5
+if HAS_FORMAT_6:
+    import since_format_6
 
 
 async def data_classes(fake):
@@ -294,7 +297,7 @@ async def record_with_surroundings(make, world):
     if hasattr(fake, "tools"):
         recorded["tools"]["own"] = {namespace: list(own.values()) for namespace, own in fake.tools.own.items()}
         recorded["tools"]["destinations"] = getattr(fake.tools, "destinations", {})
-    archived = fake.archive.contents if hasattr(fake, "archive") else {}
+    archived = fake.archive.contents if getattr(fake, "archive", None) else {}
     signed = fake.artifact_signatures._documents
     recorded["surroundings"] = {
         "rendered": rendered,
@@ -361,7 +364,11 @@ async def main():
         recorded[make.__name__.replace("_", " ")] = await record(make, world)
     for make, world in since_format_4.WORLDS.items() if HAS_FORMAT_4 else ():
         recorded[make.__name__.replace("_", " ")] = await record_with_surroundings(make, world)
-    for make in since_format_5.SITUATIONS if HAS_FORMAT_5 else ():
+    in_folders = (
+        *(since_format_5.SITUATIONS if HAS_FORMAT_5 else ()),
+        *(since_format_6.SITUATIONS if HAS_FORMAT_6 else ()),
+    )
+    for make in in_folders:
         with tempfile.TemporaryDirectory() as folder:
             recorded[make.__name__.replace("_", " ")] = await _stored(await make(Path(folder)))
     return recorded

@@ -37,6 +37,7 @@ RICH = [each for each in EVERYTHING if each.name[0].islower() or each.name.endsw
 SINCE_FORMAT_3 = FORMATS[FORMATS.index("format-3") :]
 SINCE_FORMAT_4 = FORMATS[FORMATS.index("format-4") :]
 SINCE_FORMAT_5 = FORMATS[FORMATS.index("format-5") :]
+SINCE_FORMAT_6 = FORMATS[FORMATS.index("format-6") :]
 
 
 def _leaves(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:
@@ -447,7 +448,7 @@ async def test_a_backup_is_restored_with_its_unused_approval(format_: str) -> No
         ("handover approved after an edit", "payments-1.0.0-production-remove", "2027-02-04T09:05Z"),
         ("replacement approved while an edit waits", "payments-1.1.1-production", "2027-02-23T08:00Z"),
         ("patch waits for its window", "payments-1.0.1-production", "2027-02-02T09:05Z"),
-        ("soak interrupted by crashes", "payments-1.0.0-uat", "2026-12-01T11:04Z"),
+        ("soak interrupted by crashes", "payments-1.0.0-uat", "2026-12-01T11:04:10Z"),
     ],
 )
 async def test_what_only_waited_for_its_time_starts_then(format_: str, name: str, promotion: str, due: str) -> None:
@@ -483,6 +484,17 @@ async def test_a_generated_password_is_not_replaced_without_consent(format_: str
     promotion = await world.promote(release, "integration")
     await world.settle()
     assert await world.gate(promotion, "Binding") == "DeletesData"
+
+
+@pytest.mark.parametrize("format_", SINCE_FORMAT_6)
+@pytest.mark.parametrize(
+    ("name", "leaves"), [("candidate would undo a fix", False), ("loss of a fix accepted", True), ("train held", False)]
+)
+async def test_what_stopped_a_candidate_or_let_it_go_still_does(format_: str, name: str, leaves: bool) -> None:
+    world = await _upgraded(Stored(format_, name))
+    world.clock.move_to(datetime.fromisoformat("2027-02-23T08:00Z"))
+    await world.settle()
+    assert (await world.running("production") == {"app": "1.1.0"}) == leaves
 
 
 @pytest.mark.parametrize("version", FORMATS)

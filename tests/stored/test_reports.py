@@ -31,7 +31,8 @@ def test_every_deployment_that_needed_approvals_has_approvers(format_: str) -> N
 @pytest.mark.parametrize("format_", FORMATS)
 def test_the_records_give_the_delivery_figures_of_the_objects(format_: str) -> None:
     counted = 0
-    for stored in (each for each in EVERYTHING if each.format == format_):
+    # Once builds are pruned, the objects know less than the records.
+    for stored in (each for each in EVERYTHING if each.format == format_ and each.name != "builds pruned"):
         objects, now = stored["objects"], datetime.fromisoformat(stored["now"])
         promotions, releases, changes, records = (
             [BY_NAME[kind].model.model_validate(raw) for raw in objects if raw["kind"] == kind]
