@@ -96,7 +96,8 @@ NEVER_ALONE = {
         Cadence="CandidateReplaced TrainMissed",
         ChangeControl="AmbiguousChange ApprovalExpired AttemptsExhausted ChangeRejected",
         ChangeWindow="WindowTooShort",
-        Concurrency="Measuring MetricsUnavailable Overtaken QueuedBehindPromotion TestInProgress Unhealthy",
+        Concurrency="IncidentGoesFirst Measuring MetricsUnavailable Overtaken QueuedBehindPromotion TestInProgress "
+        "Unhealthy",
         Drift="DriftChanged",
         Evidence="HistoryDiverged ReviewsNotRead ScanOutdated",
         Order="AlreadyManaged NeverVerifiedInEnvironment UpstreamSignOffRejected",

@@ -69,6 +69,12 @@ FAULTS = (
         "waits = not (is_urgent or person) and _may_go_unseen(change, loss.taken_back)",
         "waits = False",
     ),
+    Fault(
+        "a train deploys into an incident",
+        "policy/gates/concurrency.py",
+        "return waits_for_incident(s, now) or waits or",
+        "return waits or",
+    ),
 )
 
 

@@ -309,6 +309,28 @@ def test_the_invariants_hold(name):
     assert len(outcome.taken) == len(steps), "\n".join(outcome.story)
 
 
+def test_the_judge_notices_a_train_that_deploys_into_an_incident():
+    steps = (
+        step("approve_rules"),
+        step("follow_messages"),
+        step("build", release="next"),
+        step("sign_off", release="next", environment=SYSTEM_TEST),
+        *(step(each, release="next") for each in ("change", "approve")),
+        *(step(each, release="next", environment=UAT) for each in ("wait_for", "sign_off")),
+        step("hold_release", release="next"),
+        step("wait_for", release="next"),
+        step("build", release="fix", kind="hotfix"),
+        step("change", release="fix", kind="Emergency"),
+        step("hold_release", release="next", held=False),
+        step("wait", hours=2),
+    )
+    outcome = play(History(Settings(), steps))
+    assert not outcome.findings, "\n".join(map(str, (*outcome.story, *outcome.findings)))
+    with patch("lockflight.policy.gates.concurrency.waits_for_incident", return_value=None):
+        outcome = play(History(Settings(), steps))
+    assert [each.kind for each in outcome.findings] == ["an incident"], "\n".join(outcome.story)
+
+
 def test_a_back_out_after_the_backup_is_no_drift_and_leaves_every_component_ours():
     third = step("release", version="1.2.0", components=("app", "web")), *promoted("1.2.0", "third", strategy="Manual")
     steps = (*BACKED_OUT_AFTER_THE_BACKUP, *third)

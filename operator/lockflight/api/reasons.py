@@ -297,6 +297,7 @@ PROGRAM_NOT_DECLARED = "ProgramNotDeclared"
 
 TARGET_BUSY = "TargetBusy"
 QUEUED_BEHIND_PROMOTION = "QueuedBehindPromotion"
+INCIDENT_GOES_FIRST = "IncidentGoesFirst"
 TEST_IN_PROGRESS = "TestInProgress"
 WOULD_DISPLACE = "WouldDisplace"
 GIVES_WAY = (TEST_IN_PROGRESS, WOULD_DISPLACE)

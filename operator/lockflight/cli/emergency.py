@@ -26,6 +26,7 @@ from lockflight.cli.promote import ensure_promotion
 from lockflight.cli.release_builder import ReleaseRequest, build_release
 from lockflight.cli.release_options import Content, content_options
 from lockflight.cli.rollback import current_values_option, note_scaling, release_named_by_to, runs_there
+from lockflight.operations.dead_ends import Foresight
 from lockflight.operations.emergencies import (
     NOT_ASSESSED,
     Emergency,
@@ -259,6 +260,7 @@ def _raise(app: App, request: Emergency, timeout: timedelta, *, current_values: 
         return
     if created := [test for test, result in tests if result == "created"]:
         change_request = _with_tests_under_way(change_request, release, created)
+    Foresight(app, release.metadata.name, target.metadata.name, action).note_waiting_work(name)
     _tell(app, change_request, target)
 
 

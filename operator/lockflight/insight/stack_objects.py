@@ -29,7 +29,13 @@ from lockflight.policy.forecast.outlook import (
     join_clusters,
     outlook,
 )
-from lockflight.policy.snapshot import PLANNED_UID, ApplicationReleases, EffectiveEnvironment, Snapshot
+from lockflight.policy.snapshot import (
+    PLANNED_UID,
+    ApplicationReleases,
+    EffectiveEnvironment,
+    Snapshot,
+    TargetPromotions,
+)
 from lockflight.policy.terms.persons import persons_of
 from lockflight.policy.terms.plan import Revision
 from lockflight.policy.terms.rights import ASSUMED_RIGHTS, Question, Rights
@@ -153,6 +159,12 @@ class StackObjects:
         """The promotion of the release to the environment that has not ended."""
         deployments = (p for p in self.promotions(release, environment) if p.spec.action is Action.DEPLOY)
         return next((p for p in deployments if not (p.status.phase and p.status.phase.final)), None)
+
+    def waiting_promotions(self) -> Iterator[Snapshot]:
+        """The gates' input for each promotion that has yet to start, without the state of its target."""
+        for each in TargetPromotions(self.store.list(Promotion, self.stack)).open:
+            if each.status.execution is None and not each.spec.abort:
+                yield build_snapshot(self, cached_objects(self, each))
 
     def outlook(self, release: Release, environment: str, promotion: Promotion | None = None) -> Outlook:
         """The gates' input for ``release`` and an environment. In a forecast, the release may have progressed.

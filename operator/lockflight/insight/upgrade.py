@@ -24,6 +24,7 @@ from lockflight.insight.upgrade_tickets import ticket_concerns
 from lockflight.policy.analysis.reach import LONG_RANGE
 from lockflight.policy.analysis.rules import SHORTEN_RANGE, waits_for_ranges
 from lockflight.policy.approvals.failures import legacy_evidence, standing_failures
+from lockflight.policy.changes.giving_way import gives_way, waits_for_incident
 from lockflight.policy.changes.lifecycle import missing_statements
 from lockflight.policy.changes.route_status import held_candidates
 from lockflight.policy.changes.standard import is_unfit
@@ -120,6 +121,7 @@ def findings(installation: Installation, version: str, now: datetime) -> list[Fi
             found += _invalid_environments(stack)
             found += _skipped_sign_offs(stack) if namespace != root else ()
             found += _undone_fixes(namespace, root, [*objects, *shared], now) if namespace != root else ()
+            found += _giving_way(StackObjects(namespace, root, [*objects, *shared], now))
         found += _older_stack_chart(namespace, objects, root, version)
         found += _standing_failures(objects)
         found += _exchanged_changes(objects)
@@ -217,6 +219,14 @@ def _undone_fixes(stack: str, root: str, objects: Sequence[AnyObject], now: date
         reason = reasons.HOTFIX_NOT_INCLUDED if is_refused else waiting_reason(undone)
         ways = describe_ways_on(release, undone, change)
         yield _about(release, Level.ATTENTION, reason, message, ways if is_refused else f"after the upgrade, {ways}")
+
+
+def _giving_way(stack: StackObjects) -> Iterator[Finding]:
+    for s in stack.waiting_promotions():
+        verdict = waits_for_incident(s, stack.now()) or gives_way(s, stack.now())
+        if verdict is not None and all(each.reason != verdict.reason for each in s.promotion.status.gates):
+            fix = f"nothing, if that is right; afterwards, see lockflight -n {s.stack} why {s.promotion.metadata.name}"
+            yield _about(s.promotion, Level.ATTENTION, verdict.reason, f"it will wait: {verdict.message}", fix)
 
 
 def _deciders(obj: AnyObject, persons: Persons) -> Iterator[Finding]:

@@ -25,12 +25,13 @@ from lockflight.operations.reading import readable_release
 from lockflight.operations.session import Session
 from lockflight.policy.changes.bulk import change_name_in_stack, qualified_name
 from lockflight.policy.changes.expected_route import SOMEBODY
+from lockflight.policy.changes.giving_way import incidents_ahead, tests_for_changes
 from lockflight.policy.gates.way_ahead import environments_ahead
 from lockflight.policy.promotion.dead_ends import DeadEnd, Way, find_dead_end
 from lockflight.policy.promotion.refusals import change_refusal, only_waits, release_refusal
 from lockflight.policy.snapshot import PLANNED_UID, GateInput, Snapshot
 from lockflight.policy.terms.commands import removal_flags
-from lockflight.policy.terms.verdicts import NamedVerdict, denied
+from lockflight.policy.terms.verdicts import NamedVerdict, denied, format_utc
 
 _READ_AGAIN_AFTER: Final = timedelta(seconds=15)
 _PLANNED: Final = "planned"
@@ -94,6 +95,22 @@ class Foresight:
             tuple(name for name, verdict in verdicts.items() if verdict is None),
             {name: verdict for name, verdict in verdicts.items() if verdict is not None},
         )
+
+    def note_displaced_tests(self) -> None:
+        """Tell the person whose test a deployment ends."""
+        s = self._snapshot(None) if self._action is Action.DEPLOY else None
+        for other, _ in tests_for_changes(s, self._app.now()) if s is not None else ():
+            self._app.note(
+                f"! {other} has a change, and is still being tested in {self._environment}: once {self._name} is "
+                "deployed there, that test ends, and has to be repeated"
+            )
+
+    def note_waiting_work(self, emergency: str) -> None:
+        """Tell the person which promotions wait for an emergency."""
+        for s in self._objects.waiting_promotions() if self._objects else ():
+            for each in (each for each in incidents_ahead(s, self._app.now()) if each.name == emergency):
+                until = format_utc(each.until)
+                self._app.note(f"! promotion {s.promotion.metadata.name} waits for {emergency}, at most until {until}")
 
     def check(self, change: str | None = None) -> str | None:
         """The change that the promotion has to name. Raises CliError if it would never start."""

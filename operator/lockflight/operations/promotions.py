@@ -80,7 +80,9 @@ def ensure_promotion(  # noqa: PLR0913
             return _confirm(app, existing)
         if existing is not None:
             app.note(f"{release_name} already runs in {environment_name}, but {existing}")
-        named = Foresight(app, release_name, environment_name, action, removal).check(change)
+        foresight = Foresight(app, release_name, environment_name, action, removal)
+        named = foresight.check(change)
+        foresight.note_displaced_tests()
         name = free_name(release_name, environment_name, action, {p.metadata.name for p in peers})
         try:
             created = create(app, Promotion, name, spec | _change_reference(named))
@@ -117,6 +119,7 @@ def _confirm(app: Session, existing: Promotion) -> tuple[Manifest, str]:
     manifest, status = app.api.get(PROMOTION, app.namespace, existing.metadata.name), existing.status
     gives_way = existing.spec.only_follows or any(each.reason == reasons.TEST_IN_PROGRESS for each in status.gates)
     if gives_way and not existing.spec.confirmed and status.execution is None:
+        Foresight(app, existing.spec.release_ref.name, existing.spec.environment_ref.name).note_displaced_tests()
         try:
             return edit_by_name(app, PROMOTION, manifest, {"confirmed": True}), "confirmed"
         except ForbiddenError:

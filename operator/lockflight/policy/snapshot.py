@@ -31,6 +31,7 @@ from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.terms.baselines import calendar_namespaces
 from lockflight.policy.terms.companions import Companions
 from lockflight.policy.terms.helm_history import replaced_revisions
+from lockflight.policy.terms.incidents import OpenIncident
 from lockflight.policy.terms.plan import Footprint, Plan, PlanProblem, Ref, Revision, short_digest, version_label
 from lockflight.policy.terms.progress import start_order
 from lockflight.policy.terms.rights import Rights, Signature
@@ -399,6 +400,12 @@ class Snapshot(_WithAnswers):
     """The change in the promotion's spec.follows."""
     productions_ahead: tuple[EffectiveEnvironment, ...] = ()
     """If the release has an emergency: the environments of tier Production to which this one leads."""
+    submitted_changes: tuple[ChangeRequest, ...] = ()
+    """The open changes, for any environment, of the releases that run in the target or have an open promotion there."""
+    incidents: tuple[OpenIncident, ...] = ()
+    """In tier Production: those of all services in the environment."""
+    handed_over: frozenset[tuple[str, str]] = frozenset()
+    """Application and version of what production has handed over, and no other name has taken yet."""
 
     @property
     def removes_without_namespace(self) -> bool:

@@ -9,7 +9,7 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Outcome, Phase, Promotion, WaveStatus
 from lockflight.policy.gates import evaluate_all
-from lockflight.policy.promotion.decision import Decision, Finish, Start, decide
+from lockflight.policy.promotion.decision import Decision, Finish, Start, Wait, decide
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.plan import HelmStatus
 from tests.unit.policy.builders import (
@@ -67,24 +67,26 @@ def scheduled(name: str, version: str, starts: datetime) -> ChangeRequest:
 
 
 @pytest.mark.parametrize(
-    ("what", "waits"),
+    ("what", "waits", "outranks"),
     [
-        ({}, True),
-        ({"changes": (change(type="Emergency"),)}, False),
-        ({"promotion": promotion(action="Rollback")}, False),
-        ({"promotion": promotion(action="Remove")}, False),
+        ({}, True, False),
+        (dict.fromkeys(("changes", "submitted_changes"), (change(type="Emergency"),)), False, True),
+        ({"promotion": promotion(action="Rollback")}, False, True),
+        ({"promotion": promotion(action="Remove")}, False, False),
     ],
 )
-def test_what_is_urgent_goes_ahead_of_a_pause_between_clusters(what: dict[str, Any], waits: bool) -> None:
+def test_what_is_urgent_goes_ahead_of_a_pause_between_clusters(
+    what: dict[str, Any], waits: bool, outranks: bool
+) -> None:
     older = waiting("older", created=NOW - hours(9), started=NOW - hours(8))
     states = {"eu": "Deployed", "us": "Pending"}
     waves = tuple(WaveStatus(cluster=c, state=state, plan_digest=PLAN_DIGEST) for c, state in states.items())  # type: ignore[arg-type]
     paused = older.with_fields(status=older.status.with_fields(waves=waves))
     found = verdict(reasons.CONCURRENCY, world(other_promotions=(paused,), **what))
     assert (found.reason == reasons.QUEUED_BEHIND_PROMOTION) is waits, found
-    # Without a pause, the older one goes first.
+    # Without a pause, the older one of the same rank goes first.
     found = verdict(reasons.CONCURRENCY, world(other_promotions=(waiting("older", created=NOW - hours(9)),), **what))
-    assert found.reason == reasons.QUEUED_BEHIND_PROMOTION
+    assert found.reason == (reasons.PASSED if outranks else reasons.QUEUED_BEHIND_PROMOTION)
 
 
 def test_the_older_waiting_promotion_goes_first() -> None:
@@ -191,11 +193,16 @@ def test_a_lower_version_can_follow_a_rollback() -> None:
         {"gates": {**READY, reasons.ORDER: Outcome.WAITING}},
         {"gates": {**READY, reasons.EVIDENCE: Outcome.DENIED}},
         {"abort": True},
-        {"action": "Rollback"},
     ],
 )
 def test_a_rejected_higher_version_does_not_supersede(given: dict[str, Any]) -> None:
     assert isinstance(decided(uat(other_promotions=(newer(**given),))), Start)
+
+
+def test_a_later_rollback_goes_first_and_does_not_supersede() -> None:
+    decision = decided(uat(other_promotions=(newer(action="Rollback"),)))
+    assert isinstance(decision, Wait)
+    assert "goes first, because it takes precedence" in decision.message
 
 
 def test_promotions_of_the_same_version_do_not_supersede_each_other() -> None:

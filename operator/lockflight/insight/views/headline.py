@@ -77,6 +77,7 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.SCHEDULE_NOT_STARTED: "Scheduled",
         reasons.TARGET_BUSY: "Queued",
         reasons.QUEUED_BEHIND_PROMOTION: "Queued",
+        reasons.INCIDENT_GOES_FIRST: "Waits for an incident",
         reasons.TEST_IN_PROGRESS: "Waits for another test",
         reasons.WOULD_DISPLACE: "Would displace a newer one",
         reasons.DEPLOYMENT_QUEUED: "Queued",

@@ -36,6 +36,8 @@ def wrong_base(s: Snapshot) -> str | None:
             return None
     # A release that failed its verification and stayed is the only base that production accepts.
     is_in_place = any(base.status.digest in each.deployed for each in s.destinations)
+    # During a rename, what was handed over runs until the new name takes it.
+    is_in_place = is_in_place or (base.spec.application, base.spec.version) in s.handed_over
     if not is_in_place and not any(_runs_in_production(s, each) for each in (base, release)):
         return f"spec.basedOn is {name}, but production does not run it: base the hotfix on what runs there"
     return None

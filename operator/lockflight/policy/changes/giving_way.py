@@ -1,4 +1,6 @@
-"""When an automatic promotion leaves a test environment to the release that is there. See ADR 0362 and ADR 0363."""
+"""When planned work leaves production to an incident, and an automatic promotion leaves a test environment to the
+release that is there. See ADR 0362, ADR 0363, and ADR 0394.
+"""
 
 from collections.abc import Iterator
 from datetime import datetime
@@ -8,15 +10,46 @@ from lockflight.api.common import Tier, parse_duration
 from lockflight.api.promotion import Action, Phase, Promotion, WaitingFor
 from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.approvals.external import external_verifications, running_verifications
+from lockflight.policy.changes.back_out import undoes_installation
 from lockflight.policy.changes.route import route_of
 from lockflight.policy.changes.two_lines import displaced_release, is_on_its_way
 from lockflight.policy.environments.handovers import is_automatic
+from lockflight.policy.environments.precedence import Rank, open_incidents, rank_of
+from lockflight.policy.environments.queue import removes_drift
 from lockflight.policy.environments.soak_time import soak_ends_at
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
 from lockflight.policy.terms.commands import promote_command
+from lockflight.policy.terms.incidents import OpenIncident
 from lockflight.policy.terms.verdicts import Verdict, format_utc, waiting
 
 _UNDER_TEST = (Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
+
+
+def incidents_ahead(s: Snapshot, now: datetime) -> list[OpenIncident]:
+    """The incidents of its service or its group that a promotion waits for."""
+    incidents = list(open_incidents(s, now))
+    if not incidents or s.release is None or s.effective is None or s.promotion.status.execution is not None:
+        return []
+    if rank_of(s, s.promotion, now) is Rank.INCIDENT or s.adopts or removes_drift(s) or undoes_installation(s, now):
+        return []
+    group = (s.release, *(each.release for each in (s.companions.others if s.companions else ())))
+    names = {name for each in group for name in s.effective.names_of(each)}
+    return [each for each in incidents if each.application in names]
+
+
+def waits_for_incident(s: Snapshot, now: datetime) -> Verdict | None:
+    """Return a verdict while planned work has to leave production to an emergency or a rollback."""
+    if (first := next(iter(incidents_ahead(s, now)), None)) is None:
+        return None
+    command = f"lockflight -n {s.stack}"
+    kind, ending = "rollback", f"{command} abort {first.name}"
+    if first.is_emergency:
+        kind, ending = "emergency", f"{command} change cancel {first.name} --reason WHY"
+    message = (
+        f"{kind} {first.name} of {first.application} goes first, until it is deployed or has ended, and at most until "
+        f"{format_utc(first.until)}: see {command} why {first.name}; if it is no longer needed, run {ending}"
+    )
+    return waiting(reasons.INCIDENT_GOES_FIRST, message, first.until)
 
 
 def gives_way(s: Snapshot, now: datetime) -> Verdict | None:
@@ -31,7 +64,11 @@ def gives_way(s: Snapshot, now: datetime) -> Verdict | None:
         person = WaitingFor(who="delivery team", what=f"decide whether it displaces {higher.metadata.name}: {command}")
         message = f"it would displace {higher.metadata.name}, which is a person's decision: run {command}"
         return waiting(reasons.WOULD_DISPLACE, message, waiting_for=[person])
-    tests = _tests_for_changes(s, release, now) if spec.follows else _protected_verifications(s, release, now)
+    tests = [] if spec.follows else list(_protected_verifications(s, release, now))
+    # Integration takes every build, and a fix whose change asks for a route enters wherever builds do.
+    if spec.follows or (s.effective.spec.tier.rank > Tier.INTEGRATION.rank and not s.route_changes):
+        own = rank_of(s, s.promotion, now)
+        tests = [*(each for each in tests_for_changes(s, now) if rank_of(s, each[0], now) <= own), *tests]
     for other, until in tests:
         end = f", at most until {format_utc(until)}" if until else ""
         message = f"{other} is being tested here{end}: wait, or displace it with {command}"
@@ -64,15 +101,17 @@ def _protected_verifications(s: Snapshot, release: Release, now: datetime) -> It
                 yield peer.spec.release_ref.name, since + max(periods)
 
 
-def _tests_for_changes(s: Snapshot, release: Release, now: datetime) -> Iterator[tuple[str, datetime | None]]:
-    """The releases with an open change that still need their verification, sign-off, or soak here."""
-    environment = s.promotion.spec.environment_ref.name
+def tests_for_changes(s: Snapshot, now: datetime) -> Iterator[tuple[str, datetime | None]]:
+    """The other releases with a submitted change that still need their verification, sign-off, or soak here."""
+    release, environment = s.release, s.promotion.spec.environment_ref.name
+    if release is None or environment in s.production_environments:
+        return
     under_test = {each.spec.release_ref.name for each in _tests(s)}
     running = (each.release for each in s.environment.targets_of(release.spec.application)) if s.environment else ()
     replaced = {each.spec.replaces.release for each in s.route_changes if each.spec.replaces}
     for name in sorted({*under_test, *running} - {release.metadata.name, *replaced}):
         other = s.releases_by_name.get(name)
-        if other is None or not other.status.followed or not is_on_its_way(s, other):
+        if other is None or rank_of(s, name, now) is Rank.BUILD or not is_on_its_way(s, other):
             continue
         if name in under_test:
             yield name, None

@@ -39,6 +39,14 @@ def _has_copy_in_target(environment: Environment, application: str) -> bool:
     return any((row.application, row.namespace) == place for row in environment.status.left_behind or ())
 
 
+def awaiting_new_name(environment: Environment) -> Iterator[tuple[str, str]]:
+    """Application and version of what was handed over, and still runs as it did then."""
+    kept = {each.application for each in environment.status.removed_targets or () if each.kept_running}
+    for left in (service_of(environment, application).absence for application in kept):
+        if left is not None and left.handed_over and left.version:
+            yield left.application, left.version
+
+
 def is_unwatched(s: Snapshot) -> bool:
     """Whether drift is not detected in the target of a promotion, because what is there was handed over or left."""
     if s.environment is None or s.release is None:

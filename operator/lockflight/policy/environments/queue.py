@@ -10,6 +10,7 @@ from lockflight.api.promotion import Action, Outcome, Phase, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.routes import RouteKind
 from lockflight.policy.analysis.rules import verification_time
+from lockflight.policy.environments.precedence import rank_of
 from lockflight.policy.environments.running import redeploys_current_release as redeploys_current_release
 from lockflight.policy.environments.urgency import waives_metrics
 from lockflight.policy.environments.waves import is_between_clusters
@@ -40,9 +41,8 @@ def superseded_by(s: Snapshot) -> Promotion | None:
         or (s.route_changes and (s.destinations or s.release.spec.type is ReleaseType.HOTFIX))
         or spec.change_request_ref is not None
         or spec.action is not Action.DEPLOY
-        or (isinstance(s.drift, Drift) and s.drift.digest and redeploys_current_release(s))
+        or removes_drift(s)
     ):
-        # A redeployment that removes drift must run first, because drift blocks the higher version.
         return None
     own_version = version_order(s.release.spec.version)
     for peer in sorted((p for p in s.other_promotions if _can_supersede(p, s.promotion)), key=creation_order):
@@ -53,6 +53,11 @@ def superseded_by(s: Snapshot) -> Promotion | None:
         if is_higher and not _takes_later_train(s, release, s.release):
             return peer
     return None
+
+
+def removes_drift(s: Snapshot) -> bool:
+    """Whether it deploys the running release over its drift. That must run first, because drift blocks all others."""
+    return isinstance(s.drift, Drift) and bool(s.drift.digest) and redeploys_current_release(s)
 
 
 def promotion_instead(s: Snapshot) -> Promotion | None:
@@ -85,8 +90,10 @@ def _takes_later_train(s: Snapshot, release: Release, other: Release) -> bool:
     return knows_trains and any(each.production > times.get(each.calendar, _NEVER) for each in release.status.trains)
 
 
-def promotion_ahead(s: Snapshot, *, urgent: bool = False, overtakes: bool = False) -> Promotion | None:
-    """The promotion that must run before this one: the one scheduled earlier or, if equal, created earlier.
+def promotion_ahead(
+    s: Snapshot, *, urgent: bool = False, overtakes: bool = False, now: datetime = _NEVER
+) -> Promotion | None:
+    """The promotion that must run before this one: by rank, then the one scheduled earlier, then the older one.
 
     Only promotions that wait for nothing but time count. Otherwise a newer version could run first and turn an older,
     approved one into a downgrade. An ``urgent`` one does not wait while another pauses between two clusters, or waits
@@ -94,19 +101,26 @@ def promotion_ahead(s: Snapshot, *, urgent: bool = False, overtakes: bool = Fals
     The latter also passes those that are queued themselves, or it would wait for whatever they wait for.
     """
     own_place, is_rollback = _queue_order(s, s.promotion), s.promotion.spec.action is Action.ROLLBACK
+    own_turn, has_begun = (rank_of(s, s.promotion, now), own_place), s.promotion.status.execution is not None
     # What is verified in another cluster is not in this snapshot. It only gives way if nothing else is in the way.
     passes_busy_cluster = urgent and s.environment is not None and len(s.environment.clusters) > 1
     earlier = [
         p
         for p in TargetPromotions.of(s.other_promotions).open
         if _waits_only_for_time(p)
-        and _queue_order(s, p) < own_place
+        and (rank_of(s, p, now), place := _queue_order(s, p)) < own_turn
+        # A higher rank that came later keeps nothing waiting until its own time, and interrupts nothing.
+        and (place < own_place or (_waits_only_for_its_turn(p) and not has_begun))
         and not (urgent and _waits_for_next_cluster(p))
         and not (passes_busy_cluster and _waits_for_target(p))
         and not ((is_rollback or overtakes) and _waits_for_calendar(p))
         and not (overtakes and _is_queued(p))
     ]
-    return min(earlier, key=lambda p: _queue_order(s, p), default=None)
+    return min(earlier, key=lambda p: (rank_of(s, p, now), _queue_order(s, p)), default=None)
+
+
+def _waits_only_for_its_turn(promotion: Promotion) -> bool:
+    return all(gate.outcome in _OPEN or gate.name == reasons.CONCURRENCY for gate in promotion.status.gates)
 
 
 def _waits_for_next_cluster(promotion: Promotion) -> bool:
@@ -120,7 +134,8 @@ def _waits_for_target(promotion: Promotion) -> bool:
 
 
 def _is_queued(promotion: Promotion) -> bool:
-    return any(gate.reason == reasons.QUEUED_BEHIND_PROMOTION for gate in promotion.status.gates)
+    queued = (reasons.QUEUED_BEHIND_PROMOTION, reasons.INCIDENT_GOES_FIRST)
+    return any(gate.reason in queued for gate in promotion.status.gates)
 
 
 def _waits_for_calendar(promotion: Promotion) -> bool:

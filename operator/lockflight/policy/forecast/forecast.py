@@ -256,6 +256,8 @@ def _without_placeholder(text: str) -> str:
 def _who(closed: NamedVerdict) -> str:
     if closed.verdict.reason in (reasons.WINDOW_MISSING, *_RENEWABLE):
         return "requester"
+    if closed.verdict.reason == reasons.INCIDENT_GOES_FIRST:
+        return "delivery team"
     pause = closed.verdict.reason == reasons.PAUSE_BETWEEN_CLUSTERS
     if pause or closed.verdict.opens_at:
         return "clock"

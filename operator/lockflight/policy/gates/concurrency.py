@@ -12,11 +12,12 @@ from lockflight.api.routes import RouteKind
 from lockflight.policy.analysis.watch import cause_of_rollback, is_watching
 from lockflight.policy.changes.back_out import undoes_installation
 from lockflight.policy.changes.emergency import is_emergency
-from lockflight.policy.changes.giving_way import gives_way
+from lockflight.policy.changes.giving_way import gives_way, waits_for_incident
 from lockflight.policy.changes.route import Route, route_of
 from lockflight.policy.changes.route_advice import how_to_permit
 from lockflight.policy.changes.two_lines import protected_test
 from lockflight.policy.environments.pause import may_skip_pause, next_cluster_starts_at, watch_before_next_cluster
+from lockflight.policy.environments.precedence import rank_of
 from lockflight.policy.environments.queue import promotion_ahead
 from lockflight.policy.environments.replaced import is_undone
 from lockflight.policy.environments.revisions import helm_lock_message, newest_revision
@@ -74,7 +75,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         waits = _watch_of_cluster(inputs, now) or _queued(s, now) or _locked(s, now) or _pause(inputs, now)
     else:
         waits = _pause(inputs, now) or _watch_of_cluster(inputs, now) or _queued(s, now) or _locked(s, now)
-    return waits or gives_way(s, now) or passed("nothing else is being deployed here")
+    return waits_for_incident(s, now) or waits or gives_way(s, now) or passed("nothing else is being deployed here")
 
 
 def _how_to_undo(inputs: GateInput) -> str:
@@ -95,8 +96,10 @@ def _queued(s: Snapshot, now: datetime) -> Verdict | None:
     """Return a verdict if another promotion goes first."""
     route = route_of(s, now)
     overtakes = _overtakes(s, route) or undoes_installation(s, now)
-    if (earlier := promotion_ahead(s, urgent=_is_urgent(s, route), overtakes=overtakes)) is not None:
-        cause = f"it is scheduled earlier or is older: wait, or lockflight -n {s.stack} abort {earlier.metadata.name}"
+    if (earlier := promotion_ahead(s, urgent=_is_urgent(s, route), overtakes=overtakes, now=now)) is not None:
+        outranks = rank_of(s, earlier, now) < rank_of(s, s.promotion, now)
+        why = "takes precedence" if outranks else "is scheduled earlier or is older"
+        cause = f"it {why}: wait, or lockflight -n {s.stack} abort {earlier.metadata.name}"
     elif (earlier := protected_test(s, route, now)) is not None:
         # Aborting it would cost the candidate its test, often for a release that could not enter anyway.
         step = how_to_permit(s, route, now) or f"wait for it, see lockflight -n {s.stack} why {earlier.metadata.name}"

@@ -28,6 +28,7 @@ from lockflight.policy.changes.risk import rollback_rehearsals
 from lockflight.policy.changes.route import requested_route
 from lockflight.policy.changes.standard import is_unfit
 from lockflight.policy.environments.effective import DEFAULT_ATTEMPTS, merge_baseline
+from lockflight.policy.environments.handovers import awaiting_new_name
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.targets import revisions_from_status
 from lockflight.policy.environments.waves import promotions_in
@@ -49,6 +50,7 @@ from lockflight.policy.upstream import may_have_withdrawn_results
 from lockflight.workflow.audit.adverse_events import shown_events
 from lockflight.workflow.gather.claims import other_owners
 from lockflight.workflow.gather.companions import companions_of
+from lockflight.workflow.gather.precedence import incidents_in, submitted_changes
 from lockflight.workflow.gather.rule_lookup import calendar_of, change_systems_of, standard_change_of, untracked_uses_of
 from lockflight.workflow.runtime.context import ReadContext
 from lockflight.workflow.runtime.keys import Index, Key, key_of, target_value
@@ -131,6 +133,7 @@ def build_snapshot(context: ReadContext, objects: Objects) -> Snapshot:
         followed_change=_find_change(context, stack, follows.change) if (follows := promotion.spec.follows) else None,
         production_environments=frozenset(each.metadata.name for each in production),
         running_in_clusters=_verified_in_clusters(production),
+        handed_over=frozenset(each for environment in production for each in awaiting_new_name(environment)),
         upstream_uids={e.metadata.name: e.metadata.uid for e in objects.environments},
         upstream_promotions=context.store.by_index(
             Promotion, Index.PROMOTIONS_OF_RELEASE, stack, promotion.spec.release_ref.name
@@ -144,8 +147,13 @@ def build_snapshot(context: ReadContext, objects: Objects) -> Snapshot:
     if release is not None and promotion.spec.action is Action.DEPLOY:
         others, releases = with_former_names(context, environment, release, other_promotions)
         snapshot = replace(snapshot, other_promotions=others, releases_by_name=releases)
-    companions = companions_of(context.store, snapshot)
-    return snapshot if companions is None else replace(snapshot, companions=companions)
+    bulk_parts = (own_part for _, own_part in bulk_changes(context, stack))
+    return replace(
+        snapshot,
+        companions=companions_of(context.store, snapshot),
+        submitted_changes=submitted_changes(context.store, snapshot, bulk_parts),
+        incidents=incidents_in(context.store, snapshot, context.now()),
+    )
 
 
 def _where_it_acts(s: Snapshot) -> Snapshot:
@@ -568,7 +576,7 @@ def remember_snapshot(deps: _ContextWithLastSeen, snapshot: Snapshot) -> None:
     """Keep what was read for a promotion that goes on waiting."""
     # These are taken from the store again. Kept here, their outdated versions would stay in memory.
     read = replace(snapshot, release=None, changes=(), other_promotions=(), environment_changes=(), releases_by_name={})
-    deps.last_seen.record_snapshot(read)
+    deps.last_seen.record_snapshot(replace(read, submitted_changes=()))
 
 
 def expected_snapshot(deps: _ContextWithLastSeen, promotion: Promotion) -> Snapshot | None:

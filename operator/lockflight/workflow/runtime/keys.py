@@ -26,9 +26,10 @@ from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.analysis.rules import invalid_queries
-from lockflight.policy.changes.emergency import environments_with_debts
+from lockflight.policy.changes.emergency import environments_with_debts, is_emergency
 from lockflight.policy.environments.queue import gates_seen_by_peers
 from lockflight.policy.environments.soak_time import interruptions_of
+from lockflight.policy.terms.companions import has_ended, is_open
 from lockflight.policy.terms.debts import open_debts
 from lockflight.policy.terms.progress import gates_closed_despite_approval
 from lockflight.policy.terms.undone_text import awaiting_acceptance
@@ -84,6 +85,8 @@ class Index(StrEnum):
     PROMOTIONS_UNDER_WAY = "promotions that have started and not ended"
     CHANGES_NAMING = "changes that name a release, whatever their status"
     CHANGES_TOGETHER = "changes whose release belongs together with others in an environment"
+    EMERGENCIES_FOR = "open emergencies that name a release and an environment"
+    OPEN_ROLLBACKS_IN = "rollbacks in an environment that have not ended"
 
 
 def _executing(promotion: Promotion) -> Iterable[str]:
@@ -108,6 +111,8 @@ def _promotion_entries(promotion: Promotion) -> Iterable[tuple[Index, str]]:
     phase = promotion.status.phase
     if phase is not None and not phase.final and phase not in (Phase.WAITING, Phase.ON_HOLD):
         yield Index.PROMOTIONS_UNDER_WAY, ""
+    if promotion.rolls_back and not has_ended(promotion):
+        yield Index.OPEN_ROLLBACKS_IN, promotion.spec.environment_ref.name
 
 
 def application_entries(promotion: Promotion, application: str) -> Iterable[tuple[Index, str, str]]:
@@ -139,6 +144,8 @@ def _change_entries(change: ChangeRequest) -> Iterable[tuple[Index, str]]:
             yield Index.ACCESS_FOR, name
         if change.spec.together:
             yield Index.CHANGES_TOGETHER, name
+        if is_emergency(change) and change.spec.release and is_open(change):
+            yield Index.EMERGENCIES_FOR, name
     for namespace in dict.fromkeys(opening.namespace for opening in change.status.openings or ()):
         yield Index.OPENINGS_IN, namespace
     if change.spec.release:

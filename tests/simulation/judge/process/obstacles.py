@@ -28,6 +28,7 @@ from tests.simulation.judge.process.facts import (
 TIMES = ("train", "lead time", "window", "schedule", "soak", "year-end freeze")
 """The obstacles that time removes."""
 _DEBTS_DUE = timedelta(hours=192)
+_INCIDENT_WAIT = timedelta(hours=24)
 _MAX_DEPLOYMENT_TIME = timedelta(minutes=30)
 
 
@@ -149,6 +150,8 @@ class Case:
     def _in_production(self) -> Iterator[Obstacle]:
         if not self.is_back_out:
             yield from self._change()
+        if not self.is_urgent:
+            yield from self._incidents()
         if self.is_urgent or self.promotion.is_removal:
             return
         yield from self._later_decisions()
@@ -156,6 +159,53 @@ class Case:
         yield from self._unseen_returns()
         if not self.is_alone:
             yield from self._companions()
+
+    def _incidents(self) -> Iterator[Obstacle]:
+        """Planned work waits a day for the emergencies and rollbacks of its service or group, unless they need it."""
+        facts, release = self.facts, self.release
+        may_be_needed = self.promotion.is_adoption or any("requires" in each.spec for each in facts.releases.values())
+        if self.promotion.started or (may_be_needed and not self.is_strict):
+            return
+        for name, urgent in (*self._emergencies(), *self._rollbacks()):
+            if self.is_strict:
+                has_groups = any("together" in each.spec for each in facts.changes.values())
+                if has_groups or urgent.application == release.application:
+                    yield Obstacle(17, "doubt", f"{name} may go first")
+            elif urgent is not release and urgent.called in {each.called for each in (release, *self._group)}:
+                yield Obstacle(28, "an incident", f"{name} is open, and a train deploys into an incident")
+
+    @property
+    def _group(self) -> list[Release]:
+        change = self.change
+        if change is None or change.type != "Normal" or "hotfix" in change.spec or self._is_done(self.release):
+            return []
+        return [self.facts.releases[name] for name in change.spec.get("together", ())]
+
+    def _emergencies(self) -> Iterator[tuple[str, Release]]:
+        opposite = Reading(self.facts, self.now, is_strict=not self.is_strict)
+        for change in (each for each in self.facts.changes.values() if each.type == "Emergency"):
+            is_over = opposite.why_ended(change) or opposite.has_passed(change.created + _INCIDENT_WAIT)
+            may_be_over = (
+                change.uses or change.release.was_deleted or self.facts.target(change.release, PRODUCTION).left
+            )
+            if not (is_over or any(each.verified_at for each in change.uses) or (may_be_over and not self.is_strict)):
+                yield change.name, change.release
+
+    def _rollbacks(self) -> Iterator[tuple[str, Release]]:
+        for each in self.facts.promotions.values():
+            if not (each.is_rollback and each.is_open and each.environment == PRODUCTION):
+                continue
+            if self.is_strict or Case(self.facts, each, self.now, is_strict=True).is_approved_and_due():
+                yield each.name, each.release
+
+    def is_approved_and_due(self) -> bool:
+        """For a rollback that waits: since more than a moment, and for less than a day."""
+        promotion, reading = self.promotion, self.reading
+        if promotion.started or self.change is None or any(self._doubts()) or any(self._way_back()):
+            return False
+        since = max([promotion.created_at, *(each.at for each in self.change.words)])
+        is_recent = reading.has_come(since) and not reading.has_passed(promotion.created_at + _INCIDENT_WAIT)
+        return is_recent and (self.is_back_out or not any(self._change()))
 
     def _relies_on(self, rule: str) -> bool:
         own = (BASELINE, OWN_RULES) if self.is_production else (UAT, "uat baseline")

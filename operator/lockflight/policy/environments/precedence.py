@@ -1,0 +1,53 @@
+"""Who goes first: emergencies and rollbacks, then what has a change, then other builds. See ADR 0394.
+
+Nothing waits in a queue for a lower rank, and what an incident needs has the rank of the incident. So no two promotions
+wait for each other.
+"""
+
+from collections.abc import Iterator
+from datetime import datetime
+from enum import IntEnum
+
+from lockflight.api import reasons
+from lockflight.api.common import find
+from lockflight.api.promotion import Action, Promotion
+from lockflight.policy.environments.urgency import is_emergency
+from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.incidents import OpenIncident, Work
+
+
+class Rank(IntEnum):
+    """The lowest value goes first."""
+
+    INCIDENT = 0
+    CHANGE = 1
+    BUILD = 2
+
+
+def rank_of(s: Snapshot, subject: Promotion | str, now: datetime) -> Rank:
+    """The rank of a promotion into the snapshot's target, or of a release that runs there.
+
+    Where a change is required, nothing starts without one, and no emergency without its approval. Elsewhere, an
+    emergency only has its rank once it is approved. A deployment that has begun ranks at least as one with a change.
+    """
+    if isinstance(subject, str):
+        work, rolls_back, has_begun = Work(subject), False, False
+    else:
+        work = Work(subject.spec.release_ref.name, subject.spec.action is Action.REMOVE)
+        rolls_back, has_begun = subject.rolls_back, subject.status.execution is not None
+    if rolls_back or any(work in each.needs for each in open_incidents(s, now)):
+        return Rank.INCIDENT
+    changes = [each for each in s.submitted_changes if Work(each.spec.release, each.spec.removes) == work]
+    is_controlled = s.effective is not None and s.effective.spec.change_control is not None
+    for change in filter(is_emergency, changes):
+        approved = find(change.status.conditions, reasons.APPROVED)
+        is_for_here = is_controlled and s.promotion.spec.environment_ref.name in change.spec.environments
+        if is_for_here or (approved is not None and approved.status == "True"):
+            return Rank.INCIDENT
+    needs_change = is_controlled and not isinstance(subject, str)
+    return Rank.CHANGE if changes or needs_change or has_begun else Rank.BUILD
+
+
+def open_incidents(s: Snapshot, now: datetime) -> Iterator[OpenIncident]:
+    """The incidents of any service in the environment that hold back planned work at this time."""
+    return (each for each in s.incidents if each.since <= now < each.until)
