@@ -95,7 +95,11 @@ class ByCommand(People):
 
     async def build_fix(self, version, base):
         """Only the image is typed."""
-        return await self._create(version, f"--hotfix-of {base.release} --set image={self.service.push_image(version)}")
+        return await self._create(version, f"--hotfix-of {base.release} {self._new_image(version)}")
+
+    def _new_image(self, version):
+        under_same_tag = " --current-images" if self.service.has_moving_tag else ""
+        return f"--set image={self.service.push_image(version)}{under_same_tag}"
 
     async def build_config(self, version, base):
         return await self._create(version, f"--based-on {base.release} --set logLevel=debug")
@@ -109,7 +113,7 @@ class ByCommand(People):
     async def raise_emergency(self, version, base):
         """One command."""
         release = f"{self.service.application}-{version}"
-        fix = f"--set image={self.service.push_image(version)} --branch main --tag v{version} {_REPORTS}"
+        fix = f"{self._new_image(version)} --branch main --tag v{version} {_REPORTS}"
         await self._with_rollback_plan(f"emergency deploy {release} --env production --incident INC-1 {fix}")
         return release, self.newest("ChangeRequest")
 
@@ -197,7 +201,8 @@ class AsYaml(People):
         return name
 
     async def build_fix(self, version, base):
-        return await self.build(version, type="Hotfix", basedOn={"name": base.release})
+        images = {"currentImages": True} if self.service.has_moving_tag else {}
+        return await self.build(version, type="Hotfix", basedOn={"name": base.release}, **images)
 
     async def build_config(self, version, base):
         return await self.build(version, values={"logLevel": "debug"}, type="Config", basedOn={"name": base.release})
