@@ -65,7 +65,7 @@ async def test_after_a_rejection_the_others_go_only_once_that_is_approved(fleet)
     reason, message = await requires(fleet, "ledger")
     assert (reason, started(fleet)) == ("CompanionNotReady", [])
 
-    await fleet.run("jo", message.partition("to go without it, run ")[2])
+    await fleet.run("jo", message.partition("to go without it, run ")[2].replace("WHY", "rejected"))
     assert started(fleet) == []
     await due(fleet)
     assert fleet.in_production() == {**NEW, "web": "1.0.0"}
