@@ -2701,6 +2701,12 @@ spec:
                             enum:
                             - true
                             type: boolean
+                          onlyValues:
+                            description: 'true: the release has stayed, and only the new values of the environment were
+                              taken back.'
+                            enum:
+                            - true
+                            type: boolean
                           release:
                             description: Name of the Release. It may be deleted.
                             maxLength: 253

@@ -69,6 +69,14 @@ class TakenBack(Schema):
     has_successor: Literal[True] | None = Field(
         None, description="true: a release that a person has approved or accepted since then has gone live."
     )
+    only_values: Literal[True] | None = Field(
+        None, description="true: the release has stayed, and only the new values of the environment were taken back."
+    )
+
+    @property
+    def subject(self) -> str:
+        """What was taken back, for messages."""
+        return f"the change of values for {self.release}" if self.only_values else self.release
 
 
 class ApplicationFixes(Schema):

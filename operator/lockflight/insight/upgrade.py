@@ -24,12 +24,14 @@ from lockflight.insight.upgrade_tickets import ticket_concerns
 from lockflight.policy.analysis.reach import LONG_RANGE
 from lockflight.policy.analysis.rules import SHORTEN_RANGE, waits_for_ranges
 from lockflight.policy.approvals.failures import legacy_evidence, standing_failures
+from lockflight.policy.changes.bulk import part_for_stack
 from lockflight.policy.changes.giving_way import gives_way, waits_for_incident
 from lockflight.policy.changes.lifecycle import missing_statements
 from lockflight.policy.changes.route_status import held_candidates
 from lockflight.policy.changes.standard import is_unfit
 from lockflight.policy.environments.effective import baseline_problems
 from lockflight.policy.gates.bypass import earlier_sign_offs
+from lockflight.policy.plans.definitions import goes_back
 from lockflight.policy.plans.stand_ins import scalars
 from lockflight.policy.plans.values import ValuesSourceError, parse_values
 from lockflight.policy.terms.former_digests import stored_in_change
@@ -124,7 +126,8 @@ def findings(installation: Installation, version: str, now: datetime) -> list[Fi
             found += _giving_way(StackObjects(namespace, root, [*objects, *shared], now))
         found += _older_stack_chart(namespace, objects, root, version)
         found += _standing_failures(objects)
-        found += _exchanged_changes(objects)
+        found += _exchanged_changes(namespace, objects, shared)
+        found += _replanned_rollbacks(objects)
         for obj in objects:
             found += _deciders(obj, persons)
             if isinstance(obj, ChangeRequest):
@@ -274,22 +277,48 @@ def _standing_failures(objects: Sequence[AnyObject]) -> Iterator[Finding]:
                 yield _about(release, Level.ATTENTION, reasons.FAILURE_STANDS, message, fix)
 
 
-def _exchanged_changes(objects: Sequence[AnyObject]) -> Iterator[Finding]:
-    """The late fixes that will inherit a hold, and the changes that will take over a promotion that is stuck."""
+def _exchanged_changes(stack: str, objects: Sequence[AnyObject], shared: Sequence[AnyObject]) -> Iterator[Finding]:
+    """The late fixes that will inherit a hold, and the changes under which a release that is stuck may go on."""
     releases = {each.metadata.name: each for each in objects if isinstance(each, Release)}
+    bulk = (each for each in shared if isinstance(each, ChangeRequest) and each.spec.releases is not None)
+    own = (each for each in objects if isinstance(each, ChangeRequest))
+    changes = list(filter(_is_open_change, filter(None, (part_for_stack(each, stack) for each in (*own, *bulk)))))
     causes = (reasons.PATTERN_EXCEEDED, reasons.CHANGE_MISSING, reasons.AMBIGUOUS_CHANGE)
     waiting = (each for each in objects if isinstance(each, Promotion) and each.status.phase is Phase.WAITING)
-    stuck = {each.spec.release_ref.name: each for each in waiting if any(g.reason in causes for g in each.status.gates)}
-    for change in (each for each in objects if isinstance(each, ChangeRequest) and _is_open_change(each)):
+    stuck = {each.spec.release: f"release {each.spec.release}" for each in changes if is_unfit(each)} | {
+        each.spec.release_ref.name: f"promotion {each.metadata.name}"
+        for each in waiting
+        if any(gate.reason in causes for gate in each.status.gates)
+    }
+    command = f"lockflight -n {stack}"
+    for change in changes:
         release, wanted = releases.get(change.spec.release), change.spec.replaces
-        command = f"lockflight -n {change.metadata.namespace}"
         for held in held_candidates(release, wanted, releases) if release and wanted else ():
             message, fix = f"it will inherit the hold of {held.metadata.name}", f"{command} unhold {held.metadata.name}"
             yield _about(change, Level.ATTENTION, reasons.RELEASE_HELD, message, f"when that is settled, run {fix}")
-        if change.spec.release in stuck and not (is_unfit(change) or change.status.used_by):
-            message = f"promotion {stuck[change.spec.release].metadata.name} is stuck, and may go on under this change"
+        is_used_up = {each.environment for each in change.status.used_by if each.finished} >= {
+            *change.spec.environments
+        }
+        if change.spec.release in stuck and not (is_unfit(change) or is_used_up):
+            message = f"{stuck[change.spec.release]} is stuck, and may go on under this change"
             fix = f"if it must not, run {command} hold {change.spec.release} --reason WHY"
             yield _about(change, Level.ATTENTION, reasons.AMBIGUOUS_CHANGE, message, fix)
+
+
+def _replanned_rollbacks(objects: Sequence[AnyObject]) -> Iterator[Finding]:
+    """The open changes for a lower version that somebody has approved. Only the operator can compare their plans."""
+    releases = {each.metadata.name: each for each in objects if isinstance(each, Release)}
+    environments = {each.metadata.name: each for each in objects if isinstance(each, Environment)}
+    for change in (each for each in objects if isinstance(each, ChangeRequest) and _is_open_change(each)):
+        release = releases.get(change.spec.release)
+        if release is None or not change.status.approvals or change.status.used_by or change.spec.removes:
+            continue
+        named = filter(None, map(environments.get, change.spec.environments))
+        running = (target for each in named for target in each.targets_of(release.spec.application))
+        if any(goes_back(each.version, release.spec.version) for each in running):
+            message = "it will be planned from the revision that it restores, and needs new approvals if that differs"
+            fix = f"after the upgrade, see lockflight -n {change.metadata.namespace} why {change.metadata.name}"
+            yield _about(change, Level.ATTENTION, reasons.PLAN_CHANGED, message, fix)
 
 
 def _statements(

@@ -20,11 +20,13 @@ from lockflight.policy.terms.versions import version_order
 
 def stopped_releases(app: Session, target: Environment, running: TargetStatus, to: Release | None) -> Iterator[str]:
     """A warning for each change that will wait once what runs is rolled back ``to`` that release, or uninstalled."""
-    goes_back = to is None or version_order(to.spec.version) < version_order(running.version)
+    only_values = to is not None and to.metadata.name == running.release and not to.spec.adopts
+    goes_back = to is None or only_values or version_order(to.spec.version) < version_order(running.version)
     if target.spec.tier is not Tier.PRODUCTION or not goes_back:
         return
     name, releases = target.metadata.name, releases_of_application(app, running.application)
-    taken_back = TakenBack(release=running.release, version=running.version, at=app.now() + timedelta(seconds=1))
+    at = app.now() + timedelta(seconds=1)
+    taken_back = TakenBack(release=running.release, version=running.version, at=at, only_values=only_values or None)
     for change in _open_changes(app):
         release = releases.get(change.spec.release or "")
         is_used = any(each.environment == name and each.finished for each in change.status.used_by)
@@ -33,7 +35,7 @@ def stopped_releases(app: Session, target: Environment, running: TargetStatus, t
         if is_stopped_by(taken_back, release, change):
             yield (
                 f"after this rollback, {release.metadata.name} waits until one approver accepts its change "
-                f"{change.metadata.name} anew, so that {running.release} does not come back unseen"
+                f"{change.metadata.name} anew, so that {taken_back.subject} does not come back unseen"
             )
 
 

@@ -70,6 +70,7 @@ async def test_a_normal_change_takes_over_from_a_standard_one_that_exceeds_its_p
     await company.run("jo", f"{NEW} {release} --name normal")
     assert await company.phase(f"{release}-production") == "Superseded"
     await approve(company, "normal")
+    assert f"release {release} is stuck" in await company.run("petra", "upgrade check", exit_code=None)
     await company.until("2027-02-16")
     await company.sign_off(f"{release}-uat", "bea", "business")
     await company.until("2027-02-23")

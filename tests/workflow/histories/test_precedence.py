@@ -203,3 +203,16 @@ async def test_a_service_can_be_fixed_before_and_after_its_handover(tmp_path: Pa
         await company.run("jo", f"remove invoices --keep-running --env {name}")
     await company.advance(minutes=5)
     assert await runs(company) == "1.0.1", await company.run("jo", "why payments-1.0.1", exit_code=None)
+
+
+async def test_a_build_without_a_change_does_not_supersede_a_release_that_waits_for_its_test(tmp_path: Path) -> None:
+    company = await live(tmp_path)
+    await approved(company)
+    await company.run("jo", f"{NEW} {await company.build('payments', '1.2.0')}")
+    await company.build("payments", "1.3.0")
+    await company.run("quinn", "sign-off payments-1.1.0-system-test --role qa")
+    await company.advance(hours=2)
+    assert await runs(company, "system-test") == "1.2.0"
+    await company.run("quinn", "sign-off payments-1.2.0-system-test --role qa")
+    await company.advance(hours=2)
+    assert await runs(company, "system-test") == "1.3.0"

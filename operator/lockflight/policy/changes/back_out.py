@@ -122,7 +122,9 @@ def changes_for_rollback(
     deployments = [
         (use.at, change) for use, change in uses if change.spec.release in other_releases and not use.rollback
     ]
-    if not deployments:
+    own_deployments = (use.at for use, change in uses if change.spec.release == name and not use.rollback)
+    came_last = any(all(own_at > at for at, _ in deployments) for own_at in own_deployments)
+    if came_last or not deployments:
         # The last change of values may still cover the return to the values before. A used one permits nothing else.
         of_release = {use.at: change for use, change in uses if change.spec.release == name}
         latest = of_release[max(of_release)] if of_release else None

@@ -15,7 +15,7 @@ from lockflight.policy.changes.route import route_of
 from lockflight.policy.changes.two_lines import displaced_release, is_on_its_way
 from lockflight.policy.environments.handovers import is_automatic
 from lockflight.policy.environments.precedence import Rank, open_incidents, rank_of
-from lockflight.policy.environments.queue import removes_drift
+from lockflight.policy.environments.queue import next_to_be_tested, removes_drift
 from lockflight.policy.environments.soak_time import soak_ends_at
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
 from lockflight.policy.terms.commands import promote_command
@@ -66,13 +66,17 @@ def gives_way(s: Snapshot, now: datetime) -> Verdict | None:
         return waiting(reasons.WOULD_DISPLACE, message, waiting_for=[person])
     tests = [] if spec.follows else list(_protected_verifications(s, release, now))
     # Integration takes every build, and a fix whose change asks for a route enters wherever builds do.
-    if spec.follows or (s.effective.spec.tier.rank > Tier.INTEGRATION.rank and not s.route_changes):
+    is_ranked = spec.follows or (s.effective.spec.tier.rank > Tier.INTEGRATION.rank and not s.route_changes)
+    if is_ranked:
         own = rank_of(s, s.promotion, now)
         tests = [*(each for each in tests_for_changes(s, now) if rank_of(s, each[0], now) <= own), *tests]
     for other, until in tests:
         end = f", at most until {format_utc(until)}" if until else ""
         message = f"{other} is being tested here{end}: wait, or displace it with {command}"
         return waiting(reasons.TEST_IN_PROGRESS, message, until)
+    if is_ranked and (ahead := next_to_be_tested(s, now)) is not None:
+        message = f"{ahead.spec.release_ref.name} is next to be tested here: wait, or go ahead with {command}"
+        return waiting(reasons.TEST_IN_PROGRESS, message)
     return None
 
 

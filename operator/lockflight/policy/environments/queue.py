@@ -50,7 +50,25 @@ def superseded_by(s: Snapshot) -> Promotion | None:
         if release is None or release.spec.adopts or peer.spec.action is not Action.DEPLOY or peer.spec.abort:
             continue
         is_higher = _type(release) is _type(s.release) and version_order(release.spec.version) > own_version
-        if is_higher and not _takes_later_train(s, release, s.release):
+        if is_higher and not _takes_later_train(s, release, s.release) and not _has_to_wait_for_us(s, peer):
+            return peer
+    return None
+
+
+def _has_to_wait_for_us(s: Snapshot, peer: Promotion) -> bool:
+    """Whether it is an automatic promotion of a lower rank that has not begun. Integration takes every build."""
+    if s.effective is None or s.effective.spec.tier.rank <= Tier.INTEGRATION.rank or peer.status.execution:
+        return False
+    is_unasked = peer.metadata.may_be_by_operator and not peer.spec.confirmed
+    return is_unasked and rank_of(s, peer, _NEVER) > rank_of(s, s.promotion, _NEVER)
+
+
+def next_to_be_tested(s: Snapshot, now: datetime) -> Promotion | None:
+    """A promotion of a higher rank that has waited for nothing but the end of another release's test."""
+    own = rank_of(s, s.promotion, now)
+    for peer in TargetPromotions.of(s.other_promotions).open:
+        has_waited = any(gate.reason == reasons.TEST_IN_PROGRESS for gate in peer.status.gates)
+        if has_waited and _waits_only_for_its_turn(peer) and not peer.spec.abort and rank_of(s, peer, now) < own:
             return peer
     return None
 

@@ -46,7 +46,7 @@ async def _ask(deps: Deps, release: Release, images: Collection[str]) -> tuple[M
         base = deps.store.get(Release, release.metadata.namespace, spec.based_on.name)
         if base is not None and base.status.digest is not None:
             digests = {row.name: row.reference for row in base.status.images if row.name in images}
-        elif not release.status.images:
+        else:
             return {}, dict.fromkeys(images, _without_base(release, spec.based_on.name))
     unknown = [image for image in images if image not in digests]
     answers = await asyncio.gather(*(deps.images.resolve(image) for image in unknown), return_exceptions=True)

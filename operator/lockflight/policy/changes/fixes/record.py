@@ -53,6 +53,8 @@ class _Arrival:
     type: ReleaseType | None = None
     created_at: datetime | None = None
     is_rollback: bool = False
+    is_failed_rollback: bool = False
+    """What it was meant to take back may still run. If it does not, the environment's targets say so."""
     verified_at: datetime | None = None
     is_approved: bool = False
     """Whether its change was one that persons approve."""
@@ -88,6 +90,7 @@ class Production:
         record = max(rows, key=lambda each: (each.at, each.application == application), default=None)
         arrivals = self._arrivals()
         taken_back = self._taken_back(record, arrivals)
+        arrivals = [each for each in arrivals if not each.is_failed_rollback]
         if record is not None:
             uids, last = [each.promotion_uid for each in arrivals], record
             seen = uids.index(last.promotion_uid) + 1 if last.promotion_uid in uids else 0
@@ -105,20 +108,14 @@ class Production:
         They are read from their beginning, because an earlier operator has kept the record without its rollbacks.
         """
         found = {each.version: each for each in (record.taken_back if record else None) or ()}
-        running: _Arrival | None = None
+        came: list[_Arrival] = []
         events: list[_Arrival | TakenBack] = [*arrivals, *self._back_outs()]
         for event in sorted(events, key=lambda each: each.at):
-            own, before = version_order(event.version), version_order(running.version if running else _NOTHING)
-            if isinstance(event, TakenBack):
-                # If the release that runs fails with new values, it stays.
-                left = event if own > before else None
-            else:
-                at, left = event.verified_at or event.at, None
-                if running is not None and event.is_rollback and own < before:
-                    left = TakenBack(release=running.release, version=running.version, at=at)
+            left = _taken_back_by(event, came)
+            if isinstance(event, _Arrival) and not event.is_failed_rollback:
+                came.append(event)
                 if event.verified_at is not None:
                     found = {each.version: each for each in self._outlasting(found.values(), event)}
-                running = event
             if left is not None and (left.version not in found or found[left.version].at < left.at):
                 found[left.version] = left
         return tuple(sorted(found.values(), key=lambda each: each.at))
@@ -200,14 +197,12 @@ class Production:
         status, name, uid = promotion.status, promotion.spec.release_ref.name, promotion.metadata.uid
         if not _has_settled(promotion) or not has_left_changes(promotion):
             return None
-        if promotion.rolls_back and status.phase in (Phase.FAILED, Phase.ABORTED):
-            # The fixes may still run. If they do not, the environment's targets say so.
-            return None
         at = execution_start(promotion)
+        is_failed_rollback = promotion.rolls_back and status.phase in (Phase.FAILED, Phase.ABORTED)
         if promotion.spec.action is Action.REMOVE:
             # Any other removal leaves the fixes on record, for the day on which the application returns.
             removal = _Arrival(release=name, version=_NOTHING, at=at, promotion_uid=uid, is_rollback=True)
-            return removal if promotion.rolls_back else None
+            return replace(removal, is_failed_rollback=is_failed_rollback) if promotion.rolls_back else None
         release = self.releases.get(name)
         if release is None:
             return recorded
@@ -221,6 +216,7 @@ class Production:
             at=at,
             route=route or arrival.route,
             is_rollback=promotion.rolls_back,
+            is_failed_rollback=is_failed_rollback,
             verified_at=status.verified_at,
             is_approved=change_type in _APPROVED_BY_PERSONS,
             knows_rollbacks=bool(informed) and all(informed),
@@ -312,6 +308,21 @@ class Production:
         )
 
 
+def _taken_back_by(event: _Arrival | TakenBack, came: Sequence[_Arrival]) -> TakenBack | None:
+    """What a rollback or a back-out takes back, after the arrivals that ``came`` before it."""
+    running = came[-1] if came else None
+    own, before = version_order(event.version), version_order(running.version if running else _NOTHING)
+    if isinstance(event, TakenBack):
+        return None if own < before else event.with_fields(only_values=own == before or None)
+    if running is None or not event.is_rollback:
+        return None
+    left = TakenBack(release=running.release, version=running.version, at=event.verified_at or event.at)
+    if own < before:
+        return left
+    has_new_values = not running.is_rollback and any(each.release == running.release for each in came[-2:-1])
+    return left.with_fields(only_values=True) if own == before and has_new_values else None
+
+
 def _as_of(fix: Fix, version: str) -> Fix:
     """The fix without what releases above that version have done to it."""
 
@@ -344,7 +355,7 @@ def _revision(promotion: Promotion) -> int:
 
 
 def _recorded_arrival(recorded: RecordedPromotion) -> _Arrival | None:
-    has_stayed = recorded.verified_at is not None or (recorded.failed and not recorded.is_rollback)
+    has_stayed = recorded.verified_at is not None or recorded.failed
     if recorded.unreadable or not recorded.left_changes or not has_stayed:
         return None
     return _Arrival(
@@ -356,6 +367,7 @@ def _recorded_arrival(recorded: RecordedPromotion) -> _Arrival | None:
         type=recorded.release_type,
         created_at=recorded.release_created_at,
         is_rollback=recorded.is_rollback,
+        is_failed_rollback=recorded.is_rollback and recorded.verified_at is None,
         verified_at=recorded.verified_at,
         is_approved=recorded.change_type in _APPROVED_BY_PERSONS,
     )

@@ -43,7 +43,7 @@ class Loss:
     def describe(self, release: str, environment: str) -> str:
         """The loss as a sentence. It names values, but shows none."""
         if self.taken_back is not None:
-            earlier, taken_back = self.taken_back.release, f"was rolled back in {environment}"
+            earlier, taken_back = self.taken_back.subject, f"was rolled back in {environment}"
             if self.is_standard:
                 return (
                     f"{release} has a standard change, and no approved release went live since {earlier} {taken_back}"
