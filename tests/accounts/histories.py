@@ -133,7 +133,6 @@ async def late_replacement(people: People, company: Company):
     change = await people.raise_change("chg-3", fix, RouteKind.TRAIN, contains=[candidate], replaces=replaces)
     await people.pass_system_test(fix)
     await people.approve(change)
-    await people.sign_off(fix, "uat")
     reason = people.note_event_with_reason(EventType.TRAIN_HELD, change, holder := people.mark("manager"))
     await people.run(holder, f"train hold --reason {reason}")
     await people.read(change, *REQUESTS)

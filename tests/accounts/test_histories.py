@@ -11,7 +11,7 @@ from tests.accounts.table import ROWS, WHERE_TO_READ, Channel
 async def test_every_channel_tells_what_happened(name, tmp_path):
     cells = cells_of(await readings_of(name, tmp_path))
     if wrong := sorted(str(each) for each in cells if each.flaw):
-        texts = f"To read the texts, run python -m tests.accounts FOLDER --only {name}"
+        texts = f"To read the texts, run python -m tests.accounts.count FOLDER --only {name}"
         pytest.fail("\n".join((f"{len(wrong)} of {len(cells)} cells are wrong. {texts}", *wrong)), pytrace=False)
 
 

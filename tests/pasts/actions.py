@@ -58,9 +58,9 @@ async def standard_change(people: People) -> Done:
     service = people.service
     version = service.next_patch()
     release = await people.build(version)
-    done = await _approved(
-        people, await people.raise_change(release, "standard"), "standard", {IMAGE: service.image_of(version)}
-    )
+    change = await people.raise_change(release, "standard")
+    done = await _approved(people, change, "standard", {IMAGE: service.image_of(version)})
+    await people.accept_rollbacks(change)
     await _test_in(people, release, "integration", "system-test", "uat")
     await people.promote(release, "production")
     await service.advance(hours=25)

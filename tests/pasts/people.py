@@ -65,6 +65,12 @@ class People:
             if (await self.service.status("ChangeRequest", change)).get("missingApprovals"):
                 await self._approve_as(person, change, role)
 
+    async def accept_rollbacks(self, change):
+        """After a rollback, a standard change waits for one member of the CAB."""
+        undone = (await self.service.status("ChangeRequest", change)).get("undoes", ())
+        if rollbacks := [each["fix"] for each in undone if each["route"] == "Rollback" and each.get("roles")]:
+            await self._accept_as(HOLDERS["cab"][0], change, rollbacks)
+
     async def sign_off(self, environment, role):
         promotion = self.newest("Promotion", environment)
         if await self.service.phase(promotion) != "AwaitingSignOff":
@@ -153,6 +159,9 @@ class ByCommand(People):
 
     async def _approve_as(self, person, change, role):
         await self.run(f"approve {change} --role {role}", person)
+
+    async def _accept_as(self, person, change, losses):
+        await self.run(f"approve {change} " + " ".join(f"--accept-loss {each}" for each in losses), person)
 
     async def _with_rollback_plan(self, line):
         """People only write a plan when they are asked for one."""
@@ -268,6 +277,10 @@ class AsYaml(People):
         if not (await self.service.status("ChangeRequest", change)).get("planDigest"):
             raise RefusedError(await self.why(change))
         await self.service.approve(change, person, role=role)
+        await self.service.settle()
+
+    async def _accept_as(self, person, change, losses):
+        await self.service.approve(change, person, acceptsLossOf=losses)
         await self.service.settle()
 
     def _name(self, prefix):

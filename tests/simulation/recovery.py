@@ -182,11 +182,17 @@ class Actions(Mistaken):
             return await self.hold_release(self.model.promotions[promotion].version, held=False)
         if reasons & {"ReviewMissing", "HistoryDiverged"}:
             return await self.waive_reviews(promotion)
+        if emergencies := re.findall(r"change cancel ([\w.-]+)", self._message_of(promotion, "IncidentGoesFirst")):
+            return await self.cancel(emergencies[0])
         if "ApprovalsMissing" in reasons:
             return await self.approve(change)
         if lost := re.findall(r"--accept-loss ([\w.-]+)", str(self.stage.status("Promotion", promotion)["gates"])):
             return await self._decide(change, BOARD[0], acceptsLossOf=sorted(set(lost)))
         return await self.wait(125 if "LeadTimeNotMet" in reasons else 21)
+
+    def _message_of(self, promotion: str, reason: str) -> str:
+        gates = self.stage.status("Promotion", promotion)["gates"]
+        return next((each["message"] for each in gates if each["reason"] == reason), "")
 
     def _why(self, promotion: str) -> str:
         conditions = self.stage.status("Promotion", promotion).get("conditions", ())

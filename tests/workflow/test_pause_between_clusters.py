@@ -60,7 +60,8 @@ async def test_a_cluster_that_fails_late_in_the_pause_is_rolled_back_and_the_app
     assert not (await world.status("Promotion", promotion))["inUse"]
     await world.promote("payments-1.1.0", "production", name="again")
     await world.minutes(1)
-    assert (await world.phase("again"), versions(world)) == ("Rejected", {"eu": "1.0.0", "us": "1.0.0"})
+    assert (await world.phase("again"), versions(world)) == ("Waiting", {"eu": "1.0.0", "us": "1.0.0"})
+    assert await world.gate("again", "ChangeControl") == "NoMatchingChange"
 
 
 async def test_a_healthy_cluster_is_followed_and_each_watch_period_has_its_record():

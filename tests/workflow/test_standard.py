@@ -154,6 +154,9 @@ async def test_a_failed_use_suspends_the_standard_change(fake: FakeWorld) -> Non
     await fake.edit("StandardChange", "patch", title="Patch, with more memory for the migration")
     await fake.settle()
     await approve(fake)
+    assert await fake.gate(promotion, "Version") == "RollbackUnseen"
+    await fake.approve("std-1.0.2", acceptsLossOf=["rollback-of-payments-1.0.1"])
+    await fake.settle()
     assert await fake.phase(promotion) == "Succeeded"
 
 

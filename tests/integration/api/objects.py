@@ -165,9 +165,11 @@ def full(kind: str) -> list[Json]:
             more = put(more, path("spec.source.runUrl"), "https://ci.example/runs/7")
             more = put(more, path("spec.source.startedBy"), "sam")
             adopted = next(each.obj for each in examples() if each.page == "docs/starting-point.md")
+            hotfix = next(each for each in found if each["spec"].get("type") == "Hotfix")
             return [
                 *found,
                 more,
+                put(hotfix, path("spec.currentImages"), True),
                 copy.deepcopy(adopted),
                 put(found[0], path("spec.components.0.manifests.environments"), ["production"]),
             ]

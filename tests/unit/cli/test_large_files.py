@@ -74,8 +74,9 @@ OWN_READS = {
     ("archive.py", "tarfile.open"),
     ("pack.py", "tarfile.open"),
     ("pack.py", "content.read"),
+    ("files.py", "file.open"),
 }
-"""Files that no option names, and archives whose content is limited where it is read."""
+"""Files that no option names, one that is only opened for its time, and archives with limits of their own."""
 CHECKPOINT = {"checkpoint": {"format": FORMAT, "at": "", "chains": []}, "signature": ""}
 
 

@@ -51,10 +51,19 @@ ALSO = {
     ),
     reasons.PROVENANCE: (judgment,),
     reasons.CHANGE_CONTROL: (emergency,),
-    reasons.ROLLBACK_PLAN: (strategies, fixes._awaiting_acceptance),
+    reasons.ROLLBACK_PLAN: (strategies,),
     reasons.STANDARD_PATTERN: (standard,),
 }
 """Modules and functions in which reasons of a gate are found besides its own."""
+CHOSEN_ELSEWHERE = {
+    reasons.VERSION: {
+        (reasons.FIX_NOT_INCLUDED, "Waiting"),
+        (reasons.ROLLBACK_UNSEEN, "Waiting"),
+        (reasons.FIX_UNDONE, "Passed"),
+    },
+    reasons.ROLLBACK_PLAN: {(reasons.FIX_NOT_INCLUDED, "Waiting")},
+}
+"""Reasons that depend on what a release undoes, so that they are not written out in the call."""
 
 
 def page(gate: str) -> set[tuple[str, str]]:
@@ -93,7 +102,7 @@ def test_the_page_has_no_reasons_that_do_not_exist(gate: str) -> None:
     if gate == reasons.CHANGE_CONTROL:
         # What became of the change is looked up, not written out.
         known |= {(reasons.CHANGE_REJECTED, "Denied"), (reasons.APPROVAL_EXPIRED, "Denied")}
-    assert page(gate) - known == set()
+    assert page(gate) - known - CHOSEN_ELSEWHERE.get(gate, set()) == set()
 
 
 def test_the_overview_lists_all_gates_and_common_reasons() -> None:

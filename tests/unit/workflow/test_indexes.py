@@ -22,6 +22,7 @@ ENVIRONMENTS = ("uat", "production")
 CALENDAR = "payments/four-weekly"
 SCHEDULE = {"start": "2026-12-01T20:00:00Z", "end": "2026-12-01T22:00:00Z"}
 ACCESS = [{"environment": "uat", "level": "View", "subjects": [{"kind": "User", "name": "ann"}], "duration": "1h"}]
+EMERGENCY = {"type": "Emergency", "incident": {"id": "INC-1", "severity": "Sev1", "openedAt": NOW}}
 TOGETHER = {"together": ["ledger-1.0.0"]}
 BULK = {"releaseRef": None, "releases": [{"stack": "payments", "name": "1.0.0"}]}
 
@@ -81,7 +82,15 @@ OBJECTS = st.one_of(
         st.sampled_from((None, *ENVIRONMENTS)),
         st.sampled_from(VERSIONS),
         st.sampled_from(
-            ({}, {"schedule": SCHEDULE}, {"standardChangeRef": {"name": "patch"}}, {"access": ACCESS}, BULK, TOGETHER)
+            (
+                {},
+                {"schedule": SCHEDULE},
+                {"standardChangeRef": {"name": "patch"}},
+                {"access": ACCESS},
+                BULK,
+                TOGETHER,
+                EMERGENCY,
+            )
         ),
     ),
 )
@@ -183,6 +192,16 @@ def test_an_index_finds_the_same_as_a_full_search(steps: list[tuple[bool, AnyObj
             ChangeRequest,
             ("payments", "payments/1.0.0"),
             lambda c, _: c.spec.releases is not None,
+        ),
+        Index.EMERGENCIES_FOR: (
+            ChangeRequest,
+            ENVIRONMENTS,
+            lambda c, v: c.spec.type == "Emergency" and v in c.spec.environments,
+        ),
+        Index.OPEN_ROLLBACKS_IN: (
+            Promotion,
+            ENVIRONMENTS,
+            lambda p, v: p.rolls_back and not p.status.phase.final and p.spec.environment_ref.name == v,
         ),
         Index.OWING_FOR: (ChangeRequest, ENVIRONMENTS, lambda c, v: any(d.environment == v for d in c.status.debts)),
     }

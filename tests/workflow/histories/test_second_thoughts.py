@@ -13,6 +13,7 @@ from tests.workflow.histories.test_undoing import (
     patched,
     runs,
 )
+from tests.workflow.terminal import TYPED
 
 FIX = "payments-1.1.1"
 RISK = "--assessment Tested --security-impact none"
@@ -173,7 +174,7 @@ async def test_a_handover_waits_for_its_schedule_and_is_raised_again_as_why_says
     await company.run("petra", "unhold --env production --application payments")
     await company.approve_rules()
 
-    await company.run("jo", advice[1].replace("APPLICATION", "payments"))
+    await company.run("jo", re.sub(r"\b[A-Z]{3,}\b", lambda word: repr(TYPED[word[0]]), advice[1]))
     schedule = "--schedule-start 2027-02-23T09:00:00+01:00 --schedule-end 2027-03-02T09:00:00+01:00"
     await company.run("jo", f"change edit {handover}-2 {schedule}")
     for person in ("carl", "cora", "chris"):

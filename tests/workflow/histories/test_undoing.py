@@ -282,7 +282,8 @@ async def test_a_candidate_leaves_with_its_train_after_the_hotfix_was_rolled_bac
 
     await company.run("jo", "rollback payments --env production --reason Worse")
     for question in ("train", f"why {CANDIDATE}"):
-        assert "runs hotfix" not in await company.run("jo", question)
+        assert "runs hotfix" not in await company.run("jo", question, exit_code=None)
+    await company.run("carl", f"approve {PROMOTION} --accept-loss rollback-of-payments-1.0.1")
     await company.until("2027-02-23")
     assert await runs(company) == "1.1.0"
 

@@ -136,7 +136,7 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.HELM_ENGINE_REQUIRED: "Needs the Helm engine",
         reasons.CONDITION_UNMET: "Condition not confirmed",
         reasons.FIX_NOT_INCLUDED: "Would undo a fix",
-        reasons.ROLLBACK_UNSEEN: "Needs approval after a rollback",
+        reasons.ROLLBACK_UNSEEN: "Approve anew after rollback",
         reasons.STANDARD_CHANGE_MISSING: "Standard change not found",
         reasons.CATALOG_APPROVALS_MISSING: "Pattern needs approval",
         reasons.CATALOG_REJECTED: "Pattern rejected",

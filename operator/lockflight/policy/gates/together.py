@@ -47,9 +47,12 @@ def _obstacle(s: Snapshot, companion: Companion, now: datetime) -> Verdict | Non
     name, promotion = companion.release.metadata.name, companion.promotion
     subject = f"it belongs together with {name}"
     environment = s.promotion.spec.environment_ref.name
+    # A late fix that has lost its place is on a later train, while its service is still due on this one.
+    asked_for = next(iter(companion.release.status.late_for or ()), None)
+    dropped = companion.release.spec.application if asked_for else name
     way_out = "to go without it, " + (
-        f"run lockflight -n {s.stack} train drop {name} --train {place.train} --reason WHY"
-        if (place := replacement_of(companion.release, s.calendar, now))
+        f"run lockflight -n {s.stack} train drop {dropped} --train {place.train} --reason WHY"
+        if (place := asked_for or replacement_of(companion.release, s.calendar, now))
         else "take it out of spec.together in the changes of the others, and cancel its own"
     )
     if companion.progress is Progress.FAILED:

@@ -1,4 +1,4 @@
-"""Count the cells of the table: ``python -m tests.accounts [FOLDER] [--only HISTORY]``."""
+"""Count the cells of the table: ``python -m tests.accounts.count [FOLDER] [--only HISTORY]``."""
 
 import argparse
 import asyncio
@@ -32,7 +32,7 @@ def _print_counts(cells: list[Cell]) -> None:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="python -m tests.accounts")
+    parser = argparse.ArgumentParser(prog="python -m tests.accounts.count")
     parser.add_argument("folder", nargs="?", type=Path, help="gets each text that was read, and the wrong cells")
     parser.add_argument("--only", action="append", choices=HISTORIES, help="play only this history; repeat")
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger("warning"))
