@@ -96,8 +96,7 @@ NEVER_ALONE = {
         Cadence="CandidateReplaced TrainMissed",
         ChangeControl="AmbiguousChange ApprovalExpired AttemptsExhausted ChangeRejected",
         ChangeWindow="WindowTooShort",
-        Concurrency="IncidentGoesFirst Measuring MetricsUnavailable Overtaken QueuedBehindPromotion TestInProgress "
-        "Unhealthy",
+        Concurrency="Measuring MetricsUnavailable Overtaken QueuedBehindPromotion TestInProgress Unhealthy",
         Drift="DriftChanged",
         Evidence="HistoryDiverged ReviewsNotRead ScanOutdated",
         Order="AlreadyManaged NeverVerifiedInEnvironment UpstreamSignOffRejected",

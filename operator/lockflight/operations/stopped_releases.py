@@ -9,12 +9,13 @@ from lockflight.api.common import Tier
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.fixes import TakenBack
 from lockflight.api.release import Release
-from lockflight.operations.builds import releases_of_application
+from lockflight.operations.builds import list_for_application
 from lockflight.operations.errors import ForbiddenError
 from lockflight.operations.objects import list_all
 from lockflight.operations.session import Session
 from lockflight.policy.changes.bulk import part_for_stack
 from lockflight.policy.changes.fixes.acceptance import is_stopped_by
+from lockflight.policy.terms.services import service_of
 from lockflight.policy.terms.versions import version_order
 
 
@@ -24,7 +25,8 @@ def stopped_releases(app: Session, target: Environment, running: TargetStatus, t
     goes_back = to is None or only_values or version_order(to.spec.version) < version_order(running.version)
     if target.spec.tier is not Tier.PRODUCTION or not goes_back:
         return
-    name, releases = target.metadata.name, releases_of_application(app, running.application)
+    name, listed = target.metadata.name, list_for_application(app, Release, running.application)
+    releases = {each.metadata.name: each for each in listed if running.application in service_of(target, each).names}
     at = app.now() + timedelta(seconds=1)
     taken_back = TakenBack(release=running.release, version=running.version, at=at, only_values=only_values or None)
     for change in _open_changes(app):

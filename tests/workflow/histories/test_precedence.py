@@ -205,6 +205,19 @@ async def test_a_service_can_be_fixed_before_and_after_its_handover(tmp_path: Pa
     assert await runs(company) == "1.0.1", await company.run("jo", "why payments-1.0.1", exit_code=None)
 
 
+async def test_whoever_rolls_back_learns_that_this_stops_a_release_under_the_new_name(tmp_path: Path) -> None:
+    company = await live(tmp_path)
+    await release_day(company)
+    await company.until("2027-02-23", 10)
+    await share_namespaces(company, "invoices")
+    part = {"name": "app", "chart": company.chart(), "values": {"greeting": "1.2.0"}, "releaseName": "payments-app"}
+    await company.build("invoices", "1.2.0", components=[part])
+    await company.run("jo", f"{NEW} invoices-1.2.0 --strategy RollForward --step Fix")
+    await board(company, "invoices-1.2.0-production")
+    said = await company.run("jo", "rollback payments --env production --reason Broken", exit_code=None)
+    assert "after this rollback, invoices-1.2.0 waits" in said
+
+
 async def test_a_build_without_a_change_does_not_supersede_a_release_that_waits_for_its_test(tmp_path: Path) -> None:
     company = await live(tmp_path)
     await approved(company)
