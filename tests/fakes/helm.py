@@ -102,6 +102,8 @@ class FakeHelm:
         """The number of listings of Helm's storage."""
         self.looked_up: list[tuple[str, str, int]] = []
         """All revisions whose contents were read."""
+        self.chart_versions: dict[str, str] = {}
+        """By digest, for charts whose version is not 1.0.0."""
         self.calls: list[tuple[str, str]] = []
         """Action and Helm release of every call that changes or tests something."""
 
@@ -239,7 +241,8 @@ class FakeHelm:
         if kept is None or kept.job is None:
             return None
         contents = _contents(kept)
-        return Recorded("app", "1.0.0", kept.job.values, self._applied(kept.job), contents, stored=contents)
+        version = self.chart_versions.get(kept.job.chart.digest, "1.0.0")
+        return Recorded("app", version, kept.job.values, self._applied(kept.job), contents, stored=contents)
 
     def _applied(self, job: HelmJob) -> tuple[Mapping[str, Any], ...]:
         return without_kinds(with_images(self._render(job).objects, job.images), job.options.left_out)

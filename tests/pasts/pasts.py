@@ -233,7 +233,8 @@ async def major_chart_upgrade(people):
     """Production has a value for the new chart, which the schema of the earlier one refuses."""
     await people.service.edit_environment("production", values={"queue": "live"})
     people.service.chart_version = "2.0.0"
-    people.service.charts.publish("oci://registry.example/app", "2.0.0")
+    digest = people.service.charts.publish("oci://registry.example/app", "2.0.0")
+    people.service.helm.chart_versions[digest] = "2.0.0"
     await actions.train(people)
 
 

@@ -218,6 +218,16 @@ async def test_whoever_rolls_back_learns_that_this_stops_a_release_under_the_new
     assert "after this rollback, invoices-1.2.0 waits" in said
 
 
+async def test_a_superseded_candidate_is_told_that_instead_of_just_to_promote(tmp_path: Path) -> None:
+    company = await live(tmp_path)
+    await company.run("quinn", f"sign-off {await approved(company)}-system-test --role qa")
+    await company.run("jo", f"{NEW} {await company.build('payments', '1.1.1')}")
+    await company.run("quinn", "sign-off payments-1.1.1-system-test --role qa")
+    await company.until("2027-02-16")
+    said = " ".join((await company.run("jo", "why payments-1.1.0", exit_code=None)).split())
+    assert "it was superseded there, see lockflight -n payments why payments-1.1.0-uat; only if no higher" in said
+
+
 async def test_a_build_without_a_change_does_not_supersede_a_release_that_waits_for_its_test(tmp_path: Path) -> None:
     company = await live(tmp_path)
     await approved(company)

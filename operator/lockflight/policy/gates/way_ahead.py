@@ -6,9 +6,10 @@ from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
-from lockflight.api.promotion import Action, Outcome
+from lockflight.api.promotion import Action, Outcome, Phase
 from lockflight.policy.changes.expected_route import with_expected_route
 from lockflight.policy.changes.route_advice import how_to_raise
+from lockflight.policy.environments.queue import creation_order
 from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.gates import data_policy, evidence, source
@@ -105,9 +106,9 @@ def _seen_from(inputs: GateInput, name: str) -> GateInput:
 
 def _step_in(inputs: GateInput, name: str, now: datetime) -> str:
     s, release = inputs.snapshot, inputs.release.metadata.name
-    for each in s.upstream_promotions:
-        is_open = each.status.phase is None or not each.status.phase.final
-        if is_open and each.spec.environment_ref.name == name and each.spec.action is Action.DEPLOY:
+    tried = [p for p in s.upstream_promotions if p.spec.environment_ref.name == name and p.spec.action is Action.DEPLOY]
+    for each in tried:
+        if each.status.phase is None or not each.status.phase.final:
             return f"its promotion there is open, see lockflight -n {s.stack} why {each.metadata.name}"
     there = _seen_from(inputs, name).snapshot
     for verdict in (gate.evaluate(there, now) for gate in (source, evidence, data_policy)):
@@ -118,4 +119,9 @@ def _step_in(inputs: GateInput, name: str, now: datetime) -> str:
     environment = s.upstream[name].environment
     if not s.route_changes and environment is not None and runs_higher_version(environment, inputs.release):
         return f"a higher version runs there, so see {plan_command(s.stack, release, inputs.effective.name)}"
+    if tried and (last := max(tried, key=creation_order)).status.phase is Phase.SUPERSEDED:
+        return (
+            f"it was superseded there, see lockflight -n {s.stack} why {last.metadata.name}; "
+            f"only if no higher version waits or runs there, run {promote_command(s.stack, release, name)}"
+        )
     return f"run {promote_command(s.stack, release, name)}"
