@@ -188,7 +188,7 @@ def test_the_shipped_example_plays_a_quarter(bank: Bank) -> None:
     bank.accept(f"{first}-uat", bea="business", cleo="client")
     agenda = bank.meet("chg-1")
     assert "Impact on security: none" in agenda
-    assert "Freezes: " in agenda
+    assert "Freezes: " not in agenda
     bank.move_to(production - timedelta(hours=1))
     bank.wait_for_standing(train["name"], first, "Ready")
     bank.move_to(production)
