@@ -129,7 +129,7 @@ def _production(s: Steps) -> None:
 
 def _audit_trail(s: Steps) -> None:
     s.n.chapter("Every step is on record", "The audit trail is a hash chain, so a missing or edited record is noticed.")
-    _lockflight(s, "admin", [["audit", "show", CHANGE]], piped_to="sed '/^Basis/,$d'")
+    _lockflight(s, "admin", [["audit", "show", CHANGE]], piped_to="sed '/^  what:/,/^$/d; /^Basis/,$d'")
     s.lockflight("admin", "audit", "verify")
 
 
