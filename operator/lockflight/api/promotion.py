@@ -43,6 +43,7 @@ from lockflight.api.coverage import Coverage
 from lockflight.api.deployer import ToolStatus
 from lockflight.api.failure_log import FailureLog
 from lockflight.api.failures import EarlierFailure
+from lockflight.api.next_steps import NextSteps
 from lockflight.api.release import Neighbors
 from lockflight.api.removals import (
     MAX_GENERATED,
@@ -520,6 +521,9 @@ class PromotionStatus(Schema):
     phase: Phase | None = None
     gates: Annotated[tuple[GateStatus, ...], Field(max_length=32)] = ()
     forecast: Forecast | None = None
+    next_steps: NextSteps | None = Field(
+        None, description="Who has to do what, and how, so that it goes on. The first step is the one to take now."
+    )
     plan: PlanStatus | None = None
     covers: Coverage | None = Field(
         None,

@@ -43,6 +43,7 @@ from lockflight.api.environment_rules import DataSet
 from lockflight.api.evidence import MOST_WORDS, Evidence, EvidenceWord
 from lockflight.api.failures import MAX_EARLIER_FAILURES, EvidenceFailure
 from lockflight.api.health import Interruptions
+from lockflight.api.next_steps import NextSteps
 from lockflight.api.removals import MAX_DELETE_DATA, DataObjectName
 from lockflight.api.replacing import MAX_REPLACED, NEVER_REPLACED, KindAndName
 from lockflight.api.restored import Restorable
@@ -721,6 +722,9 @@ class ReleaseStatus(Schema):
 
     observed_generation: int = Field(0, description="Generation of the spec that this status describes.")
     conditions: Conditions = ()
+    next_steps: NextSteps | None = Field(
+        None, description="Who has to do what, and how, so that it goes on. The first step is the one to take now."
+    )
     digest: Digest | None = Field(
         None, description="Digest of the release's components (name, chart, values) and environments."
     )
