@@ -1789,6 +1789,10 @@ spec:
                       description: What is wrong, and how to fix it.
                       maxLength: 512
                       type: string
+                    proposal:
+                      description: 'For spec.rollbackPlan: a strategy that is possible.'
+                      maxLength: 64
+                      type: string
                   required:
                   - field
                   - message
@@ -1879,7 +1883,7 @@ spec:
                       description: 'true: its turn comes after the steps before it.'
                       type: boolean
                     object:
-                      description: The object to act on, or the one that waits.
+                      description: An object, by its kind and name.
                       properties:
                         kind:
                           description: Its kind.
@@ -1900,6 +1904,10 @@ spec:
                       type: object
                     reason:
                       description: The reason of that gate.
+                      maxLength: 64
+                      type: string
+                    timeZone:
+                      description: The time zone of the release calendar, in which people are shown both times.
                       maxLength: 64
                       type: string
                     what:

@@ -1620,7 +1620,7 @@ spec:
                       description: 'true: its turn comes after the steps before it.'
                       type: boolean
                     object:
-                      description: The object to act on, or the one that waits.
+                      description: An object, by its kind and name.
                       properties:
                         kind:
                           description: Its kind.
@@ -1641,6 +1641,10 @@ spec:
                       type: object
                     reason:
                       description: The reason of that gate.
+                      maxLength: 64
+                      type: string
+                    timeZone:
+                      description: The time zone of the release calendar, in which people are shown both times.
                       maxLength: 64
                       type: string
                     what:

@@ -1312,6 +1312,30 @@ spec:
                 items:
                   description: The result of one gate.
                   properties:
+                    blockers:
+                      description: The objects because of which the gate is closed, such as what is on hold or goes first.
+                      items:
+                        description: An object, by its kind and name.
+                        properties:
+                          kind:
+                            description: Its kind.
+                            maxLength: 32
+                            type: string
+                          name:
+                            description: Its name.
+                            maxLength: 253
+                            type: string
+                          namespace:
+                            description: Its namespace.
+                            maxLength: 63
+                            type: string
+                        required:
+                        - kind
+                        - namespace
+                        - name
+                        type: object
+                      maxItems: 8
+                      type: array
                     change:
                       description: The change whose approvals the gate waits for.
                       maxLength: 253
@@ -1585,7 +1609,7 @@ spec:
                       description: 'true: its turn comes after the steps before it.'
                       type: boolean
                     object:
-                      description: The object to act on, or the one that waits.
+                      description: An object, by its kind and name.
                       properties:
                         kind:
                           description: Its kind.
@@ -1606,6 +1630,10 @@ spec:
                       type: object
                     reason:
                       description: The reason of that gate.
+                      maxLength: 64
+                      type: string
+                    timeZone:
+                      description: The time zone of the release calendar, in which people are shown both times.
                       maxLength: 64
                       type: string
                     what:

@@ -49,6 +49,9 @@ class MissingStatement(Schema):
 
     field: Annotated[str, Field(max_length=64)] = Field(description="The field, such as spec.rollbackPlan.")
     message: Annotated[str, Field(max_length=MAX_MESSAGE)] = Field(description="What is wrong, and how to fix it.")
+    proposal: Annotated[str, Field(max_length=64)] | None = Field(
+        None, description="For spec.rollbackPlan: a strategy that is possible."
+    )
 
 
 RoleCounts = Annotated[tuple[RoleCount, ...], Field(max_length=MAX_ROLES)]

@@ -70,7 +70,7 @@ _DECISIONS: Final = frozenset(
 
 
 class StepObject(Schema):
-    """The object to act on, or the one that waits."""
+    """An object, by its kind and name."""
 
     kind: Annotated[str, Field(max_length=32)] = Field(description="Its kind.")
     namespace: Annotated[str, Field(max_length=63)] = Field(description="Its namespace.")
@@ -94,6 +94,9 @@ class NextStep(Schema):
     later: bool | None = Field(None, description="true: its turn comes after the steps before it.")
     at: Time | None = Field(None, description="The step is not due before this time. With Wait: when the wait ends.")
     by: Time | None = Field(None, description="The deadline, which leaves time for the steps that follow.")
+    time_zone: Annotated[str, Field(max_length=64)] | None = Field(
+        None, description="The time zone of the release calendar, in which people are shown both times."
+    )
     displaces: ObjectName | None = Field(None, description="The release whose test or place this step would end.")
     gate: Annotated[str, Field(max_length=32)] | None = Field(None, description="The closed gate that asks for it.")
     reason: Annotated[str, Field(max_length=64)] | None = Field(None, description="The reason of that gate.")

@@ -43,7 +43,7 @@ from lockflight.api.coverage import Coverage
 from lockflight.api.deployer import ToolStatus
 from lockflight.api.failure_log import FailureLog
 from lockflight.api.failures import EarlierFailure
-from lockflight.api.next_steps import NextSteps
+from lockflight.api.next_steps import MAX_STEPS, NextSteps, StepObject
 from lockflight.api.release import Neighbors
 from lockflight.api.removals import (
     MAX_GENERATED,
@@ -225,6 +225,9 @@ class GateStatus(Schema):
     )
     evidence: Annotated[tuple[Label, ...], Field(max_length=64)] | None = Field(
         None, description="The types of evidence that are missing, or lack a signature."
+    )
+    blockers: Annotated[tuple[StepObject, ...], Field(max_length=MAX_STEPS)] | None = Field(
+        None, description="The objects because of which the gate is closed, such as what is on hold or goes first."
     )
 
 

@@ -1,306 +1,53 @@
-"""``why``: what a promotion or release waits for."""
+"""``why``: what a promotion, a release, or a change waits for."""
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 import click
 
-from lockflight.api.changerequest import ChangePhase, ChangeRequest
-from lockflight.api.common import Tier, find
-from lockflight.api.environment import Environment
-from lockflight.api.environment_rules import Debt
-from lockflight.api.kinds import Living
-from lockflight.api.promotion import Outcome, Phase, Promotion
-from lockflight.api.reasons import APPROVED, AUTHORIZED
-from lockflight.api.release import Release
+from lockflight.api.promotion import Promotion
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
-from lockflight.cli.commands import Command, ForbiddenError, NotFoundError
-from lockflight.cli.objects import get, list_all, note_missing_operator
+from lockflight.cli.commands import Command, NotFoundError
+from lockflight.cli.objects import get, note_missing_operator
 from lockflight.cli.options import promotion_or_release_argument, root_option
-from lockflight.insight.views import measurements
-from lockflight.insight.views import promotion as promotion_view
-from lockflight.insight.views.headline import since_then
-from lockflight.insight.views.tools import describe_tools
-from lockflight.operations.builds import promotions_of
-from lockflight.operations.objects import if_archived, listing_once
-from lockflight.operations.reading import (
-    read_displaced,
-    read_fates,
-    readable_objects,
-    readable_release,
-    releases_behind,
-    zone_of_stack,
-)
+from lockflight.cli.why_steps import is_at_rest, show_state, show_steps
 from lockflight.policy.changes.route_status import route_lines
-from lockflight.policy.environments.fates import Fates
-from lockflight.policy.environments.health_text import health_lines
-from lockflight.policy.terms.debts import SETTLED_BY_REVIEW, acceptance, describe_debt, in_working_order, open_debts
 from lockflight.policy.terms.internal_errors import internal_error_of
-from lockflight.policy.terms.names import promotion_name
-from lockflight.policy.terms.progress import promoted_application
-
-if TYPE_CHECKING:
-    from lockflight.policy.promotion.dead_ends import DeadEnd
-
-_LONG_MESSAGE = 80
-_COLOURS = {Outcome.PASSED: "green", Outcome.NOT_APPLICABLE: None, Outcome.WAITING: "yellow", Outcome.DENIED: "red"}
 
 
 @click.command(cls=Command)
 @promotion_or_release_argument
-@click.option(
-    "--all",
-    "everything",
-    is_flag=True,
-    help="Also show gates that do not apply or wait for a cluster, and all measurements.",
-)
+@click.option("--all", "everything", is_flag=True, help="Also show the open gates, the forecast, and all measurements.")
 @root_option
 @command_options
 @pass_app
 def why(app: App, promotion: str, root: str, *, everything: bool) -> None:
-    """Explain what a promotion or release is waiting for, gate by gate.
+    """Say who has to do what next, so that a promotion, a release, or a change goes on.
 
-    For each closed gate, shows what to do next, and when it is checked again if it can open by itself. For a
-    release, explains its open promotions or, if there are none, its latest one. With -o json, these are in items. For a
-    change, shows what it still needs.
+    The first three lines name the step, its command, and its cause. The later steps and the closed gates follow. With
+    -o json, the steps are in nextSteps, and the promotions of a release are in items.
     """
     explain_named(app, promotion, root, everything=everything)
 
 
-@listing_once()
 def explain_named(app: App, name: str, root: str, *, everything: bool) -> None:
     """Explain the promotion with this name, or else the release, or else the change."""
-    try:
-        current = get(app, Promotion, name)
-    except NotFoundError as error:
-        if release := next((each for each in releases_behind(app, name) if _answers_to(each, name)), None):
-            _explain_release(app, release.metadata.name, root, everything=everything)
-            return
-        changes = readable_objects(app, ChangeRequest, app.namespace)
-        if change := next((each for each in changes if each.metadata.name == name), None):
-            if problem := internal_error_of(change):
-                raise NotFoundError(problem) from error
-            _explain_change(app, change)
-            return
-        raise NotFoundError(error.problem, advice=if_archived(app, name)) from error
-    errors = _internal_errors(app, current.spec.release_ref.name, [current])
-    if app.as_data:
-        output.show_data(
-            app, _dump(app, current, _fates_around(app, current)) | ({"internalErrors": errors} if errors else {})
-        )
-    else:
-        _explain(app, current, root, everything=everything)
-        _show_displaced(app, current.spec.release_ref.name)
-        _show_section("Internal errors", errors)
+    promotion = None
+    if not everything and not app.as_data:
+        with suppress(NotFoundError):
+            promotion = get(app, Promotion, name)
+    if (
+        promotion is None
+        or not promotion.status.next_steps
+        or not is_at_rest(promotion)
+        or internal_error_of(promotion)
+    ):
+        # Imports are most of this command's time.
+        from lockflight.cli.why_details import explain_in_detail
 
-
-def _answers_to(release: Release, name: str) -> bool:
-    """Whether ``name`` is its own, or that of an automatic promotion that it was refused."""
-    own = release.metadata.name
-    return name == own or any(name == promotion_name(own, each.environment) for each in release.status.refusals or ())
-
-
-def _explain_change(app: App, change: ChangeRequest) -> None:
-    name, phase = change.metadata.name, change.status.phase or ChangePhase.NEW
-    approved = find(change.status.conditions, APPROVED)
-    message = approved.message if approved else "the operator has not processed it yet"
-    debts = open_debts(change)
-    if app.as_data:
-        owed = [each.dump() for each in debts]
-        output.show_data(app, {"change": name, "phase": phase.value, "message": message, "debts": owed})
+        explain_in_detail(app, name, root, everything=everything)
         return
-    output.heading(f"change {name}: {phase.value}")
-    output.line(message, 2)
-    authorized = find(change.status.conditions, AUTHORIZED)
-    if phase is ChangePhase.SCHEDULED and authorized is not None and authorized.status == "False":
-        output.line(f"it may not be carried out now: {authorized.message}", 2)
-    if debts:
-        _show_debts(app, in_working_order(debts))
-    output.note(f"to see what it changes, and all decisions: {app.command(f'diff {name}')}")
-
-
-def _show_debts(app: App, debts: Sequence[Debt]) -> None:
-    click.echo()
-    output.heading("Still to settle")
-    for debt in debts:
-        output.line(describe_debt(debt, app.now()), 2)
-        if debt.how_to_settle:
-            output.line(f"next: {debt.how_to_settle}", 6)
-    if options := acceptance(each for each in debts if each.gate not in SETTLED_BY_REVIEW):
-        output.note(f"a role that ratifies can accept what cannot be made up for, in a review with{options}")
-
-
-def _internal_errors(app: App, release: str, promotions: Sequence[Promotion]) -> list[str]:
-    """What the operator fails to reconcile: the release, its changes, the promotions, or their environments."""
-    objects: list[Living | None] = [*promotions, *(_environment_of(app, each) for each in promotions)]
-    objects.append(readable_release(app, release))
-    named = {promotion_view.change_of(each) for each in promotions}
-    objects += (each for each in _changes(app) if each.spec.release == release or each.metadata.name in named)
-    return list(dict.fromkeys(error for each in objects if each is not None and (error := internal_error_of(each))))
-
-
-def _changes(app: App) -> Sequence[ChangeRequest]:
-    with suppress(ForbiddenError):
-        return list_all(app, ChangeRequest, app.namespace)
-    return ()
-
-
-def _explain_release(app: App, release: str, root: str, *, everything: bool) -> None:
-    promotions = promotions_of(app, release)
-    promotions.sort(key=lambda p: (str(p.metadata.creation_timestamp), str(p.status.finished_at)))
-    open_promotions = [p for p in promotions if not (p.status.phase and p.status.phase.final)]
-    shown = open_promotions or promotions[-1:]
-    stored, errors = get(app, Release, release), _internal_errors(app, release, shown)
-    ends = [end for end in _dead_ends(app, release, root) if stored.spec.adopts in (None, end.environment)]
-    route = stored.status.route
-    if app.as_data:
-        stops = [{"environment": end.environment, "reason": end.reason, "message": end.message} for end in ends]
-        fates = read_fates(app, stored.spec.application)
-        items = [_dump(app, each, fates) for each in shown]
-        problems = {name: found for name, found in (("stops", stops), ("internalErrors", errors)) if found}
-        output.show_data(
-            app, {"release": release, "items": items, **problems} | ({"route": route.dump()} if route else {})
-        )
-        return
-    if not any(each.status.route for each in shown) and not open_promotions and route is not None:
-        output.line(f"{release} {route.message}")
-    for index, each in enumerate(shown):
-        if index:
-            click.echo()
-        _explain(app, each, root, everything=everything)
-    explained = {each.spec.environment_ref.name for each in shown}
-    _show_section("Health elsewhere", _health_elsewhere(app, release, explained))
-    _show_section("Where it stops", (end.message for end in ends if end.environment not in explained))
-    _show_displaced(app, release)
-    _show_section("Internal errors", errors)
-    if not open_promotions:
-        command = app.command(f"plan {release} --env ENVIRONMENT")
-        output.note(f"{release} has no open promotion; to see what an environment needs: {command}")
-
-
-def _fates_around(app: App, promotion: Promotion) -> Fates:
-    return read_fates(app, promoted_application(promotion) or None)
-
-
-def _dump(app: App, promotion: Promotion, fates: Fates) -> dict[str, object]:
-    fate, environment = fates.of_promotion(promotion), _environment_of(app, promotion)
-    rows = environment.status.health or () if environment is not None else ()
-    health = [each.dump() for each in rows if each.promotion_uid == promotion.metadata.uid]
-    more = ({"fate": fate.dump()} if fate is not None else {}) | ({"health": health} if health else {})
-    return promotion_view.dump(promotion, _changes(app)) | more
-
-
-def _health_elsewhere(app: App, release: str, explained: Collection[str]) -> Iterator[str]:
-    with suppress(ForbiddenError):
-        for environment in list_all(app, Environment, app.namespace):
-            own = next((each for each in environment.status.targets if each.release == release), None)
-            if own is not None and environment.metadata.name not in explained:
-                yield from health_lines(environment, own.digest, own.application)
-
-
-def _dead_ends(app: App, release: str, root: str) -> "list[DeadEnd]":
-    # Only this question needs the gates.
-    from lockflight.operations.dead_ends import read_way, with_refusal
-    from lockflight.policy.promotion.dead_ends import find_dead_end, is_skipped_by_emergency, recorded_dead_ends
-
-    way = read_way(app, release, root)
-    if way is None:
-        return recorded_dead_ends(get(app, Release, release))
-    by_tier = sorted(way.effective_environments.values(), key=lambda each: (each.spec.tier.rank, each.name))
-    # Nothing follows Local, so a release that nobody promotes there lacks nothing.
-    on_the_way = (each for each in by_tier if each.spec.auto_promote or each.spec.tier is not Tier.LOCAL)
-    in_use = (each.name for each in on_the_way if not each.spec.retired)
-    ends = dict.fromkeys(end for name in in_use if (end := find_dead_end(way, name, app.now())) is not None)
-    return [with_refusal(app, release, end) for end in ends if not is_skipped_by_emergency(way, end, app.now())]
-
-
-def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> None:
-    fates, zone = _fates_around(app, current), zone_of_stack(app, root)
-    output.heading(promotion_view.title(current, fates.of_promotion(current)))
-    gates = promotion_view.gates(current, zone, everything=everything, changes=_changes(app))
-    for text in since_then(current, fates, zone):
-        output.line(text, 2)
-    summary = promotion_view.summary(current, _environment_of(app, current), _changes(app))
-    for text in (*summary, *describe_tools(current)):
-        output.line(_without_repetition(text, gates, "stopped at gate"), 2)
-    release = readable_release(app, current.spec.release_ref.name)
-    for text in route_lines(release, current):
-        output.line(text, 2)
-    if current.status.phase is Phase.AWAITING_SIGN_OFF:
-        role = promotion_view.role_to_sign_off(current)
-        output.line(f"next: {app.command(f'sign-off {current.metadata.name} --role {role}')}", 2)
-    rows = promotion_view.progress(current)
-    if current.status.execution is not None:
-        click.echo()
-        output.show_table(output.table(promotion_view.PROGRESS_HEADERS, rows))
-    for title, lines in promotion_view.logs(current):
-        _show_section(title, lines)
-    for series in measurements.series_of(current):
-        _show_section(f"Metrics: {series.title}", measurements.details(series, zone, last=None if everything else 10))
-    # Gates only matter before the deployment starts.
-    _show_gates("Closed", [g for g in gates if g.closed])
-    if not everything and (unjudged := promotion_view.waiting_for_cluster(current)):
-        _show_section("Checked when the cluster is back", [", ".join(unjudged)])
-    _show_gates(
-        "Open" if current.status.execution is None else "Open when it started", [g for g in gates if not g.closed]
-    )
-    forecast = (_without_repetition(text, gates, "see gate") for text in promotion_view.forecast(current, zone))
-    _show_section("Forecast", forecast)
-    if release is not None:
-        _show_path_ahead(current, release)
-    if not (current.status.phase and current.status.phase.final):
-        note_missing_operator(app, root)
-
-
-def _without_repetition(text: str, gates: Iterable[promotion_view.GateView], reference: str) -> str:
-    """The text with a reference in place of each long message that is shown with its closed gate."""
-    for gate in (each.gate for each in gates if each.closed and len(each.gate.message) > _LONG_MESSAGE):
-        text = text.replace(f"{gate.name}: {gate.message}", f"{reference} {gate.name}")
-    return text
-
-
-def _environment_of(app: App, promotion: Promotion) -> Environment | None:
-    with suppress(NotFoundError, ForbiddenError):
-        return get(app, Environment, promotion.spec.environment_ref.name)
-    return None
-
-
-def _show_displaced(app: App, name: str) -> None:
-    """Where this release has displaced another one, or was displaced itself."""
-    if (release := readable_release(app, name)) is None:
-        return
-    application, displaced = release.spec.application, []
-    with suppress(ForbiddenError):
-        displaced = read_displaced(app, application)
-    own = [each for each in displaced if name in (each.fix.metadata.name, each.release.metadata.name)]
-    _show_section("Displaced", map(str, own))
-    if any(each.is_due for each in own):
-        output.line(f"next: {app.command(f'bring-back {application}')}", 2)
-
-
-def _show_path_ahead(promotion: Promotion, release: Release) -> None:
-    verb = "stop" if any(obstacle.waits for obstacle in release.status.obstacles) else "reject"
-    _show_section(f"Later environments will {verb} this release", promotion_view.ahead(promotion, release))
-
-
-def _show_section(title: str, lines: Iterable[str]) -> None:
-    for index, text in enumerate(lines):
-        if not index:
-            click.echo()
-            output.heading(title)
-        output.line(text, 2)
-
-
-def _show_gates(title: str, rows: Sequence[promotion_view.GateView]) -> None:
-    if rows:
-        click.echo()
-        output.heading(title)
-    for row in rows:
-        outcome = row.gate.outcome
-        click.echo(f"  {click.style(promotion_view.MARKS[outcome], fg=_COLOURS[outcome])} {output.one_line(row.text)}")
-        if row.next_step:
-            output.line(f"next: {row.next_step}", 6)
-        if row.next_check:
-            output.line(f"next check: {row.next_check}", 6)
+    show_steps(name, promotion.status.next_steps, app.now())
+    show_state(promotion, promotion.status.next_steps, route_lines(None, promotion))
+    note_missing_operator(app, root)
+    output.note(f"to see all gates and details: {app.command(f'why {name} --all')}")

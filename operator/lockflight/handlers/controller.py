@@ -26,10 +26,11 @@ from lockflight.handlers.priority import rank_at_start, rests
 from lockflight.handlers.priority import urgency as urgency  # Released versions defined it here.
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.analysis.watch import is_monitored
+from lockflight.policy.steps.walk import Subject
 from lockflight.policy.terms.internal_errors import internal_error_of
 from lockflight.ports.errors import ConflictError, GoneError, PortError
 from lockflight.work_queue import WorkQueue
-from lockflight.workflow import change_system, cluster, environment, release, rules
+from lockflight.workflow import change_system, cluster, environment, release, rules, steps
 from lockflight.workflow import environment as environments_reconcile
 from lockflight.workflow.audit import trail
 from lockflight.workflow.audit.making_room import make_room_for_approvals
@@ -46,7 +47,7 @@ from lockflight.workflow.promotion.reconcile import interrupt
 from lockflight.workflow.retention.protection import promotions_awaiting, protect
 from lockflight.workflow.runtime import internal_errors, unreadable
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.keys import NAMESPACE, Key, key_of, version_in_force
+from lockflight.workflow.runtime.keys import NAMESPACE, NEXT_STEPS, Key, key_of, version_in_force
 from lockflight.workflow.runtime.store import is_open
 
 # Adds objects to the queue when the store changes.
@@ -92,10 +93,10 @@ class Enqueuer:
 
     def changed(self, key: Key, old: AnyObject | None, new: AnyObject | None) -> None:
         """A Lockflight object changed from ``old`` to ``new``; None means that it did not or does not exist."""
-        if was_only_labeled(self._deps, key, old):
+        if was_only_labeled(self._deps, key, old) or _has_only_other_steps(old, new):
             return
         _interrupt(self._deps, old, new)
-        keys = self._deps.store.readers(key, old, new)
+        keys = self._deps.store.readers(key, old, new) | _steps_key(new or old)
         if isinstance(new, Promotion) and not _spec_changed(old, new):
             keys = self._postpone_while_crowded(keys)
         keys |= self._soaks_after(old, new) | promotions_awaiting(self._deps.store, old, new)
@@ -188,6 +189,8 @@ class Enqueuer:
         """Add all unfinished objects, at startup."""
         for obj in unfinished(self._deps):
             self._queue.add(key_of(obj), rank_at_start(self._deps, obj))
+            if isinstance(obj, Subject) and obj.status.next_steps:
+                self._add(_steps_key(obj), at_once=None)
         self._add_namespaces()
         for key in (*self._deps.store.unreadable_objects, *self._soaks(self._deps.store.list(Release))):
             self._queue.add(key)
@@ -247,6 +250,23 @@ def _waits_for_event(obj: AnyObject) -> bool:
     found = {gate.reason for gate in obj.status.gates}
     # An emergency may skip evidence as soon as its approvals count, and that depends on rights.
     return not found.isdisjoint(_WATCHED_REASONS) and reasons.APPROVALS_MISSING not in found
+
+
+def _steps_key(obj: AnyObject | None) -> set[Key]:
+    """The key that updates the next steps of the object, and of those that belong to the same release."""
+    if not isinstance(obj, Subject):
+        return set()
+    release = obj.metadata if isinstance(obj, Release) else obj.spec.release_ref
+    return {Key(NEXT_STEPS, obj.metadata.namespace, release.name)} if release is not None else set()
+
+
+def _has_only_other_steps(old: AnyObject | None, new: AnyObject | None) -> bool:
+    """Whether nothing but its next steps were written, which nothing reads."""
+    if not isinstance(old, Subject) or not isinstance(new, Subject) or old.status.next_steps == new.status.next_steps:
+        return False
+    metadata = old.metadata.with_fields(resource_version=new.metadata.resource_version)
+    status = old.status.with_fields(next_steps=new.status.next_steps)
+    return (metadata, old.spec, status) == (new.metadata, new.spec, new.status)
 
 
 def _spec_changed(old: AnyObject | None, new: AnyObject | None) -> bool:
@@ -316,6 +336,8 @@ async def reconcile(deps: Deps, key: Key) -> datetime | None:
     status, and raised for the queue to log and retry.
     """
     with structlog.contextvars.bound_contextvars(key=str(key)):
+        if key.kind == NEXT_STEPS:
+            return await _refresh_steps(deps, key)
         await unlabel_if_in_use(deps, key)
         obj = deps.store.find(key)
         started = deps.clock.now()
@@ -360,6 +382,18 @@ async def reconcile(deps: Deps, key: Key) -> datetime | None:
             deps.metrics.observe(
                 "reconcile_duration_seconds", (deps.clock.now() - started).total_seconds(), kind=key.kind
             )
+
+
+async def _refresh_steps(deps: Deps, key: Key) -> datetime | None:
+    try:
+        with deps.store.tracking_reads(key):
+            return await steps.refresh(deps, key.namespace, key.name)
+    except (ConflictError, GoneError):
+        # The event of the other write adds this key again.
+        return None
+    except PortError as error:
+        log.warning("could not update the next steps", problem=str(error))
+        return deps.clock.now() + deps.options.plan_retry
 
 
 async def _reconcile_object(deps: Deps, obj: AnyObject) -> datetime | None:

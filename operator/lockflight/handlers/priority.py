@@ -17,7 +17,7 @@ from lockflight.policy.terms.internal_errors import internal_error_of
 from lockflight.workflow.gather.passages import application_history
 from lockflight.workflow.gather.snapshot import effective_environment
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.keys import NAMESPACE, Index, Key
+from lockflight.workflow.runtime.keys import NAMESPACE, NEXT_STEPS, Index, Key
 from lockflight.workflow.runtime.store import Store, is_open
 
 log = structlog.get_logger()
@@ -57,7 +57,7 @@ def rank_at_start(deps: Deps, obj: AnyObject) -> int | None:
 
 def urgency(store: Store, key: Key) -> int:
     """The order of reconciliations: interrupted deployments, approved promotions, changes, and regular comparisons."""
-    if key.kind == NAMESPACE:
+    if key.kind in (NAMESPACE, NEXT_STEPS):
         return _COMPARISON
     obj = store.find(key)
     if not isinstance(obj, Promotion):

@@ -12,6 +12,7 @@ from lockflight.api.common import CREATOR_ANNOTATION, Meta, Ref
 from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment, Require
 from lockflight.api.kinds import AnyObject
+from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Action, ChangeRef, Promotion, PromotionSpec
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
@@ -32,6 +33,7 @@ from lockflight.policy.promotion.refusals import change_refusal, only_waits, rel
 from lockflight.policy.snapshot import PLANNED_UID, GateInput, Snapshot
 from lockflight.policy.terms.commands import removal_flags
 from lockflight.policy.terms.verdicts import NamedVerdict, denied, format_utc
+from lockflight.workflow.gather.steps import next_steps_of
 
 _READ_AGAIN_AFTER: Final = timedelta(seconds=15)
 _PLANNED: Final = "planned"
@@ -266,6 +268,14 @@ def read_way(app: Session, name: str, root: str) -> Way | None:
     rules = StackObjects(stack, root, [*environments.values(), *baselines], app.now())
     siblings = [each for each in builds.releases if each.spec.application == release.spec.application]
     return Way(release, environments, rules.effective_environments, builds.promotions, siblings, changes)
+
+
+def read_next_steps(app: Session, obj: Release | Promotion | ChangeRequest, root: str) -> tuple[NextStep, ...]:
+    """The steps of an object whose status has none, worked out from what the user may read."""
+    reference = obj.metadata if isinstance(obj, Release) else obj.spec.release_ref
+    release = readable_release(app, reference.name) if reference else None
+    objects = _read_for_gates(app, release) or StackObjects(app.namespace, root, [obj], app.now())
+    return next_steps_of(objects, obj)
 
 
 def with_refusal(app: Session, release: str, end: DeadEnd) -> DeadEnd:

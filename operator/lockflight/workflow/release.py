@@ -25,7 +25,6 @@ from lockflight.api.release import (
 )
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.approvals import evidence
-from lockflight.policy.approvals.chart_values import persons_in_force
 from lockflight.policy.approvals.decisions import pattern_approvals
 from lockflight.policy.approvals.failures import evidence_failures, legacy_evidence
 from lockflight.policy.approvals.lasting import (
@@ -82,6 +81,7 @@ from lockflight.workflow.gather import rule_objects
 from lockflight.workflow.gather.artifacts import look_up_ahead
 from lockflight.workflow.gather.coverage import kept_contributions
 from lockflight.workflow.gather.fixes import fix_obstacles
+from lockflight.workflow.gather.followers import follower_of
 from lockflight.workflow.gather.gatherer import secrets_allowed
 from lockflight.workflow.gather.needs import with_protection
 from lockflight.workflow.gather.passages import application_history, current_passages
@@ -95,6 +95,7 @@ from lockflight.workflow.runtime.status import write_status
 from lockflight.workflow.runtime.store import is_open
 from lockflight.workflow.scans import keep_scans
 from lockflight.workflow.source import seal_reading, source_request
+from lockflight.workflow.steps import with_next_steps
 
 _MAX_MESSAGE: Final = 2048
 _MAX_REFUSAL_MESSAGE: Final = 1024
@@ -276,7 +277,7 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     status = _with_refusals(deps, release.with_fields(status=status), environments, effective_environments)
     follower = _follower(deps, release.with_fields(status=status), effective_environments, promotions)
     status = status.with_fields(followed=followed_changes(follower) or None)
-    status = with_protection(deps.store, release, status)
+    status = with_next_steps(deps, release, with_protection(deps.store, release, status))
     # Guarded, because this pins the digest, and the new status is computed from the one that was read.
     written = await write_status(deps, release, status, guarded=True)
     _warn_if_back_merge_overdue(deps, release, written)
@@ -500,26 +501,9 @@ def _follower(
     deps: Deps, release: Release, environments: Mapping[str, EffectiveEnvironment], promotions: Sequence[Promotion]
 ) -> Follower:
     """Without a route that is followed, it has no changes, and so reads none."""
-    store, stack, root = deps.store, release.metadata.namespace, deps.options.root_namespace
-    destinations = list(filter(is_followed_to, environments.values()))
-    if not destinations:
+    if not any(map(is_followed_to, environments.values())):
         return Follower(release, environments, promotions, ())
-    own = store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, release.metadata.name)
-    bulk = (store.get(ChangeRequest, root, each.name) for each in release.status.bulk_changes or ())
-    changes = (*own, *filter(None, (part_for_stack(each, stack) for each in bulk if each is not None)))
-    if all(each.status.phase and each.status.phase.ended for each in changes):
-        return Follower(release, environments, promotions, ())
-    calendars = {each.name: calendar_of(deps, stack, each) for each in destinations}
-    namespace = store.namespace(stack)
-    return Follower(
-        release,
-        environments,
-        promotions,
-        changes,
-        hotfix_rules={name: each.spec.hotfix for name, each in calendars.items() if each and each.spec.hotfix},
-        restricted=namespace.restricted if namespace else (),
-        persons=persons_in_force(deps.options.persons, store.list(Environment, root), [Tier.PRODUCTION]),
-    )
+    return follower_of(deps, release, environments, promotions)
 
 
 async def _create_automatic_promotions(

@@ -15,9 +15,9 @@ from lockflight.policy.approvals.failures import describe_replacements
 from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.asked import roles_asked
 from lockflight.policy.changes.emergency import owes_ratification
+from lockflight.policy.changes.readiness import why_not_ready as why_not_ready
 from lockflight.policy.changes.removal_words import removal_effects
 from lockflight.policy.changes.removals import LOSSES, describe_removals
-from lockflight.policy.changes.route_status import has_own_route
 from lockflight.policy.changes.story import Concern, Story, story_of
 from lockflight.policy.custody.line import describe_custody
 from lockflight.policy.environments.fates import Fate, Fates
@@ -169,20 +169,6 @@ def vulnerabilities(change: ChangeRequest) -> list[str]:
 def tone_of(concern: Concern) -> str:
     """The class of an event on a page."""
     return (Tone.QUIET if concern.event.ended else _TONES.get(concern.event.type, Tone.BAD)).value
-
-
-def why_not_ready(change: ChangeRequest) -> str:
-    """Why a decision would come too early, although it is possible; empty if it would not."""
-    spec, status = change.spec, change.status
-    if owes_ratification(change) or status.used_by:
-        return ""
-    if spec.hold is not None:
-        return f"On hold: {spec.hold.reason}"
-    # A route has to be approved before the release can be tested on it, and an adoption is never tested.
-    only_adopts = bool(status.plans) and all(plan.adoption for plan in status.plans)
-    if status.not_passed and not has_own_route(change) and not only_adopts:
-        return f"Has not passed {status.not_passed}"
-    return ""
 
 
 def still_needed(change: ChangeRequest) -> str:

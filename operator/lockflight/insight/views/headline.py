@@ -12,6 +12,7 @@ from lockflight.api.canaries import CanaryState
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import RoleCount, find
 from lockflight.api.promotion import Action, GateStatus, Outcome, Phase, Promotion, SignOff
+from lockflight.insight.views.next_steps import role_name as role_name
 from lockflight.policy.changes.asked import roles_asked
 from lockflight.policy.environments.fates import Fate, Fates, State
 from lockflight.policy.terms.gate_traits import gates_where
@@ -321,7 +322,6 @@ _WATCHED: Final = {
 _TONE_OF_STATE: Final = {State.RUNS: Tone.GOOD, State.ROLLED_BACK: Tone.ROLLBACK, State.BACKED_OUT: Tone.BAD}
 _CONSEQUENCES: Final = (reasons.PLAN_MISSING, reasons.SECRETS_NOT_READ)
 """Reasons whose cause is in another gate."""
-_ACRONYMS: Final = frozenset({"cab", "ecab", "qa", "uat", "sre", "dba", "ciso"})
 _ATTESTS: Final = "attest on evidencetypes/"
 _MONTHS_WITHOUT_YEAR: Final = timedelta(days=300)
 
@@ -494,11 +494,6 @@ def needs(missing: Sequence[RoleCount], decision: str) -> str:
     total = sum(need.count for need in missing)
     role = f"{role_name(missing[0].role)} " if len(missing) == 1 else ""
     return f"Needs {total} {role}{decision}s" if total > 1 else f"Needs {role}{decision}"
-
-
-def role_name(role: str) -> str:
-    """A role as people write it."""
-    return role.upper() if role in _ACRONYMS else role
 
 
 def day_or_time(instant: datetime, now: datetime, zone: tzinfo) -> str:

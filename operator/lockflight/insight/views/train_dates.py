@@ -1,6 +1,6 @@
 """The dates of a release train, from its cut-off to the end of its time in production."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta, tzinfo
@@ -9,7 +9,8 @@ from typing import Final
 
 from lockflight.api.common import ChangeType
 from lockflight.api.releasecalendar import ReleaseCalendar, TrainStatus
-from lockflight.policy.calendar.meetings import Meeting, latest_to_raise, meetings
+from lockflight.policy.calendar.meetings import changes_due as changes_due
+from lockflight.policy.calendar.meetings import meetings
 from lockflight.policy.calendar.times import InvalidTime
 
 _MEETINGS_WITHIN: Final = timedelta(days=100)
@@ -51,13 +52,6 @@ def _dates_of_board(calendar: ReleaseCalendar, end: datetime) -> Iterator[Milest
         yield Milestone(Event.CHANGES_DUE, changes_due(calendar, end, before))
     if before:
         yield Milestone(Event.MEETING, before[-1].at)
-
-
-def changes_due(calendar: ReleaseCalendar, end: datetime, before: Sequence[Meeting]) -> datetime:
-    """When a change has to be raised for the lead time, and for the last of the meetings ``before`` the ``end``."""
-    # At ``end`` itself, the train has left.
-    for_lead_time = latest_to_raise(calendar, ChangeType.NORMAL, end - timedelta(minutes=1))
-    return min([for_lead_time, *(each.submit_by for each in before[-1:])])
 
 
 def name_or_day(train: TrainStatus, now: datetime, zone: tzinfo) -> str:

@@ -401,10 +401,13 @@ def how_to_sign_off(promotion: Promotion, role: str) -> str:
     return append_command(promotion, "signOffs", {"role": role, "decision": "Approved", **plan})
 
 
-def how_to_review(change: ChangeRequest, role: str, outcome: str, *, with_security_impact: bool) -> str:
+def how_to_review(
+    change: ChangeRequest, role: str, outcome: str, *, with_security_impact: bool, accepts: Sequence[str] = ()
+) -> str:
     """A kubectl command that reviews this generation of a change. The reviewer replaces the words in capitals."""
     security = {"securityImpact": "IMPACT"} if with_security_impact else {}
-    review = {"role": role, "outcome": outcome, "summary": "SUMMARY", **security}
+    review: dict[str, object] = {"role": role, "outcome": outcome, "summary": "SUMMARY", **security}
+    review |= {"accepts": list(dict.fromkeys(accepts))} if accepts else {}
     return append_command(change, "review", {**review, "generation": change.metadata.generation})
 
 

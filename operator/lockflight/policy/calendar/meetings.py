@@ -1,5 +1,6 @@
 """Meetings of the change advisory board, and the deadline for changes on their agenda."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final
@@ -80,6 +81,13 @@ def latest_to_raise(calendar: ReleaseCalendar, kind: ChangeType, start: datetime
     while add_time_span(raised, lead_time, calendar_trains.zone, calendar_trains.is_business_day) > start:
         raised -= _STEP
     return raised
+
+
+def changes_due(calendar: ReleaseCalendar, end: datetime, before: Sequence[Meeting]) -> datetime:
+    """When a change has to be raised for the lead time, and for the last of the meetings ``before`` the ``end``."""
+    # At ``end`` itself, the train has left.
+    for_lead_time = latest_to_raise(calendar, ChangeType.NORMAL, end - timedelta(minutes=1))
+    return min([for_lead_time, *(each.submit_by for each in before[-1:])])
 
 
 def _rules(calendar: ReleaseCalendar) -> tuple[CabMeeting, ...]:

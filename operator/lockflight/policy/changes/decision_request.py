@@ -23,6 +23,11 @@ class DecisionRequest:
     by: datetime | None = None
     """When the decision is too late."""
 
+    @property
+    def excluded(self) -> tuple[str, ...] | None:
+        """Everybody who is not asked, by ``same_person``; None if there is nobody."""
+        return tuple(dict.fromkeys((*self.barred, *sorted(self.decided)))) or None
+
     def excludes(self, person: str, persons: Persons = BUILT_IN) -> str | None:
         """Why the person is not asked; None if nothing but missing rights can be in the way."""
         if refusal := persons.identify(person).refusal:

@@ -7,6 +7,7 @@ from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.common import Tier, parse_duration
+from lockflight.api.next_steps import StepObject
 from lockflight.api.promotion import Action, Phase, Promotion, WaitingFor
 from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.approvals.external import external_verifications, running_verifications
@@ -49,7 +50,10 @@ def waits_for_incident(s: Snapshot, now: datetime) -> Verdict | None:
         f"{kind} {first.name} of {first.application} goes first, until it is deployed or has ended, and at most until "
         f"{format_utc(first.until)}: see {command} why {first.name}; if it is no longer needed, run {ending}"
     )
-    return waiting(reasons.INCIDENT_GOES_FIRST, message, first.until)
+    incident = StepObject(
+        kind="ChangeRequest" if first.is_emergency else "Promotion", namespace=s.stack, name=first.name
+    )
+    return waiting(reasons.INCIDENT_GOES_FIRST, message, first.until).because_of(incident)
 
 
 def gives_way(s: Snapshot, now: datetime) -> Verdict | None:
@@ -63,7 +67,7 @@ def gives_way(s: Snapshot, now: datetime) -> Verdict | None:
     if spec.follows is not None and (higher := displaced_release(s)) is not None:
         person = WaitingFor(who="delivery team", what=f"decide whether it displaces {higher.metadata.name}: {command}")
         message = f"it would displace {higher.metadata.name}, which is a person's decision: run {command}"
-        return waiting(reasons.WOULD_DISPLACE, message, waiting_for=[person])
+        return waiting(reasons.WOULD_DISPLACE, message, waiting_for=[person]).because_of(higher)
     tests = [] if spec.follows else list(_protected_verifications(s, release, now))
     # Integration takes every build, and a fix whose change asks for a route enters wherever builds do.
     is_ranked = spec.follows or (s.effective.spec.tier.rank > Tier.INTEGRATION.rank and not s.route_changes)
@@ -73,10 +77,11 @@ def gives_way(s: Snapshot, now: datetime) -> Verdict | None:
     for other, until in tests:
         end = f", at most until {format_utc(until)}" if until else ""
         message = f"{other} is being tested here{end}: wait, or displace it with {command}"
-        return waiting(reasons.TEST_IN_PROGRESS, message, until)
+        under_test = (each for each in _tests(s) if each.spec.release_ref.name == other)
+        return waiting(reasons.TEST_IN_PROGRESS, message, until).because_of(*under_test)
     if is_ranked and (ahead := next_to_be_tested(s, now)) is not None:
         message = f"{ahead.spec.release_ref.name} is next to be tested here: wait, or go ahead with {command}"
-        return waiting(reasons.TEST_IN_PROGRESS, message)
+        return waiting(reasons.TEST_IN_PROGRESS, message).because_of(ahead)
     return None
 
 

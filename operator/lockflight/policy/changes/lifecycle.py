@@ -311,14 +311,16 @@ def _missing_in_spec(
     if spec.type is ChangeType.NORMAL and (spec.risk is None or not (spec.risk.assessment or "").strip()):
         message = "spec.risk.assessment is missing: describe what can go wrong, and how you checked"
         yield reasons.ASSESSMENT_MISSING, MissingStatement(field="spec.risk.assessment", message=message)
+    proposal = advised_strategy(reversals) if reversals else None
     if spec.rollback_plan is None:
         message = "spec.rollbackPlan is missing: describe how to roll back"
         if reversals:
             meta = change.metadata
             message += f": {edit_strategy_command(meta.namespace, meta.name, advised_strategy(reversals))}"
-        yield reasons.NO_ROLLBACK_PLAN, MissingStatement(field="spec.rollbackPlan", message=message)
+        yield reasons.NO_ROLLBACK_PLAN, MissingStatement(field="spec.rollbackPlan", message=message, proposal=proposal)
     elif (refusal := _refuse_rollback_plan(change, reversals)) is not None:
-        yield refusal.reason, MissingStatement(field="spec.rollbackPlan", message=refusal.message[:MAX_MESSAGE])
+        message = refusal.message[:MAX_MESSAGE]
+        yield refusal.reason, MissingStatement(field="spec.rollbackPlan", message=message, proposal=proposal)
     if production and lacks_security_impact(change):
         message = f"spec.impact.security, the impact on security, is missing: {security_impact_advice(change)}"
         statement = MissingStatement(field="spec.impact.security", message=message[:MAX_MESSAGE])

@@ -42,12 +42,7 @@ def how_to_permit(s: Snapshot, route: Route, now: datetime) -> str | None:
 
 def how_to_replace(s: Snapshot, now: datetime) -> str | None:
     """Return how a release that was built after a cut-off still gets on that train; None if it cannot."""
-    release = s.release
-    if release is None or s.route_changes or is_built_for_a_route(release):
-        return None
-    for destination in (each for each in s.destinations if each.routes.replacement_approvals):
-        if (place := _place_to_take(s, release, destination, now)) is None:
-            continue
+    for release, destination, place in _places_to_take(s, now):
         command = change_command(release, destination.effective.name)
         if destination.unused_change is not None:
             command = f"lockflight -n {s.stack} change edit {destination.unused_change}"
@@ -56,6 +51,20 @@ def how_to_replace(s: Snapshot, now: datetime) -> str | None:
             f"{command} --replaces {place.release}"
         )
     return None
+
+
+def place_to_take(s: Snapshot, now: datetime) -> Replacement | None:
+    """Return the place on an earlier train that a change of the release could ask for."""
+    return next((place for _, _, place in _places_to_take(s, now)), None)
+
+
+def _places_to_take(s: Snapshot, now: datetime) -> Iterator[tuple[Release, Destination, Replacement]]:
+    release = s.release
+    if release is None or s.route_changes or is_built_for_a_route(release):
+        return
+    for destination in (each for each in s.destinations if each.routes.replacement_approvals):
+        if (place := _place_to_take(s, release, destination, now)) is not None:
+            yield release, destination, place
 
 
 def _place_to_take(s: Snapshot, release: Release, destination: Destination, now: datetime) -> Replacement | None:

@@ -88,7 +88,7 @@ def check_standard_change(
                 WaitingFor(who=role, what=f"{progress} approvals of standard change {name}")
                 for role, progress in count.missing_roles()
             ],
-        )
+        ).because_of(standard)
     message = f"standard change {name} is approved by {', '.join(count.people)}, valid until {spec.valid_until}"
     return passed(message, retry_at=until)
 

@@ -314,7 +314,7 @@ def _coming_stage(
     forecast = forecast_start(s, reached, given_at=now, resolved_gates=outlook.not_evaluated, verdicts=evaluated)
     uncertain = _closed_for_own_reasons([each for each in gates if each.gate in outlook.not_evaluated], forecast)
     denied = next((v for v in uncertain if v.verdict.outcome is Outcome.DENIED), None)
-    is_promoted = open_ is not None or _is_automatic(GateInput(s, release, s.environment, effective), now)
+    is_promoted = open_ is not None or is_promoted_automatically(GateInput(s, release, s.environment, effective), now)
     promotes = (
         ()
         if is_promoted or denied or forecast.blocked
@@ -394,7 +394,7 @@ def _people_to_finish(s: Snapshot, status: PromotionStatus) -> str:
     return ", ".join(dict.fromkeys(roles)) or "operator"
 
 
-def _is_automatic(inputs: GateInput, now: datetime) -> bool:
+def is_promoted_automatically(inputs: GateInput, now: datetime) -> bool:
     """The operator promotes no release behind a higher version, and none on a shorter path."""
     s, effective = inputs.snapshot, inputs.effective
     if not effective.spec.auto_promote or find_passage(s, effective.name) is not None:

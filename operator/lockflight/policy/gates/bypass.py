@@ -23,7 +23,7 @@ from lockflight.policy.scans.judgment import unscanned_images
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
 from lockflight.policy.source.judgment import replaced_commits, reviews_of
 from lockflight.policy.terms.gate_traits import SKIPS, gates_where
-from lockflight.policy.terms.verdicts import SkippedGate, Verdict
+from lockflight.policy.terms.verdicts import SkippedGate, Verdict, waiting
 from lockflight.policy.upstream import check_environment, find_passage, skipped_sign_offs
 
 _RELEASED_ORDER: Final = (
@@ -85,9 +85,8 @@ class EmergencyBypass:
             message = f"{verdict.message}; emergency {name} skips this gate once it is approved: see {see}"
             # Waiting, not Denied, because a denial would end the promotion.
             row = WaitingFor(who=EMERGENCY_APPROVERS, what=f"approval of {name}, which skips this gate")
-            return Verdict(
-                Outcome.WAITING, verdict.reason, message, verdict.retry_at, (row,), evidence=verdict.evidence
-            )
+            closed = waiting(verdict.reason, message, verdict.retry_at, (row,))
+            return replace(closed, evidence=verdict.evidence).because_of(self.change)
         message = (
             f"skipped by emergency {name} ({incident.id if incident else ''}), to be made up for: {verdict.message}"
         )

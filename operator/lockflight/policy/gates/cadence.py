@@ -93,7 +93,7 @@ def _dropped(inputs: GateInput, route: Route, place: Place) -> Verdict | None:
     if (drop := place.drop_from(place.train)) is None:
         return None
     message = f"{describe_stop(drop)}; it takes the next train, unless you run {lift_command(drop)}"
-    return waiting(reasons.DROPPED_FROM_TRAIN, message, place.train.production_until)
+    return waiting(reasons.DROPPED_FROM_TRAIN, message, place.train.production_until).because_of(drop)
 
 
 def _train(inputs: GateInput, route: Route, place: Place, schedule: Trains, now: datetime) -> Verdict:

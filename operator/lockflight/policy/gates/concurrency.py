@@ -62,7 +62,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             reasons.TARGET_BUSY,
             f"promotion {busy.metadata.name} is {busy.status.phase} here: wait, or lockflight -n {s.stack} abort "
             f"{busy.metadata.name}",
-        )
+        ).because_of(busy)
     later = _later_deployment(s)
     if later is not None:
         return denied(
@@ -110,7 +110,7 @@ def _queued(s: Snapshot, now: datetime) -> Verdict | None:
         reasons.QUEUED_BEHIND_PROMOTION,
         f"promotion {earlier.metadata.name} ({earlier.spec.release_ref.name}) goes first, because {cause}",
         now + RECHECK_INTERVAL,
-    )
+    ).because_of(earlier)
 
 
 def _bad_watch(inputs: GateInput) -> Verdict | None:

@@ -1,11 +1,13 @@
 """Gate Evidence: every type of evidence that the environment requires is there, from somebody entitled to give it."""
 
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.evidence import PULL_REQUEST
+from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import WaitingFor
 from lockflight.api.release import Release
 from lockflight.policy.approvals.evidence import (
@@ -20,6 +22,7 @@ from lockflight.policy.gates.reviews import with_reviews
 from lockflight.policy.gates.scans import with_scans
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.kubectl import append_command
+from lockflight.policy.terms.steps import step
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, not_applicable, passed, waiting
 
 
@@ -53,6 +56,22 @@ def _evaluate_types(inputs: GateInput, now: datetime) -> Verdict:
         "; ".join((*(row.providers for row in results), *replaced)),
         retry_at=min((row.until for row in results if row.until), default=None),
     )
+
+
+def evidence_steps(release: Release, kinds: Iterable[str], why: str, *, is_signed: bool = False) -> Iterator[NextStep]:
+    """The steps that add these types of evidence. Each takes the permission to attest that type."""
+    meta = release.metadata
+    for kind in kinds:
+        options = "--attestation FILE" if is_signed else _result_options(kind)
+        yield step(
+            StepAction.REPORT,
+            kind,
+            f"attest {'signed ' if is_signed else ''}evidence {kind} of {meta.name}",
+            release,
+            why=why,
+            command=f"lockflight -n {meta.namespace} attest {meta.name} --type {kind} {options}",
+            kubectl=None if is_signed else _how_to_attest(release, kind),
+        )
 
 
 def _how_to_attest(release: Release, kind: str, **more: str) -> str | None:

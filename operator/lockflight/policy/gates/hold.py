@@ -32,7 +32,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         return waiting(
             reasons.RELEASE_HELD,
             f"release {name} is on hold ({hold.reason}): lockflight -n {inputs.snapshot.stack} unhold {name}",
-        )
+        ).because_of(inputs.release)
     if (inherited := _inherited_hold(inputs, now)) is not None:
         return inherited
     for change in _changes(inputs.snapshot):
@@ -41,7 +41,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
                 reasons.CHANGE_HELD,
                 f"change {change.metadata.name} is on hold ({change.spec.hold.reason}): lockflight -n "
                 f"{change.metadata.namespace} change unhold {change.metadata.name}",
-            )
+            ).because_of(change)
     if (train_hold := _train_hold(inputs, now)) is not None:
         return train_hold
     if hold is not None:
@@ -69,7 +69,7 @@ def _inherited_hold(inputs: GateInput, now: datetime) -> Verdict | None:
                 reasons.RELEASE_HELD,
                 f"{message}, whoever may edit releases ends it for both: lockflight -n {s.stack} unhold {name}",
                 waiting_for=[WaitingFor(who="delivery team", what=f"end the hold of {name}")],
-            )
+            ).because_of(held)
     return None
 
 
@@ -103,7 +103,7 @@ def _train_hold(inputs: GateInput, now: datetime) -> Verdict | None:
     people = (
         WaitingFor(who=each.metadata.creator or "delivery team", what="end the hold of the train") for each in holds
     )
-    return waiting(reasons.TRAIN_HELD, message, waiting_for=list(dict.fromkeys(people)))
+    return waiting(reasons.TRAIN_HELD, message, waiting_for=list(dict.fromkeys(people))).because_of(*holds)
 
 
 def _is_way_out(inputs: GateInput) -> bool:
@@ -119,17 +119,17 @@ def _environment_hold(inputs: GateInput) -> Verdict | None:
     hold, name = hold_in_force(inputs.effective, inputs.release), inputs.effective.name
     if hold is None:
         return None
-    held = ((hold.baseline and inputs.effective.baseline) or inputs.environment).metadata
-    command = f"lockflight -n {held.namespace} unhold --env {held.name}"
+    held = (hold.baseline and inputs.effective.baseline) or inputs.environment
+    command = f"lockflight -n {held.metadata.namespace} unhold --env {held.metadata.name}"
     if hold.application:
         own_name = inputs.release.spec.application
         service = own_name if hold.application == own_name else f"{hold.application}, another name of {own_name},"
         return waiting(
             reasons.APPLICATION_HELD,
             f"{service} is on hold in {name} ({hold.reason}): {command} --application {hold.application}",
-        )
+        ).because_of(held)
     held_object = f"the baseline of environment {name}" if hold.baseline else f"environment {name}"
     return waiting(
         reasons.ENVIRONMENT_HELD,
         f"{held_object} is on hold ({hold.reason}): its owner removes spec.hold with {command}",
-    )
+    ).because_of(held)

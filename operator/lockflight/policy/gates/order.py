@@ -1,7 +1,6 @@
 """Gate Order: this release, with the same digest, was verified and signed off upstream."""
 
 from collections.abc import Collection
-from dataclasses import replace
 from datetime import datetime
 
 from lockflight.api import reasons
@@ -13,7 +12,7 @@ from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.starting_point import refuse_adoption
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.environments.way_back import way_back
-from lockflight.policy.gates.way_ahead import next_step_upstream
+from lockflight.policy.gates.way_ahead import with_step_upstream
 from lockflight.policy.plans.adoption import adopted_elsewhere, verified_or_adopted
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.verdicts import Verdict, denied, passed, waiting
@@ -73,8 +72,7 @@ def _check_upstream(inputs: GateInput, now: datetime) -> Verdict:
     is_under_emergency = inputs.snapshot.change is not None and is_emergency(inputs.snapshot.change)
     note = route.note if inputs.release.spec.type is ReleaseType.HOTFIX and not is_under_emergency else ""
     closed = _not_passed(verdicts.values(), note, one_is_enough=required.any_of_them)
-    step = next_step_upstream(inputs, now) if closed.reason == reasons.UPSTREAM_NOT_PASSED else None
-    return replace(closed, message=f"{closed.message}; {step}") if step else closed
+    return with_step_upstream(closed, inputs, now) if closed.reason == reasons.UPSTREAM_NOT_PASSED else closed
 
 
 def _not_passed(verdicts: Collection[Verdict], note: str, *, one_is_enough: bool) -> Verdict:

@@ -5,6 +5,7 @@ from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.common import Tier
+from lockflight.api.next_steps import StepObject
 from lockflight.api.routes import RouteKind
 from lockflight.policy.changes.back_out import undoes_installation
 from lockflight.policy.changes.route import route_of
@@ -37,7 +38,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     if not neighbors:
         return not_applicable("this release and the other applications here do not require each other")
     problems = [
-        verdict
+        verdict.because_of(*_resolving(inputs, n))
         for n in neighbors.values()
         if (verdict := _unmet_requirement(inputs, n, now) or _broken_dependent(inputs, n, now)) is not None
     ]
@@ -53,6 +54,15 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     if problems:
         return next((v for v in problems if v.reason != reasons.CANNOT_EVALUATE), problems[0])
     return _untested_combination(inputs) or passed(_describe_met_requirements(inputs))
+
+
+def _resolving(inputs: GateInput, neighbor: RelatedApplication) -> Iterator[StepObject]:
+    """The open promotions of the other application after which it and this release accept each other."""
+    for promotion, other in neighbor.pending_releases:
+        pairs = ((inputs.release, other), (other, inputs.release))
+        ranges = ((required_version(one, two.spec.application), two.spec.version) for one, two in pairs)
+        if all(allowed is None or in_version_range(version, allowed) for allowed, version in ranges):
+            yield StepObject(kind="Promotion", namespace=inputs.snapshot.stack, name=promotion)
 
 
 def _is_on_the_older_line(inputs: GateInput, now: datetime) -> bool:

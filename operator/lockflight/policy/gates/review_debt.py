@@ -63,4 +63,6 @@ def _overdue(changes: Sequence[ChangeRequest], overdue: Mapping[str, Sequence[De
     purpose = "to accept what cannot be made up for" if accepted else "to review it"
     why = f"lockflight -n {first.metadata.namespace} why {first.metadata.name}"
     message = f"{owed}: for the next steps, run {why}; {purpose}, run {review_command_for(first)}{accepted}"
-    return waiting(reasons.DEBT_OVERDUE, message, waiting_for=reviewers)
+    return waiting(reasons.DEBT_OVERDUE, message, waiting_for=reviewers).because_of(
+        *(each for each in changes if each.metadata.name in overdue)
+    )

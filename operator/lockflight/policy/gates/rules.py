@@ -321,4 +321,4 @@ def _unapproved_rule(inputs: GateInput, repair: Repair | None) -> Verdict | None
             if not row.count.rejected_by
             for role, progress in row.count.missing_roles()
         ],
-    )
+    ).because_of(*(row.rule for row in lacking))

@@ -12,6 +12,7 @@ from lockflight.api import reasons
 from lockflight.api.analysis import Analysis, AnalysisState
 from lockflight.api.common import format_duration, parse_duration
 from lockflight.api.health import InterruptionCause
+from lockflight.api.next_steps import StepObject
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Passage
 from lockflight.policy.analysis.measuring import expected_end, time_to_measure, why_blind
@@ -59,7 +60,12 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     closed = [verdict for verdict in verdicts.values() if not verdict.open]
     if not closed or (upstream.any_of_them and len(closed) < len(verdicts)):
         return passed("; ".join(verdict.message for verdict in verdicts.values() if verdict.open))
-    return _waiting_for_any(closed) if upstream.any_of_them else _waiting_for_all(closed)
+    verdict = _waiting_for_any(closed) if upstream.any_of_them else _waiting_for_all(closed)
+    gone = (name for name in upstream.names if name in passages and passages[name].running_since is None)
+    stack = inputs.snapshot.stack
+    return verdict.because_of(
+        *(StepObject(kind="Environment", namespace=stack, name=name) for name in gone if not verdicts[name].open)
+    )
 
 
 def _waiting_for_any(closed: Sequence[Verdict]) -> Verdict:

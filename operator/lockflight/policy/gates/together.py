@@ -34,7 +34,7 @@ def wait_for_companions(s: Snapshot, verdicts: Mapping[str, Verdict], now: datet
         message = f"it belongs together with {name}, which does not exist in {s.stack}"
         advice = f"create it, or correct the list with lockflight -n {s.stack} change edit {change} --together RELEASE"
         return _for_people(waiting(reasons.COMPANION_NOT_READY, f"{message}: {advice}"), now)
-    obstacles = [verdict for each in group.others if (verdict := _obstacle(s, each, now)) is not None]
+    obstacles = [verdict.because_of(each.release) for each in group.others if (verdict := _obstacle(s, each, now))]
     if obstacles:
         # A failure comes first, then what people have to do, then the latest time.
         first = max(obstacles, key=lambda v: (v.reason == reasons.COMPANION_FAILED, not v.opens_at, v.opens_at or now))

@@ -3,9 +3,11 @@
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import datetime
+from itertools import islice
 
 from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
+from lockflight.api.next_steps import StepObject
 from lockflight.api.promotion import Action, Outcome, Phase
 from lockflight.policy.changes.expected_route import with_expected_route
 from lockflight.policy.changes.route_advice import how_to_raise
@@ -16,6 +18,7 @@ from lockflight.policy.gates import data_policy, evidence, source
 from lockflight.policy.gates.bypass import may_skip_environment
 from lockflight.policy.snapshot import GateInput
 from lockflight.policy.terms.commands import plan_command, promote_command
+from lockflight.policy.terms.verdicts import Verdict
 from lockflight.policy.terms.versions import runs_higher_version
 from lockflight.policy.upstream import UpstreamPath, check_environment, upstream_path
 
@@ -43,15 +46,27 @@ def expected_path(inputs: GateInput, now: datetime) -> UpstreamPath:
 
 def next_step_upstream(inputs: GateInput, now: datetime) -> str | None:
     """Return what to do in the first environment that the release still needs; None if it needs none."""
+    return next((step for _, step in _first_needed(inputs, now)), None)
+
+
+def with_step_upstream(closed: Verdict, inputs: GateInput, now: datetime) -> Verdict:
+    """The verdict with the first environment that the release still needs, and what to do there."""
+    for name, step in _first_needed(inputs, now):
+        environment = StepObject(kind="Environment", namespace=inputs.snapshot.stack, name=name)
+        return replace(closed, message=f"{closed.message}; {step}").because_of(environment)
+    return closed
+
+
+def _first_needed(inputs: GateInput, now: datetime) -> Iterator[tuple[str, str]]:
     inputs = _with_sign_offs_owed(inputs)
     path = expected_path(inputs, now)
-    name = next(_missing(inputs, path, now, {inputs.effective.name}), None)
-    if name is None:
-        return None
-    step = _step_in(inputs, name, now)
-    if path.skipped:
-        return f"with an approved change, it may skip {', '.join(path.skipped)}, but needs {name}: {step}"
-    return step if name in path.names else f"it needs {name} before that: {step}"
+    for name in islice(_missing(inputs, path, now, {inputs.effective.name}), 1):
+        step = _step_in(inputs, name, now)
+        if path.skipped:
+            step = f"with an approved change, it may skip {', '.join(path.skipped)}, but needs {name}: {step}"
+        elif name not in path.names:
+            step = f"it needs {name} before that: {step}"
+        yield name, step
 
 
 def environments_ahead(inputs: GateInput, now: datetime) -> tuple[str, ...]:

@@ -1,27 +1,63 @@
-"""How a person with kubectl reports the result for which a promotion waits."""
+"""The results for which a promotion waits, and how people report them."""
 
+from collections.abc import Iterator, Mapping
+
+from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.policy.approvals.external import running_verifications
 from lockflight.policy.promotion.canaries.requests import paused_canaries
 from lockflight.policy.terms.kubectl import append_command
 from lockflight.policy.terms.progress import authorized_step
+from lockflight.policy.terms.steps import step
 
 
 def how_to_attest(promotion: Promotion) -> str | None:
     """A kubectl command that reports the first result for which the promotion waits; None if it waits for none."""
-    status = promotion.status
-    entry: dict[str, object]
-    if status.phase is None or status.phase.final:
-        return None
-    if step := authorized_step(status.steps):
-        entry = {"role": step.role, "step": step.name, "result": "RESULT"}
-    elif status.phase is Phase.AWAITING_VERIFICATION and (rows := running_verifications(status.verification)):
-        reason = {"comment": "WHY"} if rows[0].failed_before else {}
-        entry = {"role": rows[0].role, "verification": rows[0].name, **reason, "result": "RESULT"}
-    elif canaries := paused_canaries(promotion):
+    phase = promotion.status.phase
+    return None if phase is None or phase.final else next((each.kubectl for each in reports(promotion)), None)
+
+
+def reports(promotion: Promotion) -> Iterator[NextStep]:
+    """The results of external steps and verifications, and the decisions on canaries, that are missing."""
+    status, meta = promotion.status, promotion.metadata
+    where = f"{promotion.spec.release_ref.name} in {promotion.spec.environment_ref.name}"
+    program = f"lockflight -n {meta.namespace}"
+
+    def report(role: str | None, name: str, entry: dict[str, object], options: str = "", **more: object) -> NextStep:
+        command = f"{program} attest {meta.name} --step {name} --role {role} --result RESULT{options}"
+        kubectl = _attest_command(promotion, {"role": role, **entry, "result": "RESULT"})
+        return step(
+            StepAction.REPORT,
+            role,
+            f"report the result of {name} for {where}",
+            promotion,
+            command=command,
+            kubectl=kubectl,
+            **more,
+        )
+
+    if external := authorized_step(status.steps):
+        why = "the deployment waits for this step, which may be carried out now"
+        yield report(external.role, external.name, {"step": external.name}, by=external.due_by, why=why)
+    for check in running_verifications(status.verification) if status.phase is Phase.AWAITING_VERIFICATION else ():
+        comment, option = ({"comment": "WHY"}, " --comment WHY") if check.failed_before else ({}, "")
+        why = "it is deployed there; RESULT is Passed or Failed, and without a result in time, the test has failed"
+        yield report(check.role, check.name, {"verification": check.name, **comment}, option, by=check.due_by, why=why)
+    for canary in paused_canaries(promotion):
         # This is no test's result: it is how the API says "resume".
-        entry = {"role": canaries[0].role, "canary": canaries[0].name, "pause": canaries[0].pause, "result": "Passed"}
-    else:
-        return None
-    plan = {"planDigest": status.plan.digest} if status.plan else {}
-    return append_command(promotion, "attestations", {**entry, **plan})
+        resume = {"role": canary.role, "canary": canary.name, "pause": canary.pause, "result": "Passed"}
+        yield step(
+            StepAction.REPORT,
+            canary.role,
+            f"resume or abort canary {canary.name} of {where}",
+            promotion,
+            why="it is paused, and is aborted unless it is resumed in time",
+            by=canary.due_by,
+            command=f"{program} canary resume {meta.name} --canary {canary.name}",
+            kubectl=_attest_command(promotion, resume),
+        )
+
+
+def _attest_command(promotion: Promotion, entry: Mapping[str, object]) -> str:
+    plan = promotion.status.plan
+    return append_command(promotion, "attestations", {**entry, **({"planDigest": plan.digest} if plan else {})})

@@ -7,7 +7,10 @@ from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.approval_conditions import ApprovalCondition
+from lockflight.api.kinds import Living
+from lockflight.api.next_steps import StepObject
 from lockflight.api.promotion import Outcome, WaitingFor
+from lockflight.policy.terms.steps import name_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +53,12 @@ class Verdict:
     """The conditions of the change's approvals, all of them confirmed."""
     opens_at: datetime | None = None
     """When a gate opens by itself that is also checked regularly, so that ``retry_at`` is earlier."""
+    blockers: tuple[StepObject, ...] = ()
+    """The objects because of which it is closed. The next steps begin there."""
+
+    def because_of(self, *objects: Living | StepObject) -> "Verdict":
+        """The verdict with these as its ``blockers``."""
+        return replace(self, blockers=tuple(map(name_of, objects)))
 
     @property
     def open(self) -> bool:

@@ -42,6 +42,7 @@ from lockflight.workflow.change.train import train_of
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, key_of
 from lockflight.workflow.runtime.status import write_status
+from lockflight.workflow.steps import with_next_steps
 
 __all__ = [
     "AFTER_USE",
@@ -94,7 +95,7 @@ def _postponed_until(deps: Deps, change: ChangeRequest) -> datetime | None:
 
 async def write_change(deps: Deps, change: ChangeRequest, decision: ChangeDecision) -> datetime | None:
     """Write the status, record it in the audit trail, and return when to reconcile again. Raises PortError."""
-    status = await with_past(deps, change, decision.status)
+    status = with_next_steps(deps, change, await with_past(deps, change, decision.status))
     written = await write_unless_used(deps, change, status)
     if written is None:
         return deps.clock.now() + AFTER_USE

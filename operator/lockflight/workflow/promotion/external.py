@@ -53,6 +53,7 @@ from lockflight.workflow.promotion.phases import end_promotion, enter_phase, per
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
 from lockflight.workflow.runtime.status import truncate, write_status
+from lockflight.workflow.steps import with_next_steps
 
 RECHECK_INTERVAL: Final = timedelta(minutes=1)
 """How often to check an open step for revoked permissions, and rejected reports for rights granted since."""
@@ -342,7 +343,7 @@ async def _keep_awaiting_sign_off(deps: Deps, s: Snapshot) -> None:
         promotion.status, None, reasons.AWAITING_SIGN_OFF, message, generation=generation, now=now
     )
     update = {"observed_generation": generation, "conditions": conditions, "waits_for": truncate(message, _MAX_LENGTH)}
-    await write_status(deps, promotion, status.with_fields(**update), guarded=True)
+    await write_status(deps, promotion, with_next_steps(deps, promotion, status.with_fields(**update)), guarded=True)
 
 
 def aborted_or_superseded(s: Snapshot, waited_for: str) -> Finish | None:

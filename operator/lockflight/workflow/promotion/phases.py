@@ -10,6 +10,7 @@ from lockflight.api.ballots import (
 )
 from lockflight.api.common import Condition, condition, merge
 from lockflight.api.configuration import ReturningValues
+from lockflight.api.next_steps import MAX_STEPS
 from lockflight.api.promotion import (
     Action,
     ComponentStatus,
@@ -196,6 +197,7 @@ def status_with_gates(
             polled=v.verdict.polled or None,
             freezes=v.verdict.freezes[:64],
             evidence=v.verdict.evidence[:64] or None,
+            blockers=v.verdict.blockers[:MAX_STEPS] or None,
             **_missing_approvals(snapshot, v.verdict),
         )
         for v in verdicts

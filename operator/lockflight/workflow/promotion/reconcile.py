@@ -92,6 +92,7 @@ from lockflight.workflow.promotion.phases import (
 from lockflight.workflow.runtime.deps import Deps, RunningPromotion
 from lockflight.workflow.runtime.keys import key_of
 from lockflight.workflow.runtime.status import truncate, write_status
+from lockflight.workflow.steps import with_next_steps
 
 log = structlog.get_logger()
 _WARNING_REASONS: Final = (reasons.NOT_TESTED_TOGETHER, reasons.REQUIREMENT_IGNORED, reasons.MIGRATION_IGNORED)
@@ -267,7 +268,7 @@ async def _keep_waiting(
         waits_for=truncate(decision.message, 512),
     )
     # Guarded, so that a former leader cannot overwrite what its successor already executes.
-    written = await write_status(deps, promotion, status, guarded=True)
+    written = await write_status(deps, promotion, with_next_steps(deps, promotion, status), guarded=True)
     if before is None or before.reason != decision.reason:
         deps.events.emit(promotion, Severity.NORMAL, decision.reason, decision.message)
     await _request_reading(deps, snapshot, verdicts)

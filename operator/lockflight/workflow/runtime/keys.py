@@ -35,7 +35,9 @@ from lockflight.policy.terms.progress import gates_closed_despite_approval
 from lockflight.policy.terms.undone_text import awaiting_acceptance
 
 NAMESPACE = "Namespace"
-"""The only key kind that is not a Lockflight kind; its namespace is empty."""
+"""A key kind that is not a Lockflight kind; its namespace is empty."""
+NEXT_STEPS = "NextSteps"
+"""The other one. It stands for the next steps of the release with that name, and of its promotions and changes."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -331,7 +333,9 @@ def _of_status(obj: AnyObject) -> object:
             return _promotion(obj)
         case Release():
             return _release(obj)
-        case ChangeRequest() | StandardChange():
+        case ChangeRequest():
+            return obj.status.with_fields(next_steps=None)
+        case StandardChange():
             return obj.status
         case FreezeWindow():
             return obj.status.lifted_at, obj.status.approvals, obj.status.governance

@@ -106,6 +106,10 @@ class Executions:
         """Whether something starts or executes in the target."""
         return (namespace, application) in self._holders
 
+    def is_reserved_by(self, holder: str) -> bool:
+        """Whether that promotion has reserved a target."""
+        return holder in self._holders.values()
+
     @contextmanager
     def reserve(self, namespace: str, application: str, holder: str) -> Iterator[bool]:
         """Reserve the target until the end of the block. Yields False if another holder has it."""

@@ -7,6 +7,8 @@ from lockflight.api.common import Schema
 from lockflight.api.kinds import Living, Rule
 from lockflight.api.promotion import Promotion, PromotionStatus
 from lockflight.policy.promotion.attesting import how_to_attest
+from lockflight.policy.steps.order import for_status
+from lockflight.policy.steps.started import steps_while_running
 from lockflight.workflow.runtime.deps import Deps
 
 T = TypeVar("T", bound=Living)
@@ -37,7 +39,7 @@ async def write_status(deps: Deps, obj: T, status: object, *, guarded: bool = Fa
     """
     if isinstance(obj, Promotion) and isinstance(status, PromotionStatus):
         # Here, so that no way through a promotion leaves an outdated command.
-        status = status.with_fields(how_to_attest=how_to_attest(obj.with_fields(status=status)))
+        status = _with_current_advice(obj, status)
     if status == obj.status:
         return obj
     old, new = obj.status, obj.with_fields(status=status).status
@@ -52,6 +54,16 @@ async def write_status(deps: Deps, obj: T, status: object, *, guarded: bool = Fa
         # Entries may have left since it was read, and these fields have their indexes.
         guarded = guarded or not patch.keys().isdisjoint(("observed", "uncountedApprovals"))
     return await _patch(deps, obj, patch, guarded=guarded)
+
+
+def _with_current_advice(before: Promotion, status: PromotionStatus) -> PromotionStatus:
+    """The steps of another phase are dropped. While a promotion executes, its steps follow from its own status."""
+    promotion, steps = before.with_fields(status=status), status.next_steps
+    if status.phase is not None and status.phase.executing:
+        steps = for_status(steps_while_running(promotion))
+    elif status.phase is not before.status.phase and steps is before.status.next_steps:
+        steps = None
+    return status.with_fields(how_to_attest=how_to_attest(promotion), next_steps=steps)
 
 
 async def write_fewer_approvals(deps: Deps, rule: Rule, status: Schema) -> None:

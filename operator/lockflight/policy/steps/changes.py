@@ -1,0 +1,264 @@
+"""The steps that are taken on a change or on a rule, according to its status."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from lockflight.api import reasons
+from lockflight.api.ballots import MissingStatement
+from lockflight.api.changerequest import ChangePhase, ChangeRequest
+from lockflight.api.common import find
+from lockflight.api.environment_rules import RATIFICATION, REVIEW, Debt
+from lockflight.api.kinds import BY_NAME, Rule
+from lockflight.api.next_steps import DELIVERY_TEAM, REQUESTER, NextStep, StepAction
+from lockflight.api.release import Release
+from lockflight.policy.approvals.conditions import how_to_confirm, list_conditions
+from lockflight.policy.approvals.decisions import how_to_approve, how_to_review
+from lockflight.policy.approvals.required import barred_from_reviewing, editors_of
+from lockflight.policy.changes.answers import standing_deferrals
+from lockflight.policy.changes.asked import roles_asked, roles_required
+from lockflight.policy.changes.back_out import back_out_until
+from lockflight.policy.changes.decision_request import DecisionRequest
+from lockflight.policy.changes.emergency import owes_ratification
+from lockflight.policy.changes.lifecycle import asked_to_accept, asked_to_approve, asked_to_confirm
+from lockflight.policy.changes.outcome import actual_outcome
+from lockflight.policy.changes.readiness import why_not_ready
+from lockflight.policy.changes.review import owes_security_impact, review_command_for
+from lockflight.policy.terms.debts import SETTLED_BY_REVIEW, acceptance, debt_title, open_debts
+from lockflight.policy.terms.steps import patch_spec, step, under_way
+from lockflight.policy.terms.undone_text import accept_command, awaiting_acceptance, describe_undone, what_is_undone
+
+_NEEDS_NORMAL_CHANGE: Final = (
+    reasons.PATTERN_EXCEEDED,
+    reasons.NO_RUNNING_RELEASE,
+    reasons.STANDARD_CHANGE_MISSING,
+    reasons.STANDARD_CHANGE_EXPIRED,
+    reasons.STANDARD_CHANGE_SUSPENDED,
+    reasons.CATALOG_REJECTED,
+)
+_ASSESSMENT: Final = "spec.risk.assessment"
+
+
+def steps_to_authorize(change: ChangeRequest, release: Release | None) -> Iterator[NextStep]:
+    """What the requester has to complete, and then the decisions that the change waits for."""
+    status, name = change.status, change.metadata.name
+    if status.observed_generation != change.metadata.generation or status.phase is None:
+        yield under_way(f"the operator to plan change {name}", change)
+        return
+    if change.spec.hold is not None and change.spec.cancel is None:
+        yield step(
+            StepAction.UNHOLD,
+            REQUESTER,
+            f"end the hold of change {name}, once its cause is settled",
+            change,
+            why=f"it is on hold: {change.spec.hold.reason}",
+            command=f"{_program(change)} change unhold {name}",
+            kubectl=patch_spec(change, {"hold": None}),
+        )
+    yield from _steps_to_complete(change)
+    if status.phase is not ChangePhase.REVIEW:
+        yield from _answers(change)
+    yield from _decisions(change, release)
+
+
+def cancel_step(change: ChangeRequest, why: str | None, then: str = "") -> NextStep:
+    """Nothing can be deployed under the change. ``then`` is what the team does next."""
+    name = change.metadata.name
+    return step(
+        StepAction.END,
+        REQUESTER,
+        f"cancel change {name}{f', and {then}' if then else ''}",
+        change,
+        why=why,
+        command=f"{_program(change)} change cancel {name} --reason WHY",
+        kubectl=patch_spec(change, {"cancel": {"reason": "WHY"}}),
+    )
+
+
+def _steps_to_complete(change: ChangeRequest) -> Iterator[NextStep]:
+    """An edit voids approvals and submissions, so all fields are asked for at once, and before those."""
+    status, name = change.status, change.metadata.name
+    statements = {each.field: each for each in status.missing_statements or ()}
+    submission, approved = statements.pop("status.submissions", None), find(status.conditions, reasons.APPROVED)
+    reason, message = (approved.reason, approved.message) if approved else ("", "")
+    if overtaken := statements.get("spec.releaseRef"):
+        yield cancel_step(change, overtaken.message)
+        return
+    if reason in _NEEDS_NORMAL_CHANGE:
+        yield step(
+            StepAction.EDIT_CHANGE,
+            REQUESTER,
+            f"make change {name} a normal one",
+            change,
+            why=message,
+            command=f"{_program(change)} change edit {name} --normal --assessment RISK",
+            kubectl=patch_spec(change, {"type": "Normal", "standardChangeRef": None, "risk": {"assessment": "RISK"}}),
+        )
+    elif statements:
+        yield _edit(change, list(statements.values()))
+    elif reason == reasons.NO_APPROVAL_RULE:
+        yield cancel_step(change, message)
+    elif reason == reasons.NO_PLAN:
+        what = f"remove what keeps change {name} from being planned"
+        # Secrets are only read for a release that has passed its tests.
+        problem = step(
+            StepAction.REPAIR, DELIVERY_TEAM, what, change, why=message, later=bool(status.not_passed) or None
+        )
+        yield (
+            problem if status.phase is ChangePhase.ASSESS else under_way(f"the operator to plan change {name}", change)
+        )
+    elif status.phase is ChangePhase.ASSESS and reason != reasons.CATALOG_APPROVALS_MISSING:
+        yield step(StepAction.REPAIR, REQUESTER, f"correct change {name}", change, why=message)
+    if submission is not None:
+        why = "a program has created it, and a person has to be responsible"
+        command = f"{_program(change)} change submit {name}"
+        yield step(
+            StepAction.SUBMIT,
+            REQUESTER,
+            f"submit change {name}",
+            change,
+            why=why,
+            command=command,
+            kubectl=status.how_to_submit,
+        )
+
+
+def _edit(change: ChangeRequest, statements: Sequence[MissingStatement]) -> NextStep:
+    options, spec = "", dict[str, object]()
+    for statement in statements:
+        if statement.field == _ASSESSMENT:
+            options, spec["risk"] = f"{options} --assessment RISK", {"assessment": "RISK"}
+        elif statement.field == "spec.impact.security":
+            options, spec["impact"] = f"{options} --security-impact IMPACT", {"security": "IMPACT"}
+        elif statement.field == "spec.schedule":
+            options, spec["schedule"] = f"{options} --schedule-start START", {"start": "START", "end": "END"}
+        else:
+            strategy = statement.proposal or "RollForward"
+            steps = {} if strategy in ("HelmRollback", "Uninstall") else {"steps": ["HOW"]}
+            options += f" --strategy {strategy}{' --step HOW' if steps else ''}"
+            spec["rollbackPlan"] = {"strategy": strategy, **steps}
+    name = change.metadata.name
+    return step(
+        StepAction.EDIT_CHANGE,
+        REQUESTER,
+        f"set {', '.join(each.field for each in statements)} in change {name}",
+        change,
+        why="; ".join(each.message for each in statements),
+        command=f"{_program(change)} change edit {name}{options}",
+        kubectl=patch_spec(change, spec),
+    )
+
+
+def _answers(change: ChangeRequest) -> Iterator[NextStep]:
+    """A deferral only matters while the change lacks approvals."""
+    unanswered = [each for each in standing_deferrals(change) if not each.answers]
+    if unanswered and roles_asked(change.status):
+        name = change.metadata.name
+        yield step(
+            StepAction.SUBMIT,
+            REQUESTER,
+            f"answer the deferral of change {name}",
+            change,
+            why="; ".join(map(str, unanswered)),
+            command=f"{_program(change)} change answer {name} --comment ANSWER",
+            kubectl=change.status.how_to_submit,
+        )
+
+
+def _decisions(change: ChangeRequest, release: Release | None) -> Iterator[NextStep]:
+    status, name, program = change.status, change.metadata.name, _program(change)
+    not_ready = why_not_ready(change)
+
+    def decision(action: StepAction, request: DecisionRequest, what: str, command: str, **more: object) -> NextStep:
+        asked = {"count": request.missing, "barred": request.excluded, "by": request.by}
+        return step(action, request.role, what, change, command=f"{command} --role {request.role}", **asked, **more)
+
+    is_owed = owes_ratification(change)
+    action, verb = (StepAction.RATIFY, "ratify") if is_owed else (StepAction.APPROVE, "approve")
+    for request in asked_to_approve(change, release):
+        kubectl, why = how_to_approve(change, request.role, status.plan_digest), not_ready or status.waits_for
+        what = f"{verb} change {name}"
+        yield decision(
+            action, request, what, f"{program} approve {name}", kubectl=kubectl, why=why, later=bool(not_ready) or None
+        )
+    if status.train is not None and status.train.approve_from is not None:
+        for need in roles_required(status):
+            why, at = status.waits_for, status.train.approve_from
+            yield step(
+                action,
+                need.role,
+                f"approve change {name}",
+                change,
+                why=why,
+                count=need.count,
+                at=at,
+                later=bool(not_ready) or None,
+            )
+    for request in asked_to_confirm(change, release):
+        unmet = [each for each in status.unmet_conditions or () if each.role == request.role]
+        why, kubectl = f"it is approved under the condition {list_conditions(unmet)}", how_to_confirm(change, unmet[0])
+        what = f"confirm the condition of change {name}, once it is met"
+        yield decision(StepAction.CONFIRM, request, what, f"{program} confirm {name}", why=why, kubectl=kubectl)
+    losses = awaiting_acceptance(change)
+    for request in asked_to_accept(change, release):
+        why = f"{'; '.join(map(describe_undone, losses))}; otherwise, the team replaces the release"
+        what, command = (
+            f"decide whether change {name} may undo {what_is_undone(losses)}",
+            accept_command(change, losses),
+        )
+        yield decision(StepAction.ACCEPT_LOSS, request, what, command, why=why, kubectl=status.how_to_accept_loss)
+
+
+def review_step(change: ChangeRequest, release: Release | None, role: str, accepted: Sequence[Debt]) -> NextStep:
+    """The review, which accepts the debts that cannot be made up for.
+
+    A review ends the time in which the change covers a rollback, so it is not due before that, unless it is overdue
+    earlier.
+    """
+    owed = [each for each in open_debts(change) if each.gate != RATIFICATION]
+    by, covered_until = min((each.due_by for each in owed), default=None), back_out_until(change)
+    titles = ", ".join(debt_title(each) for each in accepted)
+    review = how_to_review(
+        change,
+        role,
+        actual_outcome(change),
+        with_security_impact=owes_security_impact(change),
+        accepts=[each.gate for each in accepted],
+    )
+    return step(
+        StepAction.REVIEW,
+        role,
+        f"review change {change.metadata.name}{f', and accept that it has skipped {titles}' if titles else ''}",
+        change,
+        why="somebody who was not involved has to close it; a review ends the time in which it covers a rollback",
+        barred=tuple(barred_from_reviewing(change, release)) or None,
+        at=covered_until if by is None or (covered_until is not None and covered_until < by) else None,
+        by=by,
+        command=review_command_for(change, role) + acceptance(accepted),
+        kubectl=review,
+    )
+
+
+def is_settled_by_decisions(debt: Debt) -> bool:
+    """Whether the ratification or the review settles it, so that it needs no step of its own."""
+    return debt.gate in (RATIFICATION, REVIEW, *SETTLED_BY_REVIEW)
+
+
+def rule_steps(rule: Rule, purpose: str = "") -> Iterator[NextStep]:
+    """The approvals that a rule, or its edit, waits for. ``purpose`` says what that edit does."""
+    meta, status = rule.metadata, rule.status
+    name = f"{BY_NAME[rule.kind].short}/{meta.name}"
+    for need in roles_asked(status) if status.how_to_approve else ():
+        yield step(
+            StepAction.APPROVE,
+            need.role,
+            f"approve {purpose}{rule.kind} {meta.name}",
+            rule,
+            count=need.count,
+            barred=tuple(editors_of(meta, "the rule")) or None,
+            command=f"lockflight -n {meta.namespace} rule approve {name} --role {need.role}",
+            kubectl=how_to_approve(rule, need.role, status.plan_digest),
+        )
+
+
+def _program(change: ChangeRequest) -> str:
+    return f"lockflight -n {change.metadata.namespace}"

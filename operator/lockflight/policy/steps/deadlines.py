@@ -1,0 +1,78 @@
+"""By when the steps of a release have to be taken, so that those after them still fit before its train."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Final
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import ChangeType, Tier, parse_duration
+from lockflight.api.release import Release
+from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.policy.calendar.meetings import MEETING_LENGTH, changes_due, meetings
+from lockflight.policy.calendar.times import InvalidTime
+from lockflight.policy.changes.asked import roles_asked
+from lockflight.policy.changes.replacement import current_train
+from lockflight.policy.changes.route_status import has_own_route, takes_train
+from lockflight.policy.snapshot import EffectiveEnvironment
+
+_MARGIN: Final = timedelta(hours=1)
+"""At the end of a train's time or of a schedule, nothing starts anymore."""
+
+
+@dataclass(frozen=True, slots=True)
+class Deadlines:
+    """Those of one release. Without a train or a schedule, it has none."""
+
+    start: datetime | None = None
+    """For all that production's gates wait for."""
+    approval: datetime | None = None
+    """The last meeting of the change board before that."""
+    change: datetime | None = None
+    """For raising its change: in time for that meeting, and for the lead time."""
+    acceptance: datetime | None = None
+    """For passing UAT, which the board wants to see."""
+    tests: datetime | None = None
+    """For passing the environments before UAT."""
+
+    def to_pass(self, tier: Tier) -> datetime | None:
+        """For the results and sign-offs in an environment of this tier."""
+        return None if tier is Tier.PRODUCTION else self.acceptance if tier is Tier.UAT else self.tests
+
+
+def deadlines_of(
+    release: Release,
+    changes: Sequence[ChangeRequest],
+    production: EffectiveEnvironment,
+    calendar: ReleaseCalendar | None,
+    now: datetime,
+) -> Deadlines:
+    """``changes`` are those that will take the release to ``production``.
+
+    Each deadline lets the release leave when its train opens. Once that has passed, it is the time with which the
+    release still makes the train.
+    """
+    train = current_train(release, calendar, now) if takes_train(release) else None
+    periods = [(each.spec.schedule.start, each.spec.schedule.end) for each in changes if each.spec.schedule]
+    periods += [(train.production, train.production_until)] if train else []
+    if not periods:
+        return Deadlines()
+    opens, closes = max(start for start, _ in periods), min(end for _, end in periods)
+    start = opens if now <= opens < closes else closes - _MARGIN
+    approval = change = start
+    goes_to_meeting = all(each.spec.type is ChangeType.NORMAL and not has_own_route(each) for each in changes)
+    if calendar is not None and goes_to_meeting:
+        with suppress(InvalidTime):
+            ahead = meetings(calendar, now - MEETING_LENGTH, closes) if now < closes else []
+            before = [each for each in ahead if each.at <= start] or ahead
+            approval, change = before[-1].at if before else start, changes_due(calendar, start, before)
+    is_approved = bool(changes) and not any(
+        roles_asked(each.status) or each.status.missing_statements for each in changes
+    )
+    acceptance = start if is_approved else approval
+    # The soak time begins when the release enters UAT.
+    tests = min(acceptance, start - parse_duration(production.spec.soak or "0s"))
+    return Deadlines(
+        start, approval, change, acceptance, min(tests, train.candidate) if train and now <= train.candidate else tests
+    )

@@ -1,0 +1,197 @@
+"""The steps that bring a release into an environment to which it has no open promotion."""
+
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+
+from lockflight.api import reasons
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import find
+from lockflight.api.next_steps import DELIVERY_TEAM, REQUESTER, NextStep, StepAction
+from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.release import Release, ReleaseType
+from lockflight.api.routes import Replacement
+from lockflight.policy.changes.answers import last_rejected, quoted_objection
+from lockflight.policy.changes.bulk import change_name_in_stack
+from lockflight.policy.changes.expected_route import lacks_only_a_change
+from lockflight.policy.changes.following import Follower, followed_destination, following_promotions, missing_change
+from lockflight.policy.changes.giving_way import tests_for_changes
+from lockflight.policy.changes.route_advice import change_command, how_to_go_as_standard, how_to_replace, place_to_take
+from lockflight.policy.changes.two_lines import displaced_release
+from lockflight.policy.environments.queue import creation_order, superseded_by
+from lockflight.policy.forecast.path import is_promoted_automatically
+from lockflight.policy.promotion.refusals import change_refusal, release_refusal
+from lockflight.policy.snapshot import GateInput, Snapshot
+from lockflight.policy.steps.changes import cancel_step
+from lockflight.policy.terms.commands import create_release_command, promote_command
+from lockflight.policy.terms.progress import failed_watch
+from lockflight.policy.terms.steps import create_object, patch_spec, step, under_way
+
+
+def steps_to_enter(
+    inputs: GateInput, follower: Follower, unused: Sequence[ChangeRequest], production: str, now: datetime
+) -> Iterator[NextStep]:
+    """``inputs`` are those of a promotion that does not exist, and ``unused`` the changes that wait for the release.
+
+    A promotion is only advised if the command would accept it, and the operator does not create it by itself.
+    """
+    s, release, name = inputs.snapshot, inputs.release, inputs.effective.name
+    last = _last_attempt(s)
+    if last is not None and _has_failed_tests(last):
+        again = promote_command(s.stack, release.metadata.name, name)
+        yield end_step(release, unused, f"{_result(last)}; only if the test was wrong, run {again}")
+    elif not unused and (lacks_only_a_change(s, now) or _place_asked_for(s, now) is not None):
+        yield raise_step(inputs, production, follower.changes, now)
+    elif (refusal := release_refusal(s, now)) is not None:
+        yield end_step(release, unused, f"{name} refuses it: {refusal.verdict.message}")
+    elif (higher := superseded_by(s)) is not None:
+        yield end_step(release, unused, f"{higher.spec.release_ref.name} is about to replace it in {name}")
+    else:
+        yield from _steps_to_promote(inputs, follower, unused, production, now)
+
+
+def _steps_to_promote(
+    inputs: GateInput, follower: Follower, unused: Sequence[ChangeRequest], production: str, now: datetime
+) -> Iterator[NextStep]:
+    s, release, name = inputs.snapshot, inputs.release, inputs.effective.name
+    last = _last_attempt(s)
+    if release.hold is not None and s.promotion.spec.action is Action.DEPLOY:
+        yield unhold_step(release)
+    is_controlled = inputs.effective.spec.change_control is not None
+    lacks_change = is_controlled and (s.change is None or change_refusal(s, now) is not None) and not unused
+    if lacks_change or missing_change(follower, name) is not None:
+        yield raise_step(inputs, name if is_controlled else production, follower.changes, now)
+    is_on_its_own = last is None and is_promoted_automatically(inputs, now)
+    if is_on_its_own or any(each.environment == name for each in following_promotions(follower)):
+        yield under_way(f"the operator to promote {release.metadata.name} to {name}", release)
+    elif missing_change(follower, name) is None and not _follows_once_complete(follower, unused, name, last):
+        yield _promote_step(s, last, now).with_fields(later=lacks_change or None)
+
+
+def _follows_once_complete(
+    follower: Follower, unused: Sequence[ChangeRequest], name: str, last: Promotion | None
+) -> bool:
+    """Whether the operator promotes it as soon as its change is submitted, and nothing is on hold."""
+    is_unsubmitted = any(
+        each.field == "status.submissions" for change in unused for each in change.status.missing_statements or ()
+    )
+    is_held = follower.release.hold is not None or any(each.spec.hold or each.status.phase is None for each in unused)
+    return (
+        last is None and (is_unsubmitted or is_held) and followed_destination(name, follower.environments) is not None
+    )
+
+
+def _place_asked_for(s: Snapshot, now: datetime) -> Replacement | None:
+    """The place of a candidate that an earlier change of the release had asked for, if it is still to be had."""
+    return place_to_take(s, now) if s.release is not None and s.release.status.late_for else None
+
+
+def _last_attempt(s: Snapshot) -> Promotion | None:
+    asked = s.promotion.spec
+    there = (each for each in s.upstream_promotions if each.spec.environment_ref == asked.environment_ref)
+    return max((each for each in there if each.spec.action is asked.action), key=creation_order, default=None)
+
+
+def _has_failed_tests(promotion: Promotion) -> bool:
+    has_failed = promotion.status.phase in (Phase.FAILED, Phase.ROLLED_BACK)
+    return failed_watch(promotion) is not None or (
+        has_failed and any(each.state == "Failed" for each in promotion.status.verification)
+    )
+
+
+def _result(promotion: Promotion) -> str:
+    result = find(promotion.status.conditions, reasons.SUCCEEDED)
+    return (
+        f"promotion {promotion.metadata.name} ended {promotion.status.phase}{f': {result.message}' if result else ''}"
+    )
+
+
+def _promote_step(s: Snapshot, last: Promotion | None, now: datetime) -> NextStep:
+    spec, release = s.promotion.spec, s.promotion.spec.release_ref.name
+    environment, is_rollback = spec.environment_ref.name, spec.action is Action.ROLLBACK
+    command = promote_command(s.stack, release, environment)
+    fields: dict[str, object] = {"releaseRef": {"name": release}, "environmentRef": {"name": environment}}
+    what = f"promote {release} to {environment}{' again' if last else ''}"
+    if is_rollback and s.change is not None:
+        what = f"roll {environment} back to {release}"
+        command += f" --rollback --change {change_name_in_stack(s.change, s.stack)}"
+        fields |= {"action": "Rollback", "changeRequestRef": {"name": s.change.metadata.name}}
+    elif last is not None and last.status.phase in (Phase.FAILED, Phase.ROLLED_BACK):
+        what = f"remove the cause of the failure, and {what}"
+    higher = displaced_release(s)
+    displaced = next((name for name, _ in tests_for_changes(s, now)), higher.metadata.name if higher else None)
+    return step(
+        StepAction.PROMOTE,
+        DELIVERY_TEAM,
+        what,
+        s.release or s.promotion,
+        why=_result(last)
+        if last and last.status.phase is not Phase.SUCCEEDED
+        else f"{environment} does not take it by itself",
+        displaces=displaced,
+        command=command,
+        kubectl=create_object("Promotion", s.stack, f"{release}-{environment}", fields),
+    )
+
+
+def raise_step(inputs: GateInput, environment: str, earlier: Sequence[ChangeRequest], now: datetime) -> NextStep:
+    """Raising a normal change that keeps the release on its route. ``earlier`` are the changes that name it."""
+    s, release = inputs.snapshot, inputs.release
+    name, stack, replaces = release.metadata.name, s.stack, _place_asked_for(s, now)
+    command, why = change_command(release, environment), f"{environment} takes no release without one"
+    if (rejected := last_rejected(earlier, name, environment)) is not None:
+        why = f"it has to answer the rejection of change {rejected.metadata.name}{quoted_objection(rejected)}"
+    spec: dict[str, object] = {
+        "type": "Normal",
+        "title": "TITLE",
+        "reason": "WHY",
+        "releaseRef": {"name": name},
+        "environments": [environment],
+        "risk": {"assessment": "RISK"},
+        "impact": {"security": "IMPACT"},
+    }
+    if release.spec.type is ReleaseType.HOTFIX:
+        spec["hotfix"] = {"defect": "DEFECT"}
+    elif replaces is not None:
+        command, spec["replaces"] = f"{command} --replaces {replaces.release}", replaces.dump()
+    elif shortcut := how_to_replace(s, now) or how_to_go_as_standard(s):
+        why += f"; {shortcut}"
+    return step(
+        StepAction.RAISE_CHANGE,
+        REQUESTER,
+        f"raise a change for {name} in {environment}",
+        release,
+        why=why,
+        displaces=replaces.release if replaces else None,
+        command=command,
+        kubectl=create_object("ChangeRequest", stack, f"{name}-{environment}", spec),
+    )
+
+
+def unhold_step(release: Release) -> NextStep:
+    """Ending the hold of a release."""
+    meta = release.metadata
+    return step(
+        StepAction.UNHOLD,
+        DELIVERY_TEAM,
+        f"end the hold of {meta.name}, once its cause is settled",
+        release,
+        why=f"it is on hold: {release.hold.reason}" if release.hold else None,
+        command=f"lockflight -n {meta.namespace} unhold {meta.name}",
+        kubectl=patch_spec(release, {"hold": None}),
+    )
+
+
+def end_step(release: Release, unused: Sequence[ChangeRequest], why: str) -> NextStep:
+    """The release cannot go on. A change that stayed open would still be on the agenda."""
+    own = next((each for each in unused if each.spec.releases is None), None)
+    if own is not None:
+        return cancel_step(own, why, "go on with another version")
+    command = create_release_command(release.metadata.namespace, release.spec.application)
+    return step(
+        StepAction.END,
+        DELIVERY_TEAM,
+        f"go on with another version than {release.metadata.name}",
+        release,
+        why=why,
+        command=command,
+    )

@@ -1,0 +1,57 @@
+"""Puts steps into the order in which people should read them, and fits them into a status."""
+
+from collections.abc import Iterable
+from datetime import datetime
+
+from lockflight.api.next_steps import MAX_BARRED, MAX_STEPS, NextStep, StepAction
+
+_VOIDS_DECISIONS = (StepAction.EDIT_CHANGE, StepAction.END)
+_MAX_WHAT, _MAX_WHY, _MAX_COMMAND, _MAX_KUBECTL, _MAX_NAME = 512, 1024, 2048, 4096, 253
+
+
+def in_order(steps: Iterable[NextStep], now: datetime) -> tuple[NextStep, ...]:
+    """Each step once: what people can do now, then the present wait, then what comes later.
+
+    Within each group, causes stay before their consequences. What would be void after another step comes later.
+    """
+    unique: dict[object, NextStep] = {}
+    for each in steps:
+        key = each.action, each.who, each.what, each.object.kind, each.object.name
+        if key not in unique or (unique[key].later and not each.later):
+            unique[key] = each
+    edited = {(each.object.kind, each.object.name) for each in unique.values() if each.action in _VOIDS_DECISIONS}
+
+    def marked(each: NextStep) -> NextStep:
+        is_void = (each.action.is_decision or each.action is StepAction.SUBMIT) and (
+            each.object.kind,
+            each.object.name,
+        ) in edited
+        return each.with_fields(later=True) if is_void else each
+
+    def rank(each: NextStep) -> tuple[bool, bool, bool, datetime]:
+        is_due = each.action.needs_people and (each.at is None or each.at <= now)
+        if each.later:
+            return True, True, True, each.at or each.by or now
+        return False, each.action is not StepAction.END, not is_due, now if is_due else each.at or now
+
+    return tuple(sorted(map(marked, unique.values()), key=rank))
+
+
+def for_status(steps: Iterable[NextStep]) -> tuple[NextStep, ...] | None:
+    """The first steps, cut to the sizes of their fields. A command is left out instead, because half of it is none."""
+    return tuple(map(_fitted, tuple(steps)[:MAX_STEPS])) or None
+
+
+def _fitted(step: NextStep) -> NextStep:
+    fields = dict(step) | {
+        "what": _cut(step.what, _MAX_WHAT),
+        "why": _cut(step.why, _MAX_WHY) if step.why else None,
+        "barred": tuple(each[:_MAX_NAME] for each in step.barred[:MAX_BARRED]) if step.barred else None,
+        "command": step.command if len(step.command or "") <= _MAX_COMMAND else None,
+        "kubectl": step.kubectl if len(step.kubectl or "") <= _MAX_KUBECTL else None,
+    }
+    return NextStep(**{name: value for name, value in fields.items() if value is not None})
+
+
+def _cut(text: str, limit: int) -> str:
+    return text if len(text) <= limit else f"{text[: limit - 1]}…"

@@ -1,0 +1,42 @@
+"""The steps of a promotion that has started: results, canaries, and sign-offs."""
+
+from lockflight.api.next_steps import NextStep, StepAction
+from lockflight.api.promotion import Action, Promotion
+from lockflight.policy.approvals.decisions import how_to_sign_off
+from lockflight.policy.changes.decision_request import DecisionRequest
+from lockflight.policy.promotion.attesting import reports
+from lockflight.policy.terms.steps import step, under_way
+
+_WORK = {
+    Action.DEPLOY: "the deployment of {} to {}",
+    Action.ROLLBACK: "the rollback to {} in {}",
+    Action.REMOVE: "the removal of {} from {}",
+}
+
+
+def work_of(promotion: Promotion) -> str:
+    """Such as "the deployment of shop-1.2.0 to uat"."""
+    return _WORK[promotion.spec.action].format(promotion.spec.release_ref.name, promotion.spec.environment_ref.name)
+
+
+def steps_while_running(promotion: Promotion) -> tuple[NextStep, ...]:
+    """The results that people have to report; without any, the work that is under way."""
+    return tuple(reports(promotion)) or (under_way(work_of(promotion), promotion),)
+
+
+def sign_off_step(promotion: Promotion, request: DecisionRequest) -> NextStep:
+    """The sign-off of one role. If somebody has answered "not yet", their reason is the step's."""
+    meta = promotion.metadata
+    last = {entry.by: entry for entry in promotion.status.sign_offs if entry.role == request.role}
+    doubts = (f"{each.by} says not yet: {each.comment}" for each in last.values() if each.choice == "Deferred")
+    return step(
+        StepAction.SIGN_OFF,
+        request.role,
+        f"sign off {promotion.spec.release_ref.name} in {promotion.spec.environment_ref.name}",
+        promotion,
+        why="; ".join(doubts) or "it is deployed there, and cannot go on without that",
+        count=request.missing,
+        barred=request.excluded,
+        command=f"lockflight -n {meta.namespace} sign-off {meta.name} --role {request.role}",
+        kubectl=how_to_sign_off(promotion, request.role),
+    )

@@ -1,0 +1,510 @@
+"""Follows what an object waits for, from cause to cause, until it reaches what somebody can do."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import datetime
+from typing import Final, Protocol
+
+from lockflight.api import reasons
+from lockflight.api.changerequest import ChangePhase, ChangeRequest
+from lockflight.api.common import Tier, find
+from lockflight.api.environment_rules import Debt
+from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.in_force import as_written
+from lockflight.api.kinds import AnyObject, Rule
+from lockflight.api.next_steps import DELIVERY_TEAM, PLATFORM_TEAM, NextStep, StepAction, StepObject
+from lockflight.api.promotion import Action, GateStatus, Phase, Promotion
+from lockflight.api.release import Release
+from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.policy.changes.base_release import has_reached_production, is_behind_production
+from lockflight.policy.changes.following import Follower, leading_to
+from lockflight.policy.changes.lifecycle import asked_to_sign_off
+from lockflight.policy.changes.replacement import replaced_by
+from lockflight.policy.changes.rest import waits_for_train
+from lockflight.policy.changes.review import reviewing_role
+from lockflight.policy.environments.remedies import causes, change_key, remedy
+from lockflight.policy.gates.evidence import evidence_steps
+from lockflight.policy.gates.way_ahead import environments_ahead
+from lockflight.policy.snapshot import EffectiveEnvironment, GateInput
+from lockflight.policy.steps.changes import is_settled_by_decisions, review_step, rule_steps, steps_to_authorize
+from lockflight.policy.steps.deadlines import Deadlines, deadlines_of
+from lockflight.policy.steps.entering import end_step, raise_step, steps_to_enter, unhold_step
+from lockflight.policy.steps.order import in_order
+from lockflight.policy.steps.started import sign_off_step, steps_while_running, work_of
+from lockflight.policy.terms.companions import has_ended
+from lockflight.policy.terms.debts import debt_title, in_working_order, open_debts
+from lockflight.policy.terms.internal_errors import internal_error_of
+from lockflight.policy.terms.persons import Persons
+from lockflight.policy.terms.steps import step, under_way
+
+Subject = Release | Promotion | ChangeRequest
+
+
+class Objects(Protocol):
+    """What the steps are worked out from. Nothing in it changes meanwhile, and nothing is fetched."""
+
+    @property
+    def root(self) -> str:
+        """The operator's namespace."""
+
+    @property
+    def persons(self) -> Persons:
+        """How names are attributed to persons."""
+
+    def find(self, name: StepObject) -> AnyObject | None:
+        """The object, if it exists."""
+
+    def environments(self, stack: str) -> Mapping[str, EffectiveEnvironment]:
+        """The environments of a stack, by name."""
+
+    def calendar(self, stack: str, environment: EffectiveEnvironment) -> ReleaseCalendar | None:
+        """The calendar that an environment follows."""
+
+    def follower(self, release: Release) -> Follower:
+        """The release with its promotions and changes."""
+
+    def planned(self, release: Release, environment: str, action: Action = Action.DEPLOY) -> GateInput | None:
+        """The input of the gates for a promotion that does not exist, with the target as its status shows it."""
+
+
+def next_steps(subject: Subject, objects: Objects, now: datetime) -> tuple[NextStep, ...]:
+    """What has to happen so that the subject goes on; nothing if it has ended, or nobody wants it to go further.
+
+    A change for one release has the steps of that release, because it cannot be carried out without them.
+    """
+    walk = _Walk(objects, now)
+    if isinstance(subject, Promotion):
+        return in_order(walk.promotion(subject), now)
+    if isinstance(subject, Release):
+        return in_order(walk.release(subject), now)
+    release = walk.release_of(subject) if _unused_in(subject) else None
+    return in_order((*(walk.release(release) if release else ()), *walk.change(subject)), now)
+
+
+_SAID_BY_CHANGE: Final = {
+    StepAction.APPROVE: (
+        reasons.APPROVALS_MISSING,
+        reasons.PLAN_CHANGED,
+        reasons.NOT_A_HOTFIX,
+        reasons.ROUTE_NOT_PERMITTED,
+        reasons.BRANCH_ONLY_FOR_FIXES,
+    ),
+    StepAction.CONFIRM: (reasons.CONDITION_UNMET,),
+    StepAction.ACCEPT_LOSS: (reasons.FIX_NOT_INCLUDED, reasons.ROLLBACK_UNSEEN),
+    StepAction.SUBMIT: (reasons.NOT_SUBMITTED,),
+    StepAction.UNHOLD: (reasons.CHANGE_HELD,),
+}
+"""Reasons of gates that only repeat what the status of the change says in more detail."""
+_REASONS_OF_CHANGE: Final = frozenset(reason for found in _SAID_BY_CHANGE.values() for reason in found)
+_OPENED_BY_EDIT: Final = (reasons.RISK, reasons.ROLLBACK_PLAN, reasons.STANDARD_PATTERN)
+_BEFORE_UPSTREAM: Final = (
+    reasons.BINDING,
+    reasons.RULES,
+    reasons.ORDER,
+    reasons.HOLD,
+    reasons.CHANGE_CONTROL,
+    reasons.REVIEW_DEBT,
+    *_OPENED_BY_EDIT,
+)
+"""Gates that can be opened while the release is still being tested. The others may open on its way."""
+
+
+class _Walk:
+    """Each promotion and release is visited once, so objects that wait for each other cannot make it endless."""
+
+    def __init__(self, objects: Objects, now: datetime) -> None:
+        self._objects, self._now = objects, now
+        self._steps: dict[str, tuple[NextStep, ...]] = {}
+        self._deadlines: dict[str, tuple[Deadlines, str | None]] = {}
+
+    def release(self, release: Release) -> tuple[NextStep, ...]:
+        return self._once(release, self._release(release))
+
+    def promotion(self, promotion: Promotion) -> tuple[NextStep, ...]:
+        return self._once(promotion, self._promotion(promotion))
+
+    def change(self, change: ChangeRequest) -> tuple[NextStep, ...]:
+        """Only the steps of the change itself, and what it owes."""
+        return self._once(change, self._change(change))
+
+    def release_of(self, obj: Promotion | ChangeRequest) -> Release | None:
+        name = obj.spec.release_ref.name if obj.spec.release_ref else ""
+        found = self._find("Release", obj.metadata.namespace, name)
+        return found if isinstance(found, Release) else None
+
+    def _find(self, kind: str, namespace: str, name: str) -> AnyObject | None:
+        return self._objects.find(StepObject.model_construct(kind=kind, namespace=namespace, name=name))
+
+    def _once(self, obj: Subject, steps: Iterator[NextStep]) -> tuple[NextStep, ...]:
+        key = f"{obj.kind}/{obj.metadata.namespace}/{obj.metadata.name}"
+        if key not in self._steps:
+            self._steps[key] = ()
+            if error := internal_error_of(obj):
+                what = f"report an error in Lockflight with {obj.metadata.name}"
+                self._steps[key] = (step(StepAction.REPAIR, PLATFORM_TEAM, what, obj, why=error),)
+            self._steps[key] += tuple(steps)
+        return self._steps[key]
+
+    # Releases
+
+    def _release(self, release: Release) -> Iterator[NextStep]:
+        follower = self._objects.follower(release)
+        tiers = {name: each.spec.tier.rank for name, each in follower.environments.items()}
+        promotions = [each for each in follower.promotions if not has_ended(each)]
+        for each in sorted(
+            promotions, key=lambda each: (tiers.get(each.spec.environment_ref.name, 0), each.metadata.name)
+        ):
+            yield from self.promotion(each)
+        for name in _destinations(follower):
+            if all(each.spec.environment_ref.name != name for each in promotions):
+                yield from self._way_to(follower, name, is_moving=bool(promotions))
+        for change in follower.changes:
+            yield from self.change(self._whole(change))
+
+    def _way_to(self, follower: Follower, destination: str, *, is_moving: bool) -> Iterator[NextStep]:
+        """The steps toward an environment without an open promotion. ``is_moving`` if it has one to another."""
+        release, unused = follower.release, _unused(follower, destination)
+        if release.status.digest is None:
+            yield _resolving(release, unused)
+            return
+        if any(each.spec.removes for each in unused) or not (unused or _may_be_wanted(follower, self._now)):
+            return
+        inputs = self._objects.planned(release, destination)
+        if inputs is None:
+            return
+        s = inputs.snapshot
+        has_been_there = has_reached_production(s, release) and any(
+            each.name == destination for each in release.status.environments
+        )
+        is_overtaken = is_behind_production(s, release) or replaced_by(s, release) is not None
+        if not unused and (has_been_there or is_overtaken):
+            return
+        if has_been_there and is_behind_production(s, release):
+            inputs = self._objects.planned(release, destination, Action.ROLLBACK) or inputs
+        elif is_overtaken:
+            yield end_step(release, unused, f"a higher version has taken its place in {destination}")
+            return
+        first = next(iter(environments_ahead(inputs, self._now)), destination) if not has_been_there else destination
+        steps = () if is_moving else self._pass(follower, first, destination, inputs if first == destination else None)
+        yield from steps
+        has_prospects = all(each.action not in (StepAction.END, StepAction.RAISE_CHANGE) for each in steps)
+        if not unused and has_prospects and inputs.effective.spec.change_control and _is_candidate(follower):
+            yield self._dated(raise_step(inputs, destination, follower.changes, self._now), release)
+
+    def _pass(
+        self, follower: Follower, name: str, destination: str, inputs: GateInput | None = None
+    ) -> tuple[NextStep, ...]:
+        """The steps with which the release passes one environment on its way to ``destination``."""
+        release = follower.release
+        for each in follower.promotions:
+            if each.spec.environment_ref.name == name and each.spec.action is Action.DEPLOY and not has_ended(each):
+                return self.promotion(each)
+        if (inputs := inputs or self._objects.planned(release, name)) is None:
+            return ()
+        steps = steps_to_enter(inputs, follower, _unused(follower, destination), destination, self._now)
+        return tuple(self._dated(each, release, name) for each in steps)
+
+    # Promotions
+
+    def _promotion(self, promotion: Promotion) -> Iterator[NextStep]:
+        phase, name, release = promotion.status.phase, promotion.spec.environment_ref.name, self.release_of(promotion)
+        if has_ended(promotion):
+            return
+        effective = self._objects.environments(promotion.metadata.namespace).get(name)
+        steps: Sequence[NextStep] = ()
+        if phase in (Phase.WAITING, Phase.ON_HOLD):
+            steps = list(self._waiting(promotion, release))
+        elif phase is Phase.AWAITING_SIGN_OFF and effective is not None:
+            requests = asked_to_sign_off(promotion, effective, release, self._objects.persons)
+            steps = [self._dated(sign_off_step(promotion, each), release, name) for each in requests]
+        elif phase is Phase.AWAITING_VERIFICATION:
+            steps = [self._dated(each, release, name) for each in steps_while_running(promotion)]
+        elif phase is not None:
+            steps = steps_while_running(promotion)
+        yield from steps or [under_way(work_of(promotion), promotion, promotion.status.waits_for)]
+
+    def _waiting(self, promotion: Promotion, release: Release | None) -> Iterator[NextStep]:
+        gates = causes(promotion)
+        is_untested = any(gate.reason == reasons.UPSTREAM_NOT_PASSED and not _awaits_emergency(gate) for gate in gates)
+        changes = self._changes_behind(promotion, release)
+        of_changes = [each for change in changes for each in self.change(change)]
+        waits = []
+        for gate in gates:
+            for each in self._opening(gate, promotion, release, of_changes):
+                if each.action is StepAction.WAIT and each.object.name == promotion.metadata.name:
+                    waits.append(each)
+                else:
+                    is_later = is_untested and gate.name not in _BEFORE_UPSTREAM and not _is_on_change(each)
+                    yield each.with_fields(gate=gate.name, reason=gate.reason, later=each.later or is_later or None)
+        route = promotion.status.route
+        if route is not None and route.requested and of_changes:
+            # With the approval, it takes another route, so the times of this one say nothing.
+            yield from of_changes
+        elif waits:
+            last = max(waits, key=lambda each: each.at or self._now)
+            start = promotion.status.forecast.earliest_start if promotion.status.forecast else None
+            yield self._dated(
+                last.with_fields(at=max(filter(None, (last.at, start))), later=len(waits) < len(gates) or None), release
+            )
+
+    def _opening(
+        self, gate: GateStatus, promotion: Promotion, release: Release | None, of_changes: Sequence[NextStep]
+    ) -> Sequence[NextStep]:
+        """The steps that open one gate. They are those of its blockers, if these have any."""
+        name, general = promotion.spec.environment_ref.name, remedy(gate, promotion)
+        has_edit = any(each.action in (StepAction.EDIT_CHANGE, StepAction.END) for each in of_changes)
+        if of_changes and (gate.reason in _REASONS_OF_CHANGE or (gate.name in _OPENED_BY_EDIT and has_edit)):
+            return of_changes
+        if steps := [
+            each for blocker in _blockers(gate) for each in self._of_blocker(blocker, gate, promotion, release)
+        ]:
+            return steps
+        if (
+            release is not None
+            and general.action is StepAction.RAISE_CHANGE
+            and promotion.spec.action is not Action.REMOVE
+        ):
+            follower = self._objects.follower(release)
+            destination = name if gate.name == reasons.CHANGE_CONTROL else next(iter(_destinations(follower)), name)
+            if inputs := self._objects.planned(release, destination, promotion.spec.action):
+                general = raise_step(inputs, destination, follower.changes, self._now)
+        if (
+            release is not None
+            and gate.reason in (reasons.EVIDENCE_MISSING, reasons.EVIDENCE_UNSIGNED)
+            and gate.evidence
+        ):
+            return [
+                self._dated(each, release, name, is_entry=True)
+                for each in evidence_steps(
+                    release, gate.evidence, gate.message, is_signed=gate.reason == reasons.EVIDENCE_UNSIGNED
+                )
+            ]
+        return [self._dated(general, release, name, is_entry=True)]
+
+    def _of_blocker(
+        self, name: StepObject, gate: GateStatus, promotion: Promotion, release: Release | None
+    ) -> Sequence[NextStep]:
+        blocker = self._objects.find(name)
+        if name.kind == "Environment" and gate.name in (reasons.ORDER, reasons.SOAK) and release is not None:
+            follower = self._objects.follower(release)
+            destination = next(iter(_destinations(follower)), promotion.spec.environment_ref.name)
+            return self._pass(follower, name.name, destination)
+        steps: Iterable[NextStep] = ()
+        if isinstance(blocker, Release) and gate.name == reasons.HOLD:
+            steps = [unhold_step(blocker)]
+        elif isinstance(blocker, Release) and gate.name == reasons.REQUIRES:
+            steps = self.release(blocker)
+        elif isinstance(blocker, Promotion):
+            steps = self.promotion(blocker)
+        elif isinstance(blocker, ChangeRequest):
+            incident = self.release_of(blocker) if gate.reason == reasons.INCIDENT_GOES_FIRST else None
+            steps = self.release(incident) if incident else self.change(blocker)
+        elif isinstance(blocker, Rule):
+            steps = _approvals_that_open(blocker, gate)
+        # Its own gate says why the steps of another object concern this one.
+        return [each.with_fields(why=gate.message) for each in in_order(steps, self._now) if not each.later]
+
+    def _changes_behind(self, promotion: Promotion, release: Release | None) -> list[ChangeRequest]:
+        """The change that it is under. Without one, those that may ask for a route for its release."""
+        named = self._find("ChangeRequest", *change_key(promotion))
+        if isinstance(named, ChangeRequest):
+            return [named]
+        changes = self._objects.follower(release).changes if release is not None else ()
+        is_removal = promotion.spec.action is Action.REMOVE
+        return [self._whole(each) for each in changes if _unused_in(each) and each.spec.removes is is_removal]
+
+    # Changes
+
+    def _whole(self, change: ChangeRequest) -> ChangeRequest:
+        """People decide on all of a bulk change, of which a release knows only its part."""
+        found = self._find(change.kind, change.metadata.namespace, change.metadata.name)
+        return found if isinstance(found, ChangeRequest) else change
+
+    def _change(self, change: ChangeRequest) -> Iterator[NextStep]:
+        phase, release = change.status.phase, self.release_of(change)
+        if phase is not None and phase.ended:
+            return
+        accepted = []
+        for debt in in_working_order(open_debts(change)):
+            if not is_settled_by_decisions(debt):
+                steps = self._making_up(debt, change)
+                accepted += [] if steps else [debt]
+                yield from (
+                    each.with_fields(by=min(each.by or debt.due_by, debt.due_by)) if each.action.needs_people else each
+                    for each in steps
+                )
+        for each in steps_to_authorize(change, release):
+            yield self._dated(each, release)
+        approved, pattern = find(change.status.conditions, reasons.APPROVED), change.spec.standard_change_ref
+        if pattern is not None and approved is not None and approved.reason == reasons.CATALOG_APPROVALS_MISSING:
+            yield from self._pattern_approvals(change, pattern.name)
+        if phase is ChangePhase.REVIEW:
+            stacks = [each.stack for each in change.spec.releases or ()] or [change.metadata.namespace]
+            known = (
+                self._objects.environments(stack).get(name) for stack in stacks for name in change.spec.environments
+            )
+            role = reviewing_role(filter(None, known)) or "ROLE"
+            is_reviewed = approved is not None and approved.reason == reasons.REVIEW_OUTSTANDING
+            if (
+                accepted
+                or not is_reviewed
+                or any(each.gate != "Ratification" and is_settled_by_decisions(each) for each in open_debts(change))
+            ):
+                yield self._dated(review_step(change, release, role, accepted), release)
+
+    def _pattern_approvals(self, change: ChangeRequest, name: str) -> Iterator[NextStep]:
+        for namespace in (change.metadata.namespace, self._objects.root):
+            if isinstance(pattern := self._find("StandardChange", namespace, name), Rule):
+                yield from rule_steps(pattern)
+                return
+
+    def _making_up(self, debt: Debt, change: ChangeRequest) -> Sequence[NextStep]:
+        """The steps that make up for a skipped gate; none if only a reviewer can accept the debt."""
+        release = self._find("Release", change.metadata.namespace, debt.release or change.spec.release)
+        if not isinstance(release, Release) or debt.environment is None:
+            return ()
+        follower, why = self._objects.follower(release), f"change {change.metadata.name} owes {debt_title(debt)}"
+        steps: Sequence[NextStep] = ()
+        if debt.upstream is not None:
+            inputs = self._objects.planned(release, debt.upstream)
+            first = next(iter(environments_ahead(inputs, self._now)), debt.upstream) if inputs else debt.upstream
+            steps = self._pass(follower, first, debt.environment)
+        elif debt.evidence:
+            steps = list(evidence_steps(release, debt.evidence, why))
+        elif debt.gate == reasons.SOAK:
+            steps = [under_way(f"the soak time that change {change.metadata.name} owes", change, debt.how_to_settle)]
+        if any(each.action is StepAction.END for each in steps):
+            return ()
+        return [
+            each.with_fields(why=why) if each.action.needs_people else each
+            for each in steps
+            if each.action is not StepAction.RAISE_CHANGE
+        ]
+
+    # Deadlines
+
+    def _dated(
+        self, found: NextStep, release: Release | None, environment: str | None = None, *, is_entry: bool = False
+    ) -> NextStep:
+        """The step with its deadline. It helps to pass ``environment``, or with ``is_entry``, to enter it."""
+        if release is None:
+            return found
+        deadlines, zone = self._deadlines_of(release)
+        effective = self._objects.environments(release.metadata.namespace).get(environment or "")
+        by = None
+        if found.action in (StepAction.RATIFY, StepAction.REVIEW):
+            by = found.by
+        elif found.action is StepAction.RAISE_CHANGE:
+            by = deadlines.change
+        elif found.action in (StepAction.APPROVE, StepAction.EDIT_CHANGE, StepAction.SUBMIT):
+            by = deadlines.approval
+        elif effective is not None and effective.spec.tier is not Tier.PRODUCTION:
+            by = deadlines.to_pass(effective.spec.tier)
+        elif effective is None or is_entry or found.action is StepAction.PROMOTE:
+            by = deadlines.start
+        has_deadline = found.action.needs_people and found.action is not StepAction.END
+        by = min(filter(None, (by, found.by)), default=None) if has_deadline else None
+        return found.with_fields(by=by, time_zone=zone if by or found.at else None)
+
+    def _deadlines_of(self, release: Release) -> tuple[Deadlines, str | None]:
+        if (key := release.metadata.uid or release.metadata.name) not in self._deadlines:
+            follower = self._objects.follower(release)
+            names = _destinations(follower)
+            production = follower.environments[names[0]] if names else None
+            calendars = (
+                self._objects.calendar(release.metadata.namespace, each)
+                for each in follower.environments.values()
+                if each.spec.tier is Tier.PRODUCTION
+            )
+            calendar = (
+                self._objects.calendar(release.metadata.namespace, production) if production else next(calendars, None)
+            )
+            deadlines = (
+                deadlines_of(release, _unused(follower, production.name), production, calendar, self._now)
+                if production
+                else Deadlines()
+            )
+            self._deadlines[key] = deadlines, calendar.spec.time_zone if calendar else None
+        return self._deadlines[key]
+
+
+def _unused_in(change: ChangeRequest) -> list[str]:
+    """The environments in which an open change has yet to be carried out."""
+    phase = change.status.phase
+    if change.spec.cancel is not None or (phase is not None and (phase.ended or phase is ChangePhase.REVIEW)):
+        return []
+    done = {use.environment for use in change.status.used_by if use.finished}
+    return [name for name in change.spec.environments if name not in done]
+
+
+def _unused(follower: Follower, environment: str) -> list[ChangeRequest]:
+    return [each for each in follower.changes if environment in _unused_in(each)]
+
+
+def _destinations(follower: Follower) -> list[str]:
+    """Where it is headed: to the environments of its changes, or else to the first production that lacks it."""
+    environments, release = follower.environments, follower.release
+    if named := [name for each in follower.changes for name in _unused_in(each) if name in environments]:
+        return sorted(set(named), key=lambda name: (len(leading_to(environments[name], environments)), name))
+    in_use = [
+        each for each in environments.values() if not each.spec.retired and release.spec.adopts in (None, each.name)
+    ]
+    last_tier = max((each.spec.tier.rank for each in in_use), default=0)
+    passed = {each.name for each in release.status.environments if each.verified_at is not None}
+    ahead = (each for each in in_use if each.spec.tier.rank == last_tier and each.name not in passed)
+    return [each.name for each in sorted(ahead, key=lambda each: (len(leading_to(each, environments)), each.name))[:1]]
+
+
+def _may_be_wanted(follower: Follower, now: datetime) -> bool:
+    """Without a change, nobody is asked for a build that runs nowhere anymore, or that the rules keep back."""
+    release = follower.release
+    is_current = release.status.in_use or waits_for_train(release, follower.environments, now)
+    return is_current and not release.status.refusals
+
+
+def _is_candidate(follower: Follower) -> bool:
+    """Whether it has got beyond Integration, which takes every build."""
+    reached = {each.name for each in follower.release.status.environments}
+    return any(
+        each.spec.tier.rank > Tier.INTEGRATION.rank for name, each in follower.environments.items() if name in reached
+    )
+
+
+def _resolving(release: Release, unused: Sequence[ChangeRequest]) -> NextStep:
+    ready, stalled = (find(release.status.conditions, kind) for kind in (reasons.READY, reasons.STALLED))
+    if ready is not None and stalled is not None and stalled.status == "True":
+        return end_step(release, unused, ready.message)
+    if ready is not None:
+        return step(
+            StepAction.REPAIR,
+            DELIVERY_TEAM,
+            f"make the charts of {release.metadata.name} available",
+            release,
+            why=ready.message,
+        )
+    return under_way(f"the operator to resolve the charts of {release.metadata.name}", release)
+
+
+def _awaits_emergency(gate: GateStatus) -> bool:
+    return any(each.kind == "ChangeRequest" for each in gate.blockers or ())
+
+
+def _is_on_change(found: NextStep) -> bool:
+    return found.object.kind == "ChangeRequest"
+
+
+def _blockers(gate: GateStatus) -> Sequence[StepObject]:
+    freezes = (name.partition("/") for name in gate.freezes)
+    return gate.blockers or [
+        StepObject(kind="FreezeWindow", namespace=namespace, name=name) for namespace, _, name in freezes
+    ]
+
+
+def _approvals_that_open(rule: Rule, gate: GateStatus) -> Iterator[NextStep]:
+    """A rule that is in force only opens the gate with an edit that lifts it, or that ends its hold."""
+    written = as_written(rule)
+    if gate.name in (reasons.RULES, reasons.STANDARD_PATTERN):
+        yield from rule_steps(rule)
+    elif isinstance(written, FreezeWindow) and written.spec.lift is not None:
+        yield from rule_steps(rule, "lifting ")
+    elif written.kind == "Environment" and written.spec != rule.spec:
+        yield from rule_steps(rule, "the edit of ")

@@ -1,0 +1,47 @@
+"""Creates next steps, and the kubectl commands in them."""
+
+import json
+import shlex
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
+
+from lockflight.api.common import API_VERSION
+from lockflight.api.next_steps import NextStep, StepAction, StepObject
+
+if TYPE_CHECKING:
+    from lockflight.api.kinds import Living
+
+
+def name_of(obj: "Living | StepObject") -> StepObject:
+    """Kind, namespace, and name of an object."""
+    if isinstance(obj, StepObject):
+        return obj
+    return StepObject.model_construct(kind=obj.kind, namespace=obj.metadata.namespace, name=obj.metadata.name)
+
+
+def step(action: StepAction, who: str | None, what: str, on: "Living | StepObject", **more: Any) -> NextStep:
+    """A step whose texts and lists may be longer than a status has room for. ``more`` are its other fields."""
+    return NextStep.model_construct(action=action, who=who, what=what, object=name_of(on), **more)
+
+
+def under_way(what: str, on: "Living | StepObject", why: str | None = None) -> NextStep:
+    """Nobody has to act while ``what`` goes on."""
+    return step(StepAction.UNDER_WAY, None, what, on, why=why)
+
+
+def patch_spec(obj: "Living | StepObject", spec: Mapping[str, object]) -> str:
+    """The kubectl command that sets these fields of a spec. None removes one."""
+    target = name_of(obj)
+    kind = f"{target.kind.lower()}.lockflight.dev"
+    return f"kubectl patch {kind} {target.name} -n {target.namespace} --type=merge -p {_quoted({'spec': spec})}"
+
+
+def create_object(kind: str, namespace: str, name_prefix: str, spec: Mapping[str, object]) -> str:
+    """The kubectl command that creates an object with a generated name."""
+    metadata = {"generateName": f"{name_prefix}-", "namespace": namespace}
+    manifest = {"apiVersion": API_VERSION, "kind": kind, "metadata": metadata, "spec": spec}
+    return f"echo {_quoted(manifest)} | kubectl create -f -"
+
+
+def _quoted(value: Mapping[str, object]) -> str:
+    return shlex.quote(json.dumps(value, separators=(",", ":")))

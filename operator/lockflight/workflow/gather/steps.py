@@ -1,0 +1,95 @@
+"""Hands the objects of a store to the function that works out next steps. Does no I/O."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import Meta, Ref
+from lockflight.api.environment import Environment
+from lockflight.api.kinds import BY_NAME, AnyObject
+from lockflight.api.next_steps import NextStep, StepObject
+from lockflight.api.promotion import Action, Promotion, PromotionSpec
+from lockflight.api.release import Release
+from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.policy.changes.following import Follower
+from lockflight.policy.snapshot import PLANNED_UID, EffectiveEnvironment, GateInput
+from lockflight.policy.steps.walk import Subject, next_steps
+from lockflight.policy.terms.helm_history import revisions_from_status
+from lockflight.policy.terms.rights import AssumedRights
+from lockflight.workflow.gather.followers import follower_of
+from lockflight.workflow.gather.related_applications import running_targets
+from lockflight.workflow.gather.rule_lookup import calendar_of
+from lockflight.workflow.gather.snapshot import (
+    build_snapshot,
+    cached_objects,
+    effective_environment,
+    releases_in_production,
+)
+from lockflight.workflow.runtime.context import ReadContext
+from lockflight.workflow.runtime.keys import Index
+
+
+def next_steps_of(context: ReadContext, subject: Subject) -> tuple[NextStep, ...]:
+    """The next steps of a release, a promotion, or a change, whose status may be newer than that in the store."""
+    return next_steps(subject, _StoredObjects(context, subject), context.now())
+
+
+class _StoredObjects:
+    def __init__(self, context: ReadContext, subject: Subject) -> None:
+        self._context, self._subject = context, subject
+        self.root, self.persons = context.options.root_namespace, context.options.persons
+        self._environments: dict[str, Mapping[str, EffectiveEnvironment]] = {}
+        self._followers: dict[tuple[str, str], Follower] = {}
+
+    def find(self, name: StepObject) -> AnyObject | None:
+        own = self._subject.metadata
+        if (name.kind, name.namespace, name.name) == (self._subject.kind, own.namespace, own.name):
+            return self._subject
+        kind = BY_NAME.get(name.kind)
+        return self._context.store.get(kind.model, name.namespace, name.name) if kind else None
+
+    def environments(self, stack: str) -> Mapping[str, EffectiveEnvironment]:
+        if stack not in self._environments:
+            stored = self._context.store.list(Environment, stack)
+            self._environments[stack] = {e.metadata.name: effective_environment(self._context, e) for e in stored}
+        return self._environments[stack]
+
+    def calendar(self, stack: str, environment: EffectiveEnvironment) -> ReleaseCalendar | None:
+        return calendar_of(self._context, stack, environment)
+
+    def follower(self, release: Release) -> Follower:
+        stack, name = key = release.metadata.namespace, release.metadata.name
+        if key not in self._followers:
+            subject, uid = self._subject, self._subject.metadata.uid
+            promotions = self._context.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, name)
+            if isinstance(subject, Promotion):
+                promotions = tuple(subject if each.metadata.uid == uid else each for each in promotions)
+            found = follower_of(self._context, release, self.environments(stack), promotions)
+            if isinstance(subject, ChangeRequest) and subject.spec.releases is None:
+                found = replace(found, changes=tuple(subject if c.metadata.uid == uid else c for c in found.changes))
+            self._followers[key] = found
+        return self._followers[key]
+
+    def planned(self, release: Release, environment: str, action: Action = Action.DEPLOY) -> GateInput | None:
+        context, name = self._context, release.metadata.name
+        meta = Meta(
+            name=f"{name}-{environment}"[:253],
+            namespace=release.metadata.namespace,
+            uid=PLANNED_UID,
+            creation_timestamp=context.now(),
+        )
+        spec = PromotionSpec(release_ref=Ref(name=name), environment_ref=Ref(name=environment), action=action)
+        s = build_snapshot(
+            context, replace(cached_objects(context, Promotion(metadata=meta, spec=spec)), release=release)
+        )
+        if s.environment is None or s.effective is None:
+            return None
+        targets = (
+            each for each in running_targets(context, s.environment) if each.application == release.spec.application
+        )
+        revisions = next(map(revisions_from_status, targets), ())
+        running = releases_in_production(s, revisions, s.effective)
+        ready = replace(
+            s, rights=AssumedRights(persons=s.rights.persons), revisions=revisions, running_releases=running
+        )
+        return GateInput(ready, release, s.environment, s.effective)
