@@ -195,8 +195,8 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
 
 
 def _where_it_is(release: Release) -> str:
-    running = [each.name for each in release.status.environments if each.running_since is not None]
-    return f"it runs in {', '.join(running)}" if running else "it runs nowhere, and no change asks for it"
+    running = [(each.deployed_at, each.name) for each in release.status.environments if each.running_since is not None]
+    return f"it runs in {max(running)[1]}" if running else "it runs nowhere, and no change asks for it"
 
 
 def _nearest(promotions: Sequence[Promotion]) -> list[Promotion]:

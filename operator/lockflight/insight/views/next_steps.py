@@ -26,12 +26,14 @@ def current(steps: Iterable[NextStep] | None, now: datetime) -> list[NextStep]:
 
 
 def who_is_next(step: NextStep) -> str:
-    """Such as "QA", "2 of role CAB", or "the requester"; empty if nobody has to act."""
+    """Such as "QA", "CAB (2 people)", or "the requester"; empty if nobody has to act."""
     if step.who is None:
         return ""
     if not step.action.is_decision:
         return f"the {step.who}"
-    return f"{role_name(step.who)} ({step.count} more)" if step.count and step.count > 1 else role_name(step.who)
+    if step.action is StepAction.REPORT:
+        return f"role {step.who}"
+    return f"{role_name(step.who)} ({step.count} people)" if step.count and step.count > 1 else role_name(step.who)
 
 
 def describe_step(step: NextStep, now: datetime, zone: tzinfo | None = None) -> str:

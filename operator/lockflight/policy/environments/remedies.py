@@ -119,9 +119,9 @@ _REASONS_BY_REMEDY: Final[Mapping[_Remedy, tuple[str, ...]]] = {
     _Remedy(StepAction.UNHOLD, "release manager", "end the hold of the train, once its cause is settled", "{lift}"): (
         reasons.TRAIN_HELD,
     ),
-    _Remedy(
-        StepAction.PROMOTE, DELIVERY_TEAM, "decide whether {release} displaces {blocker} in {environment}", "{again}"
-    ): (reasons.WOULD_DISPLACE,),
+    _Remedy(StepAction.PROMOTE, DELIVERY_TEAM, "confirm that {release} enters {environment}", "{again}"): (
+        reasons.WOULD_DISPLACE,
+    ),
     _wait("the next train of {release}, which was dropped from its own"): (reasons.DROPPED_FROM_TRAIN,),
     _wait("the lead time of change {change}"): (reasons.LEAD_TIME_NOT_MET,),
     _wait("the schedule of change {change}"): (reasons.SCHEDULE_NOT_STARTED,),
@@ -272,7 +272,7 @@ _BY_GATE: Final = for_each_gate(
         reasons.ADMISSION: _platform("restore the admission policies with helm upgrade of the operator's chart"),
     }
 )
-_LIFT: Final = _Remedy(StepAction.UNHOLD, "owner of the freeze", "lift the freeze, which has no end", "{lift}")
+_LIFT: Final = _Remedy(StepAction.UNHOLD, "owner of the freeze", "lift it, because it has no end", "{lift}")
 
 
 def causes(promotion: Promotion) -> list[GateStatus]:

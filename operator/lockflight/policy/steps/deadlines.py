@@ -8,8 +8,11 @@ from typing import Final
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType, Tier, parse_duration
-from lockflight.api.release import Release
+from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.release import Boarded, Release
 from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.api.routes import RouteKind
+from lockflight.policy.calendar.aboard import place_of
 from lockflight.policy.calendar.meetings import MEETING_LENGTH, changes_due, meetings
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.asked import roles_asked
@@ -41,19 +44,36 @@ class Deadlines:
         return None if tier is Tier.PRODUCTION else self.acceptance if tier is Tier.UAT else self.tests
 
 
-def deadlines_of(
+def train_to_take(
     release: Release,
+    production: EffectiveEnvironment,
+    calendar: ReleaseCalendar | None,
+    freezes: Sequence[FreezeWindow],
+    now: datetime,
+) -> Boarded | None:
+    """The train with which the release is meant to go live; None on another route, after a drop, or once it has."""
+    route = release.status.route
+    asks_for_another_route = route is not None and route.requested not in (None, RouteKind.TRAIN)
+    has_arrived = any(each.name == production.name and each.verified_at for each in release.status.environments)
+    if calendar is None or has_arrived or asks_for_another_route or not takes_train(release):
+        return None
+    train = current_train(release, calendar, now)
+    place = place_of(release, calendar, now, freezes, production.names_of(release))
+    return None if train is None or place.drop_from(train) else train
+
+
+def deadlines_of(
+    train: Boarded | None,
     changes: Sequence[ChangeRequest],
     production: EffectiveEnvironment,
     calendar: ReleaseCalendar | None,
     now: datetime,
 ) -> Deadlines:
-    """``changes`` are those that will take the release to ``production``.
+    """``changes`` are those that will take a release to ``production``.
 
     Each deadline lets the release leave when its train opens. Once that has passed, it is the time with which the
     release still makes the train.
     """
-    train = current_train(release, calendar, now) if takes_train(release) else None
     periods = [(each.spec.schedule.start, each.spec.schedule.end) for each in changes if each.spec.schedule]
     periods += [(train.production, train.production_until)] if train else []
     if not periods:
@@ -66,7 +86,11 @@ def deadlines_of(
         with suppress(InvalidTime):
             ahead = meetings(calendar, now - MEETING_LENGTH, closes) if now < closes else []
             before = [each for each in ahead if each.at <= start] or ahead
-            approval, change = before[-1].at if before else start, changes_due(calendar, start, before)
+            if before:
+                approval = before[-1].at if now <= before[-1].at else before[-1].at + MEETING_LENGTH
+            change = changes_due(calendar, start, before)
+            if change < now:
+                change = changes_due(calendar, closes - _MARGIN, ())
     is_approved = bool(changes) and not any(
         roles_asked(each.status) or each.status.missing_statements for each in changes
     )

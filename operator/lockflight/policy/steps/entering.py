@@ -5,16 +5,18 @@ from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import find
+from lockflight.api.common import ChangeType, find
 from lockflight.api.next_steps import DELIVERY_TEAM, REQUESTER, NextStep, StepAction
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.routes import Replacement
+from lockflight.policy.calendar.aboard import describe_stop
 from lockflight.policy.changes.answers import last_rejected, quoted_objection
 from lockflight.policy.changes.bulk import change_name_in_stack
 from lockflight.policy.changes.expected_route import lacks_only_a_change
 from lockflight.policy.changes.following import Follower, followed_destination, following_promotions, missing_change
 from lockflight.policy.changes.giving_way import tests_for_changes
+from lockflight.policy.changes.replacement import current_train, place_in
 from lockflight.policy.changes.route_advice import change_command, how_to_go_as_standard, how_to_replace, place_to_take
 from lockflight.policy.changes.two_lines import displaced_release
 from lockflight.policy.environments.queue import creation_order, superseded_by
@@ -138,8 +140,22 @@ def raise_step(inputs: GateInput, environment: str, earlier: Sequence[ChangeRequ
     s, release = inputs.snapshot, inputs.release
     name, stack, replaces = release.metadata.name, s.stack, _place_asked_for(s, now)
     command, why = change_command(release, environment), f"{environment} takes no release without one"
+    last = max(
+        (each for each in earlier if environment in each.spec.environments),
+        key=lambda each: each.metadata.creation_timestamp or now,
+        default=None,
+    )
+    if last is not None and (ending := find(last.status.conditions, reasons.APPROVED)) is not None:
+        why = f"change {last.metadata.name} cannot be used anymore ({ending.message})"
     if (rejected := last_rejected(earlier, name, environment)) is not None:
         why = f"it has to answer the rejection of change {rejected.metadata.name}{quoted_objection(rejected)}"
+    train = current_train(release, s.calendar, now)
+    if (
+        s.calendar is not None
+        and train is not None
+        and (drop := place_in(s, release, s.calendar, None, now).drop_from(train))
+    ):
+        why = f"{describe_stop(drop)}; with a new change, it takes the next train"
     spec: dict[str, object] = {
         "type": "Normal",
         "title": "TITLE",
@@ -185,6 +201,8 @@ def end_step(release: Release, unused: Sequence[ChangeRequest], why: str) -> Nex
     """The release cannot go on. A change that stayed open would still be on the agenda."""
     own = next((each for each in unused if each.spec.releases is None), None)
     if own is not None:
+        if release.status.trains and own.spec.hotfix is None and own.spec.type is ChangeType.NORMAL:
+            why += f"; after the cut-off, a fix can take its place with change new --replaces {release.metadata.name}"
         return cancel_step(own, why, "go on with another version")
     command = create_release_command(release.metadata.namespace, release.spec.application)
     return step(

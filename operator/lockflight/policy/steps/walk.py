@@ -26,7 +26,7 @@ from lockflight.policy.gates.evidence import evidence_steps
 from lockflight.policy.gates.way_ahead import environments_ahead
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput
 from lockflight.policy.steps.changes import is_settled_by_decisions, review_step, rule_steps, steps_to_authorize
-from lockflight.policy.steps.deadlines import Deadlines, deadlines_of
+from lockflight.policy.steps.deadlines import Deadlines, deadlines_of, train_to_take
 from lockflight.policy.steps.entering import end_step, raise_step, steps_to_enter, unhold_step
 from lockflight.policy.steps.order import in_order
 from lockflight.policy.steps.started import sign_off_step, steps_while_running, work_of
@@ -58,6 +58,9 @@ class Objects(Protocol):
 
     def calendar(self, stack: str, environment: EffectiveEnvironment) -> ReleaseCalendar | None:
         """The calendar that an environment follows."""
+
+    def freezes(self, stack: str) -> Sequence[FreezeWindow]:
+        """Those of the stack, and those for all stacks."""
 
     def follower(self, release: Release) -> Follower:
         """The release with its promotions and changes."""
@@ -150,11 +153,14 @@ class _Walk:
         follower = self._objects.follower(release)
         tiers = {name: each.spec.tier.rank for name, each in follower.environments.items()}
         promotions = [each for each in follower.promotions if not has_ended(each)]
-        for each in sorted(
-            promotions, key=lambda each: (tiers.get(each.spec.environment_ref.name, 0), each.metadata.name)
-        ):
+        destinations = _destinations(follower)
+        leading = [each for each in promotions if each.spec.environment_ref.name in destinations]
+        # A promotion to the destination names what it needs from the others. What its route skips is not urgent.
+        for each in leading:
             yield from self.promotion(each)
-        for name in _destinations(follower):
+        for each in sorted(promotions, key=lambda each: tiers.get(each.spec.environment_ref.name, 0)):
+            yield from (_postponed(found) if leading else found for found in self.promotion(each))
+        for name in destinations:
             if all(each.spec.environment_ref.name != name for each in promotions):
                 yield from self._way_to(follower, name, is_moving=bool(promotions))
         for change in follower.changes:
@@ -227,7 +233,11 @@ class _Walk:
         is_untested = any(gate.reason == reasons.UPSTREAM_NOT_PASSED and not _awaits_emergency(gate) for gate in gates)
         changes = self._changes_behind(promotion, release)
         of_changes = [each for change in changes for each in self.change(change)]
-        waits = []
+        route, waits = promotion.status.route, []
+        if route is not None and route.requested and of_changes:
+            # With the approval, it takes another route, so what keeps it back on this one says nothing.
+            yield from of_changes
+            gates = [each for each in gates if not _depends_on_route(each)]
         for gate in gates:
             for each in self._opening(gate, promotion, release, of_changes):
                 if each.action is StepAction.WAIT and each.object.name == promotion.metadata.name:
@@ -235,15 +245,14 @@ class _Walk:
                 else:
                     is_later = is_untested and gate.name not in _BEFORE_UPSTREAM and not _is_on_change(each)
                     yield each.with_fields(gate=gate.name, reason=gate.reason, later=each.later or is_later or None)
-        route = promotion.status.route
-        if route is not None and route.requested and of_changes:
-            # With the approval, it takes another route, so the times of this one say nothing.
-            yield from of_changes
-        elif waits:
+        if waits:
             last = max(waits, key=lambda each: each.at or self._now)
             start = promotion.status.forecast.earliest_start if promotion.status.forecast else None
             yield self._dated(
-                last.with_fields(at=max(filter(None, (last.at, start))), later=len(waits) < len(gates) or None), release
+                last.with_fields(
+                    at=max(filter(None, (last.at, start))), later=len(waits) < len(causes(promotion)) or None
+                ),
+                release,
             )
 
     def _opening(
@@ -323,6 +332,8 @@ class _Walk:
         phase, release = change.status.phase, self.release_of(change)
         if phase is not None and phase.ended:
             return
+        for each in steps_to_authorize(change, release):
+            yield self._dated(each, release)
         accepted = []
         for debt in in_working_order(open_debts(change)):
             if not is_settled_by_decisions(debt):
@@ -332,8 +343,6 @@ class _Walk:
                     each.with_fields(by=min(each.by or debt.due_by, debt.due_by)) if each.action.needs_people else each
                     for each in steps
                 )
-        for each in steps_to_authorize(change, release):
-            yield self._dated(each, release)
         approved, pattern = find(change.status.conditions, reasons.APPROVED), change.spec.standard_change_ref
         if pattern is not None and approved is not None and approved.reason == reasons.CATALOG_APPROVALS_MISSING:
             yield from self._pattern_approvals(change, pattern.name)
@@ -374,8 +383,16 @@ class _Walk:
             steps = [under_way(f"the soak time that change {change.metadata.name} owes", change, debt.how_to_settle)]
         if any(each.action is StepAction.END for each in steps):
             return ()
+        if candidate := next((each.displaces for each in steps if each.displaces), None):
+            # Its test settles the debt if it contains the fix, and must not be cut short for that.
+            is_overdue = debt.due_by <= self._now
+            return (
+                ()
+                if is_overdue
+                else [under_way(f"the tests of {candidate}, which can settle what is owed", change, why)]
+            )
         return [
-            each.with_fields(why=why) if each.action.needs_people else each
+            self._dated(each.with_fields(why=why), release) if each.action.needs_people else each
             for each in steps
             if each.action is not StepAction.RAISE_CHANGE
         ]
@@ -408,21 +425,18 @@ class _Walk:
     def _deadlines_of(self, release: Release) -> tuple[Deadlines, str | None]:
         if (key := release.metadata.uid or release.metadata.name) not in self._deadlines:
             follower = self._objects.follower(release)
-            names = _destinations(follower)
-            production = follower.environments[names[0]] if names else None
-            calendars = (
-                self._objects.calendar(release.metadata.namespace, each)
-                for each in follower.environments.values()
-                if each.spec.tier is Tier.PRODUCTION
-            )
-            calendar = (
-                self._objects.calendar(release.metadata.namespace, production) if production else next(calendars, None)
-            )
-            deadlines = (
-                deadlines_of(release, _unused(follower, production.name), production, calendar, self._now)
-                if production
-                else Deadlines()
-            )
+            stack, environments = release.metadata.namespace, follower.environments
+            productions = [name for name, each in environments.items() if each.spec.tier is Tier.PRODUCTION]
+            name = next(iter(_destinations(follower) or productions), None)
+            calendar = self._objects.calendar(stack, environments[name]) if name else None
+            deadlines = Deadlines()
+            if name is not None:
+                unused = _unused(follower, name)
+                wanted = next((each.spec.replaces.release for each in unused if each.spec.replaces), None)
+                candidate = self._find("Release", stack, wanted) if wanted else None
+                aboard = candidate if isinstance(candidate, Release) else release
+                train = train_to_take(aboard, environments[name], calendar, self._objects.freezes(stack), self._now)
+                deadlines = deadlines_of(train, unused, environments[name], calendar, self._now)
             self._deadlines[key] = deadlines, calendar.spec.time_zone if calendar else None
         return self._deadlines[key]
 
@@ -482,6 +496,15 @@ def _resolving(release: Release, unused: Sequence[ChangeRequest]) -> NextStep:
             why=ready.message,
         )
     return under_way(f"the operator to resolve the charts of {release.metadata.name}", release)
+
+
+def _postponed(found: NextStep) -> NextStep:
+    return found.with_fields(later=True)
+
+
+def _depends_on_route(gate: GateStatus) -> bool:
+    is_skipped = gate.name == reasons.ORDER and not gate.blockers
+    return is_skipped or gate.name in (reasons.CADENCE, reasons.SOAK, reasons.CONCURRENCY)
 
 
 def _awaits_emergency(gate: GateStatus) -> bool:

@@ -6,6 +6,7 @@ from dataclasses import replace
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Meta, Ref
 from lockflight.api.environment import Environment
+from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.kinds import BY_NAME, AnyObject
 from lockflight.api.next_steps import NextStep, StepObject
 from lockflight.api.promotion import Action, Promotion, PromotionSpec
@@ -56,6 +57,9 @@ class _StoredObjects:
 
     def calendar(self, stack: str, environment: EffectiveEnvironment) -> ReleaseCalendar | None:
         return calendar_of(self._context, stack, environment)
+
+    def freezes(self, stack: str) -> tuple[FreezeWindow, ...]:
+        return self._context.store.list_cached(FreezeWindow, self.root, stack)
 
     def follower(self, release: Release) -> Follower:
         stack, name = key = release.metadata.namespace, release.metadata.name
