@@ -18,6 +18,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.health import HealthState
 from lockflight.api.kinds import AUDIT_RECORD, Living
+from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
@@ -28,6 +29,7 @@ from lockflight.cli.commands import Command, ForbiddenError
 from lockflight.cli.objects import list_all, note_missing_operator
 from lockflight.cli.options import root_option
 from lockflight.insight.views.board import Stack, archive_problems, by_name, stacks
+from lockflight.insight.views.next_steps import answer, current, describe_step
 from lockflight.operations.builds import Scope, read_builds
 from lockflight.operations.reading import zone_of_stack
 from lockflight.policy.environments.health_text import describe_health
@@ -293,6 +295,12 @@ def _show_board(app: App, stack: Stack, root: str) -> None:
         click.echo()
         for each in refused:
             output.line(f"{each.environment} rejects {each.release}: {each.text}")
+    promoted = {each.promotion.spec.release_ref.name for each in stack.moving}
+    standing = (each for each in stack.releases if each.metadata.name not in promoted)
+    if waiting := {each.metadata.name: steps for each in standing if (steps := _ahead(each, app.now()))}:
+        click.echo()
+        for name, steps in waiting.items():
+            output.line(answer(name, steps, app.now()))
     listed = by_name((*stack.moving, *stack.turned_away))
     if listed:
         click.echo()
@@ -302,9 +310,14 @@ def _show_board(app: App, stack: Stack, root: str) -> None:
                 m.environment,
                 m.phase,
                 output.age(m.promotion.metadata.creation_timestamp, app.now()),
-                m.why,
+                describe_step(steps[0], app.now()) if (steps := m.promotion.status.next_steps) else m.why,
             )
             for m in listed
         ]
         output.show_table(output.brief_table(["promotion", "environment", "phase", "age", "why"], lines))
         output.note(f"for details and next steps: {app.command_in(stack.name, 'why PROMOTION')}")
+
+
+def _ahead(release: Release, now: datetime) -> list[NextStep]:
+    """What people can do now for a release without a promotion. Reviews are on the agenda of the CAB."""
+    return [each for each in current(release.status.next_steps, now) if each.action is not StepAction.REVIEW]

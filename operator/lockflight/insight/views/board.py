@@ -20,6 +20,7 @@ from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.insight.views.drift import drift_in
 from lockflight.insight.views.headline import describe_not_yet
+from lockflight.insight.views.next_steps import dump_steps
 from lockflight.insight.views.unpromoted import Unpromoted, find_unpromoted
 from lockflight.policy.calendar.aboard import is_drop, place_of, stops_in_force
 from lockflight.policy.calendar.times import InvalidTime
@@ -392,6 +393,7 @@ def _dump(moving: PromotionOverview) -> dict[str, object]:
         "action": moving.promotion.spec.action.value,
         "phase": moving.phase,
         "waitsFor": status.waits_for,
+        **dump_steps(status.next_steps),
         "closedGates": [g.dump() for g in status.gates if g.outcome.value in ("Waiting", "Denied")],
         "forecast": status.forecast.dump() if status.forecast else None,
     }

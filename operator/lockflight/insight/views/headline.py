@@ -409,7 +409,7 @@ def who_acts(who: str) -> str:
 
 
 def closed_gates(promotion: Promotion) -> list[GateStatus]:
-    """The closed gates, the one that matters most first: what people can do comes before what only takes time."""
+    """The closed gates, that of the next step first. Of the others, what people can do precedes what takes time."""
 
     def rank(gate: GateStatus) -> int:
         tone = BY_REASON[gate.reason].tone if gate.reason in BY_REASON else Tone.PEOPLE
@@ -429,8 +429,9 @@ def closed_gates(promotion: Promotion) -> list[GateStatus]:
     def opens_last(gate: GateStatus) -> float:
         return -gate.retry_at.timestamp() if gate.retry_at and gate.reason in _WITH_TIME else 0
 
+    first = next((step.gate for step in promotion.status.next_steps or ()), None)
     closed = (gate for gate in promotion.status.gates if gate.outcome in (Outcome.WAITING, Outcome.DENIED))
-    return sorted(closed, key=lambda gate: (rank(gate), opens_last(gate)))
+    return sorted(closed, key=lambda gate: (gate.name != first, rank(gate), opens_last(gate)))
 
 
 def goes_without_saying(reason: str, others: Collection[str]) -> bool:
