@@ -249,6 +249,9 @@ class Forecast(Schema):
         description="Earliest start if everybody acts now. Absent: as soon as they have acted, or not predictable.",
     )
     waiting_for: Annotated[tuple[WaitingFor, ...], Field(max_length=32)] = ()
+    needs_schedule: bool | None = Field(
+        None, description="true: the approvals expire before earliestStart, unless the change gets a schedule."
+    )
 
 
 class PlannedComponentStatus(Schema):

@@ -60,8 +60,8 @@ def answer(name: str, steps: Sequence[NextStep], now: datetime, zone: tzinfo | N
 
 def instruction(step: NextStep) -> str:
     """The step without its times, and with its command."""
-    text = f"{who_is_next(step)} to {step.what}" if step.who else step.what
-    return f"wait for {text}{f': {step.command}' if step.command else ''}"
+    text = f"{who_is_next(step)} has to {step.what}" if step.who else f"wait for {step.what}"
+    return f"{text}: {step.command}" if step.command else text
 
 
 def dump_steps(steps: Iterable[NextStep] | None) -> dict[str, object]:

@@ -13,6 +13,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import find
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.failure_log import FAILURE_LOGS, FailureLog
+from lockflight.api.next_steps import StepAction
 from lockflight.api.promotion import Action, GateStatus, Outcome, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.removals import Effect
@@ -26,7 +27,7 @@ from lockflight.policy.environments.fates import Fate
 from lockflight.policy.environments.health_text import health_of_promotion
 from lockflight.policy.environments.outage import gates_waiting_for_cluster
 from lockflight.policy.environments.places import describe_left_behind
-from lockflight.policy.environments.remedies import remedy
+from lockflight.policy.environments.remedies import causes, remedy
 from lockflight.policy.terms.companions import has_ended
 from lockflight.policy.terms.progress import authorized_step, failed_watch
 from lockflight.policy.terms.status_text import describe_analysis, describe_canary, describe_versions
@@ -37,15 +38,18 @@ _MISSING_ROLE: Final = re.compile(r"\bmore of role ([a-z0-9-]+)")
 def next_step(gate: GateStatus, promotion: Promotion, changes: Sequence[ChangeRequest] = ()) -> str:
     """What to do about a closed gate, on one line; empty if another gate is the cause.
 
-    Once the promotion has ended, what comes next is a matter of its release. ``changes`` are no longer needed.
+    Once the promotion has ended, only a gate that denied it has a next step. ``changes`` are no longer needed.
     """
-    if gate.name in waiting_for_cluster(promotion) or _is_outdated(gate, promotion):
+    is_consequence = gate in promotion.status.gates and gate not in causes(promotion)
+    if is_consequence or _is_outdated(gate, promotion) or gate.name not in reasons.GATES:
         return ""
-    if has_ended(promotion):
+    if (stored := promotion.status.next_steps) is not None:
+        return next((instruction(each) for each in stored if each.gate == gate.name), "")
+    step = remedy(gate, promotion)
+    if has_ended(promotion) and step.action is StepAction.RAISE_CHANGE:
+        # Only its release knows whether it has got one since, and which options keep it on its route.
         return f"see how it goes on: lockflight -n {promotion.metadata.namespace} why {promotion.spec.release_ref.name}"
-    stored = promotion.status.next_steps
-    steps = [remedy(gate, promotion)] if stored is None else [each for each in stored if each.gate == gate.name]
-    return next(map(instruction, steps), "")
+    return instruction(step)
 
 
 def _is_outdated(gate: GateStatus, promotion: Promotion) -> bool:
@@ -300,9 +304,9 @@ def forecast(promotion: Promotion, zone: tzinfo | None = None) -> Iterator[str]:
     status = promotion.status.forecast
     if status is None:
         return
+    # Only an earlier version has stored no steps.
     if promotion.status.next_steps is None:
-        # An earlier version has written it.
-        yield from (describe_wait(row.who, row.what) for row in status.waiting_for)
+        yield from (describe_wait(each.who, each.what) for each in status.waiting_for)
     if status.earliest_start:
         yield f"earliest start: {when(status.earliest_start, zone)}"
 

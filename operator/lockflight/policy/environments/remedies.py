@@ -189,6 +189,13 @@ _REASONS_BY_REMEDY: Final[Mapping[_Remedy, tuple[str, ...]]] = {
     _team("find out why its charts are not resolved", "kubectl -n {stack} describe lfrel {release}"): (
         reasons.RELEASE_NOT_READY,
     ),
+    _team("build a fixed version, or have the findings waived"): (reasons.FINDINGS_NOT_WAIVED,),
+    _team("have its images scanned"): (reasons.SCAN_MISSING, reasons.SCAN_OUTDATED),
+    _team("have its commits reviewed, or the missing reviews waived"): (
+        reasons.REVIEW_MISSING,
+        reasons.STARTING_COMMIT_MISSING,
+        reasons.HISTORY_DIVERGED,
+    ),
     _team("leave it, because it has been removed already"): (reasons.NOTHING_TO_REMOVE,),
     _team("remove the release that runs there", "{again}"): (reasons.RELEASE_NOT_DEPLOYED,),
     _team("first remove what requires it", "lockflight -n {stack} remove APPLICATION --env {environment}"): (
@@ -331,12 +338,12 @@ def _freeze(gate: GateStatus) -> StepObject:
     return next(iter(gate.blockers or ()), StepObject(kind="FreezeWindow", namespace=namespace, name=name))
 
 
-def change_key(promotion: Promotion) -> tuple[str, str]:
+def change_key(promotion: Promotion, *gates: GateStatus) -> tuple[str, str]:
     """Namespace and name of the promotion's change, or a placeholder. A bulk change is in the operator's namespace."""
     stack, ref = promotion.metadata.namespace, promotion.spec.change_request_ref
     if ref is not None:
         return ref.namespace or stack, ref.name
-    known = (promotion.status.change, *(gate.change for gate in promotion.status.gates))
+    known = (promotion.status.change, *(gate.change for gate in (*gates, *promotion.status.gates)))
     namespace, _, name = next(filter(None, known), "CHANGE").rpartition("/")
     return namespace or stack, name
 
@@ -354,7 +361,7 @@ def _names(gate: GateStatus, promotion: Promotion) -> dict[str, str]:
         has_change = bool(promotion.status.change or spec.change_request_ref)
         again = remove_command(stack, application, environment, spec.removal, raises_change=has_change)
         create_change = remove_command(stack, application, environment, spec.removal, raises_change=True)
-    change_namespace, change = change_key(promotion)
+    change_namespace, change = change_key(promotion, gate)
     return {
         "stack": stack,
         "name": promotion.metadata.name,

@@ -282,6 +282,6 @@ def promotion_forecast(
     except Exception:  # noqa: BLE001 - a forecast is optional and must not prevent a decision from being written
         return Forecast(waiting_for=tasks[:_ROWS])
     # No gate is closed for this yet, and once one is, the change has ended.
-    in_time = (task for task, gate in forecast.gate_by_task.items() if gate.verdict.reason == reasons.APPROVAL_EXPIRED)
+    in_time = [task for task, gate in forecast.gate_by_task.items() if gate.verdict.reason == reasons.APPROVAL_EXPIRED]
     start = forecast.start if forecast.start is not None and forecast.start > now else None
-    return Forecast(earliest_start=start, waiting_for=(*in_time, *tasks)[:_ROWS])
+    return Forecast(earliest_start=start, waiting_for=(*in_time, *tasks)[:_ROWS], needs_schedule=bool(in_time) or None)

@@ -1,6 +1,7 @@
 """The steps that are taken on a change or on a rule, according to its status."""
 
 from collections.abc import Iterator, Sequence
+from datetime import datetime, timedelta
 from typing import Final
 
 from lockflight.api import reasons
@@ -23,6 +24,7 @@ from lockflight.policy.changes.lifecycle import asked_to_accept, asked_to_approv
 from lockflight.policy.changes.outcome import actual_outcome
 from lockflight.policy.changes.readiness import why_not_ready
 from lockflight.policy.changes.review import owes_security_impact, review_command_for
+from lockflight.policy.terms.commands import schedule_command
 from lockflight.policy.terms.debts import SETTLED_BY_REVIEW, acceptance, debt_title, open_debts
 from lockflight.policy.terms.steps import patch_spec, step, under_way
 from lockflight.policy.terms.undone_text import accept_command, awaiting_acceptance, describe_undone, what_is_undone
@@ -145,6 +147,21 @@ def _edit(change: ChangeRequest, statements: Sequence[MissingStatement]) -> Next
         why="; ".join(each.message for each in statements),
         command=f"{_program(change)} change edit {name}{options}",
         kubectl=patch_spec(change, spec),
+    )
+
+
+def schedule_step(change: ChangeRequest, start: datetime) -> NextStep:
+    """Without a schedule, its approvals would expire before ``start``."""
+    meta, at = change.metadata, start.isoformat(timespec="seconds")
+    end = (start + timedelta(days=7)).isoformat(timespec="seconds")
+    return step(
+        StepAction.EDIT_CHANGE,
+        REQUESTER,
+        f"give change {meta.name} a schedule, and have it approved again",
+        change,
+        why="its approvals will expire before it can start",
+        command=schedule_command(meta.namespace, meta.name, at),
+        kubectl=patch_spec(change, {"schedule": {"start": at, "end": end}}),
     )
 
 

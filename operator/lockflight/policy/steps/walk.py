@@ -25,7 +25,13 @@ from lockflight.policy.environments.remedies import causes, change_key, remedy
 from lockflight.policy.gates.evidence import evidence_steps
 from lockflight.policy.gates.way_ahead import environments_ahead
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput
-from lockflight.policy.steps.changes import is_settled_by_decisions, review_step, rule_steps, steps_to_authorize
+from lockflight.policy.steps.changes import (
+    is_settled_by_decisions,
+    review_step,
+    rule_steps,
+    schedule_step,
+    steps_to_authorize,
+)
 from lockflight.policy.steps.deadlines import Deadlines, deadlines_of, train_to_take
 from lockflight.policy.steps.entering import end_step, raise_step, steps_to_enter, unhold_step
 from lockflight.policy.steps.order import in_order
@@ -245,9 +251,12 @@ class _Walk:
                 else:
                     is_later = is_untested and gate.name not in _BEFORE_UPSTREAM and not _is_on_change(each)
                     yield each.with_fields(gate=gate.name, reason=gate.reason, later=each.later or is_later or None)
+        forecast = promotion.status.forecast
+        start = forecast.earliest_start if forecast else None
+        if forecast is not None and forecast.needs_schedule and start is not None:
+            yield from (schedule_step(each, start) for each in changes)
         if waits:
             last = max(waits, key=lambda each: each.at or self._now)
-            start = promotion.status.forecast.earliest_start if promotion.status.forecast else None
             yield self._dated(
                 last.with_fields(
                     at=max(filter(None, (last.at, start))), later=len(waits) < len(causes(promotion)) or None
