@@ -20,7 +20,7 @@ ENTRIES = {
     "board": _own("board", "board", "Show what runs where, and what each open promotion is waiting for."),
     "status": _own("views", "status", "Show the state of the stack, or of one release or promotion."),
     "ui": _own("ui", "ui", "Open the web pages in a browser: board, approvals, and sign-offs."),
-    "why": _own("why", "why", "Explain what a promotion or release is waiting for, gate by gate."),
+    "why": _own("why", "why", "Say who has to do what next for a release, a promotion, or a change."),
     "release": _own("release", "release", "Create a release, or bring one back from the archive."),
     "ci": _own("ci", "ci", "Log in from a pipeline, without a stored secret."),
     "plan": _own("plan", "plan", "Show when a release could start in an environment, and what has to happen first."),

@@ -22,7 +22,7 @@ from lockflight.policy.terms.internal_errors import internal_error_of
 @command_options
 @pass_app
 def why(app: App, promotion: str, root: str, *, everything: bool) -> None:
-    """Say who has to do what next, so that a promotion, a release, or a change goes on.
+    """Say who has to do what next for a release, a promotion, or a change.
 
     The first three lines name the step, its command, and its cause. The later steps and the closed gates follow. With
     -o json, the steps are in nextSteps, and the promotions of a release are in items.

@@ -34,7 +34,7 @@ from lockflight.operations.reading import (
     releases_behind,
     zone_of_stack,
 )
-from lockflight.policy.changes.route_status import route_lines
+from lockflight.policy.changes.route_status import route_lines, route_warnings
 from lockflight.policy.environments.fates import Fates
 from lockflight.policy.environments.health_text import health_lines
 from lockflight.policy.terms.companions import has_ended
@@ -74,11 +74,15 @@ def explain_in_detail(app: App, name: str, root: str, *, everything: bool) -> No
     else:
         release = readable_release(app, current.spec.release_ref.name)
         # What comes after a promotion that has ended is a matter of its release.
-        if not has_ended(current):
-            show_steps(name, _steps_of(app, current, root), app.now())
-        elif release is not None and (steps := _steps_of(app, release, root)):
-            show_steps(f"{name} has ended ({current.status.phase}), and {release.metadata.name}", steps, app.now())
-        _explain(app, current, root, everything=everything)
+        subject = release if has_ended(current) else current
+        steps = _steps_of(app, subject, root) if subject is not None else ()
+        ended = f"{name} has ended ({current.status.phase}), and {current.spec.release_ref.name}"
+        show_steps(ended if has_ended(current) else name, steps, app.now())
+        if is_at_rest(current) and not everything:
+            show_state(current, steps, route_lines(release, current))
+            note_missing_operator(app, root)
+        else:
+            _explain(app, current, root, everything=everything)
         _show_displaced(app, current.spec.release_ref.name)
         _show_section("Internal errors", errors)
 
@@ -181,7 +185,7 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
         else:
             _explain(app, each, root, everything=everything)
     explained = {each.spec.environment_ref.name for each in shown}
-    if not (is_brief and open_promotions):
+    if not (is_brief and open_promotions) or route_warnings(stored):
         _show_section("Health elsewhere", _health_elsewhere(app, release, explained))
     _show_section("Where it stops", (end.message for end in ends if end.environment not in explained))
     _show_displaced(app, release)

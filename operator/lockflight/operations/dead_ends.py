@@ -24,6 +24,7 @@ from lockflight.operations.errors import CliError, ForbiddenError, NotFoundError
 from lockflight.operations.objects import LEASE, list_all
 from lockflight.operations.reading import readable_release
 from lockflight.operations.session import Session
+from lockflight.operations.stacks import read_stack
 from lockflight.policy.changes.bulk import change_name_in_stack, qualified_name
 from lockflight.policy.changes.expected_route import SOMEBODY
 from lockflight.policy.changes.giving_way import incidents_ahead, tests_for_changes
@@ -273,8 +274,10 @@ def read_way(app: Session, name: str, root: str) -> Way | None:
 def read_next_steps(app: Session, obj: Release | Promotion | ChangeRequest, root: str) -> tuple[NextStep, ...]:
     """The steps of an object whose status has none, worked out from what the user may read."""
     reference = obj.metadata if isinstance(obj, Release) else obj.spec.release_ref
-    release = readable_release(app, reference.name) if reference else None
-    objects = _read_for_gates(app, release) or StackObjects(app.namespace, root, [obj], app.now())
+    application = application_of(app, reference.name) if reference else None
+    objects = StackObjects(app.namespace, root, [obj], app.now())
+    with suppress(ForbiddenError):
+        objects = read_stack(app, root, scope=Scope(application) if application else None)
     return next_steps_of(objects, obj)
 
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from datetime import datetime
 from itertools import chain
 from typing import Final
@@ -503,7 +504,9 @@ def _follower(
     """Without a route that is followed, it has no changes, and so reads none."""
     if not any(map(is_followed_to, environments.values())):
         return Follower(release, environments, promotions, ())
-    return follower_of(deps, release, environments, promotions)
+    follower = follower_of(deps, release, environments, promotions)
+    have_ended = all(each.status.phase and each.status.phase.ended for each in follower.changes)
+    return replace(follower, changes=()) if have_ended else follower
 
 
 async def _create_automatic_promotions(

@@ -53,7 +53,7 @@ def test_board_and_why_do_not_load_what_computes_a_status(name):
     """import-linter cannot tell whether the exceptions of its contract are loaded at the start."""
     script = f"import sys, {ENTRIES[name].module}; print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout.split()
-    assert "lockflight.insight.views.headline" in loaded
+    assert "lockflight.insight.views.next_steps" in loaded
     needless = ("policy.snapshot", "policy.changes.lifecycle", "insight.views.change")
     assert {f"lockflight.{each}" for each in needless}.isdisjoint(loaded)
 

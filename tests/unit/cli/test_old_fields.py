@@ -79,7 +79,7 @@ def gates_of_why(*gates):
     ],
 )
 def test_a_closed_gate_has_a_next_step_even_if_its_message_says_what_to_do(gate: str, message: str) -> None:
-    (shown,) = gates_of_why((gate, "Held", message))
+    (shown,) = gates_of_why((gate, "Held" if gate == "Hold" else "NoMatchingChange", message))
     assert shown["next"] == message
 
 

@@ -170,39 +170,32 @@ WAITING = promotion(
 )
 
 
-def test_why_lists_closed_gates_first_with_the_next_step() -> None:
-    assert run(FakeApi(WAITING), "why", "payments-2.4.0-production").stdout == (
+def test_why_begins_with_the_next_step_and_shows_open_gates_only_when_asked() -> None:
+    short, full = (run(FakeApi(WAITING), "why", "payments-2.4.0-production", *more).stdout for more in ((), ["--all"]))
+    assert short == (
+        "payments-2.4.0-production waits for the delivery team to do what gate Version of payments-2.4.0-production "
+        "says\n"
+        "  why: 2.5.0 runs\n"
+        "  then: the end of the freeze in production, until Tue 2026-12-01 08:00 UTC\n"
+        "\n"
         "payments-2.4.0-production: OnHold\n"
-        "  Deploy payments-2.4.0 to production\n"
-        "  held by a freeze\n"
-        "\n"
-        "Closed\n"
-        "  ✗ Version Downgrade: 2.5.0 runs\n"
-        "      next: do what the message says, or release a new version: lockflight -n payments release create "
-        "--application APPLICATION --version VERSION --chart CHART\n"
         "  … Freeze FreezeActive: quarter end\n"
-        "      next: wait until it ends, or have it lifted: lockflight -n payments freeze lift audit --reason WHY\n"
-        "      next check: 2026-12-01 09:00 CET (2026-12-01 08:00 UTC)\n"
-        "\n"
-        "Open\n"
-        "  ✓ Order\n"
-        "\n"
-        "Forecast\n"
-        "  waits for cab: 1 of 2 approvals\n"
-        "  earliest start: 2026-12-01 09:00 CET (2026-12-01 08:00 UTC)\n"
+        "  … Version Downgrade\n"
     )
+    assert "Open\n  ✓ Order\n" in full
+    assert "  earliest start: 2026-12-01 09:00 CET (2026-12-01 08:00 UTC)\n" in full
 
 
 def test_why_and_status_take_a_release_and_explain_its_open_promotions() -> None:
     api = FakeApi(release("2.4.0"), promotion("2.4.0", "uat", "Succeeded"), WAITING, promotion("2.5.0", "uat"))
-    expected = run(api, "why", "payments-2.4.0-production").stdout
+    expected = run(api, "why", "payments-2.4.0-production").stdout.replace("-production waits", " waits", 1)
     assert run(api, "why", "payments-2.4.0").stdout == run(api, "status", "payments-2.4.0").stdout == expected
     assert len(data(run(api, "why", "payments-2.4.0", "-o", "json"))["items"]) == 1
 
 
 def test_why_for_a_release_without_an_open_promotion_shows_the_last_one() -> None:
     result = run(FakeApi(release("2.4.0"), promotion("2.4.0", "uat", "Failed")), "why", "payments-2.4.0")
-    assert result.stdout.startswith("payments-2.4.0-uat: Failed")
+    assert "\npayments-2.4.0-uat: Failed\n" in result.stdout
     assert "lockflight -n payments plan payments-2.4.0 --env ENVIRONMENT" in result.stderr
 
 
@@ -217,8 +210,7 @@ def test_why_shows_gates_that_do_not_apply_when_asked() -> None:
 
 def test_why_names_the_missing_role_in_the_command_to_sign_off() -> None:
     waiting = promotion("2.4.0", "uat", "AwaitingSignOff")
-    message = "sign-offs 0/1 business, needs 1 more of role business"
-    waiting["status"] = _ended("AwaitingSignOff", message)
+    waiting["status"]["missingSignOffs"] = [{"role": "business", "count": 1}]
     assert "sign-off payments-2.4.0-uat --role business" in run(FakeApi(waiting), "why", "payments-2.4.0-uat").stdout
 
 
@@ -493,8 +485,8 @@ def test_why_prints_the_long_message_of_a_gate_once() -> None:
         forecast={"waitingFor": [{"who": "clock", "what": f"Cadence: {message}"}]},
         **_ended("Waiting", f"Cadence: {message} (also closed: Soak)"),
     )
-    shown = run(FakeApi(waiting), "why", "payments-2.4.0-uat").stdout
-    assert shown.count(message) == 1
+    assert run(FakeApi(waiting), "why", "payments-2.4.0-uat").stdout.count(message) == 1
+    shown = run(FakeApi(waiting), "why", "payments-2.4.0-uat", "--all").stdout
     assert "waits for time to pass: see gate Cadence\n" in shown
     assert "  stopped at gate Cadence (also closed: Soak)\n" in shown
 
@@ -514,7 +506,7 @@ def test_why_gives_no_advice_from_a_gate_that_is_no_longer_evaluated(phase: str,
     unmet = {"name": "ChangeControl", "outcome": "Waiting", "reason": "ConditionUnmet", "message": f"run {command}"}
     manifest = promotion("2.4.0", "production", phase, gates=[unmet | {"retryAt": "2026-12-01T09:00:00Z"}])
     api, name = FakeApi(manifest), manifest["metadata"]["name"]
-    text, (shown,) = run(api, "why", name).stdout, data(run(api, "why", name, "-o", "json"))["gates"]
+    text, (shown,) = run(api, "why", name, "--all").stdout, data(run(api, "why", name, "-o", "json"))["gates"]
     assert "ChangeControl ConditionUnmet" in text
     assert [command in text, "next check" in text, "next" in shown] == [is_advised] * 3
     assert shown["message"] == unmet["message"]

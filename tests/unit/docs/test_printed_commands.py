@@ -27,7 +27,6 @@ MENTIONS = {
     "admission/protection.py": ("^'kubectl -n x1 patch '$",),
     "insight/documents/cover.py": (r"\(lockflight audit [a-z-]+\)",),
     "insight/views/agenda.py": ("which lockflight rule approve shows",),
-    "insight/views/promotion.py": ("^(lockflight|kubectl) -n $",),
     "web/entrance.py": ("^lockflight ui$",),
 }
 """Patterns of words that name a command, or begin one, and are not printed for the reader to run."""

@@ -64,8 +64,15 @@ def current_result(promotion: Promotion, changes: Sequence[ChangeRequest]) -> st
 
 
 def _next_step_for_programs(gate: GateStatus, promotion: Promotion) -> str:
-    """Like ``next_step``, but also for a gate whose cause is another one."""
-    return "" if _is_outdated(gate, promotion) else next_step(gate, promotion) or instruction(remedy(gate, promotion))
+    """Like ``next_step``, but never empty while the gate matters. Where that has no command, the message has more."""
+    if _is_outdated(gate, promotion):
+        return ""
+    if gate.name in waiting_for_cluster(promotion):
+        return instruction(remedy(gate.with_fields(reason=reasons.CLUSTER_NOT_READY), promotion))
+    step = next((each for each in promotion.status.next_steps or () if each.gate == gate.name), remedy(gate, promotion))
+    follows = gate.reason == reasons.NO_MATCHING_CHANGE and gate.name != reasons.CHANGE_CONTROL
+    is_vague = follows or (step.action.needs_people and step.command is None)
+    return gate.message if is_vague and gate.message else next_step(gate, promotion) or instruction(step)
 
 
 def role_to_sign_off(promotion: Promotion) -> str:

@@ -41,11 +41,11 @@ def _team(what: str, command: str | None = None) -> _Remedy:
 
 def _new_version(first: str, options: str = "") -> _Remedy:
     what = f"{first}, and release a new version" if first else "release a new version"
-    return _Remedy(StepAction.END, DELIVERY_TEAM, what, f"{{create_release}} {options}".strip())
+    return _Remedy(StepAction.END, DELIVERY_TEAM, what, " ".join(filter(None, ("{create_release}", options))))
 
 
 def _edit(what: str, options: str | None = None) -> _Remedy:
-    command = _EDIT if options is None else f"lockflight -n {{change_namespace}} change edit {{change}} {options}"
+    command = _EDIT if options is None else " ".join((_EDIT_CHANGE, options))
     return _Remedy(StepAction.EDIT_CHANGE, REQUESTER, f"{what} in change {{change}}", command)
 
 
@@ -58,6 +58,7 @@ def _under_way(what: str) -> _Remedy:
 
 
 _EDIT: Final = "kubectl -n {change_namespace} edit lfchg {change}"
+_EDIT_CHANGE: Final = "lockflight -n {change_namespace} change edit {change}"
 _EDIT_ENVIRONMENT: Final = "kubectl -n {stack} edit lfenv {environment}"
 _SHOW_ENVIRONMENT: Final = "kubectl -n {stack} describe lfenv {environment}"
 _ABORT: Final = "lockflight -n {stack} abort {name}"

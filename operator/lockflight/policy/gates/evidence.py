@@ -69,7 +69,7 @@ def evidence_steps(release: Release, kinds: Iterable[str], why: str, *, is_signe
             f"attest {'signed ' if is_signed else ''}evidence {kind} of {meta.name}",
             release,
             why=why,
-            command=f"lockflight -n {meta.namespace} attest {meta.name} --type {kind} {options}",
+            command=f"lockflight -n {meta.namespace} attest {meta.name} --type {kind} " + options,
             kubectl=None if is_signed else _how_to_attest(release, kind),
         )
 

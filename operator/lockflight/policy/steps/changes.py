@@ -53,7 +53,7 @@ def steps_to_authorize(change: ChangeRequest, release: Release | None) -> Iterat
             f"end the hold of change {name}, once its cause is settled",
             change,
             why=f"it is on hold: {change.spec.hold.reason}",
-            command=f"{_program(change)} change unhold {name}",
+            command=f"lockflight -n {change.metadata.namespace} change unhold {name}",
             kubectl=patch_spec(change, {"hold": None}),
         )
     yield from _steps_to_complete(change)
@@ -71,7 +71,7 @@ def cancel_step(change: ChangeRequest, why: str | None, then: str = "") -> NextS
         f"cancel change {name}{f', and {then}' if then else ''}",
         change,
         why=why,
-        command=f"{_program(change)} change cancel {name} --reason WHY",
+        command=f"lockflight -n {change.metadata.namespace} change cancel {name} --reason WHY",
         kubectl=patch_spec(change, {"cancel": {"reason": "WHY"}}),
     )
 
@@ -92,7 +92,7 @@ def _steps_to_complete(change: ChangeRequest) -> Iterator[NextStep]:
             f"make change {name} a normal one",
             change,
             why=message,
-            command=f"{_program(change)} change edit {name} --normal --assessment RISK",
+            command=f"lockflight -n {change.metadata.namespace} change edit {name} --normal --assessment RISK",
             kubectl=patch_spec(change, {"type": "Normal", "standardChangeRef": None, "risk": {"assessment": "RISK"}}),
         )
     elif statements:
@@ -112,7 +112,7 @@ def _steps_to_complete(change: ChangeRequest) -> Iterator[NextStep]:
         yield step(StepAction.REPAIR, REQUESTER, f"correct change {name}", change, why=message)
     if submission is not None:
         why = "a program has created it, and a person has to be responsible"
-        command = f"{_program(change)} change submit {name}"
+        command = f"lockflight -n {change.metadata.namespace} change submit {name}"
         yield step(
             StepAction.SUBMIT,
             REQUESTER,
@@ -145,7 +145,7 @@ def _edit(change: ChangeRequest, statements: Sequence[MissingStatement]) -> Next
         f"set {', '.join(each.field for each in statements)} in change {name}",
         change,
         why="; ".join(each.message for each in statements),
-        command=f"{_program(change)} change edit {name}{options}",
+        command=f"lockflight -n {change.metadata.namespace} change edit {name}{options}",
         kubectl=patch_spec(change, spec),
     )
 
@@ -176,13 +176,13 @@ def _answers(change: ChangeRequest) -> Iterator[NextStep]:
             f"answer the deferral of change {name}",
             change,
             why="; ".join(map(str, unanswered)),
-            command=f"{_program(change)} change answer {name} --comment ANSWER",
+            command=f"lockflight -n {change.metadata.namespace} change answer {name} --comment ANSWER",
             kubectl=change.status.how_to_submit,
         )
 
 
 def _decisions(change: ChangeRequest, release: Release | None) -> Iterator[NextStep]:
-    status, name, program = change.status, change.metadata.name, _program(change)
+    status, name, namespace = change.status, change.metadata.name, change.metadata.namespace
     not_ready = why_not_ready(change)
 
     def decision(action: StepAction, request: DecisionRequest, what: str, command: str, **more: object) -> NextStep:
@@ -196,7 +196,13 @@ def _decisions(change: ChangeRequest, release: Release | None) -> Iterator[NextS
         why = "it was carried out as an emergency, which the board has to approve afterward" if is_owed else why
         what = f"{verb} change {name}"
         yield decision(
-            action, request, what, f"{program} approve {name}", kubectl=kubectl, why=why, later=bool(not_ready) or None
+            action,
+            request,
+            what,
+            f"lockflight -n {namespace} approve {name}",
+            kubectl=kubectl,
+            why=why,
+            later=bool(not_ready) or None,
         )
     if status.train is not None and status.train.approve_from is not None:
         for need in roles_required(status):
@@ -215,7 +221,9 @@ def _decisions(change: ChangeRequest, release: Release | None) -> Iterator[NextS
         unmet = [each for each in status.unmet_conditions or () if each.role == request.role]
         why, kubectl = f"it is approved under the condition {list_conditions(unmet)}", how_to_confirm(change, unmet[0])
         what = f"confirm the condition of change {name}, once it is met"
-        yield decision(StepAction.CONFIRM, request, what, f"{program} confirm {name}", why=why, kubectl=kubectl)
+        yield decision(
+            StepAction.CONFIRM, request, what, f"lockflight -n {namespace} confirm {name}", why=why, kubectl=kubectl
+        )
     losses = awaiting_acceptance(change)
     for request in asked_to_accept(change, release):
         why = f"{'; '.join(map(describe_undone, losses))}; otherwise, the team replaces the release"
@@ -276,7 +284,3 @@ def rule_steps(rule: Rule, purpose: str = "") -> Iterator[NextStep]:
             command=f"lockflight -n {meta.namespace} rule approve {name} --role {need.role}",
             kubectl=how_to_approve(rule, need.role, status.plan_digest),
         )
-
-
-def _program(change: ChangeRequest) -> str:
-    return f"lockflight -n {change.metadata.namespace}"

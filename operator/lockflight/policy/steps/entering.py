@@ -201,7 +201,7 @@ def end_step(release: Release, unused: Sequence[ChangeRequest], why: str) -> Nex
     """The release cannot go on. A change that stayed open would still be on the agenda."""
     own = next((each for each in unused if each.spec.releases is None), None)
     if own is not None:
-        if release.status.trains and own.spec.hotfix is None and own.spec.type is ChangeType.NORMAL:
+        if release.status.train and own.spec.hotfix is None and own.spec.type is ChangeType.NORMAL:
             why += f"; after the cut-off, a fix can take its place with change new --replaces {release.metadata.name}"
         return cancel_step(own, why, "go on with another version")
     command = create_release_command(release.metadata.namespace, release.spec.application)

@@ -2,8 +2,10 @@
 
 from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Action, Promotion
+from lockflight.api.release import Release
 from lockflight.policy.approvals.decisions import how_to_sign_off
 from lockflight.policy.changes.decision_request import DecisionRequest
+from lockflight.policy.changes.route_status import route_warnings
 from lockflight.policy.promotion.attesting import reports
 from lockflight.policy.terms.steps import step, under_way
 
@@ -24,17 +26,18 @@ def steps_while_running(promotion: Promotion) -> tuple[NextStep, ...]:
     return tuple(reports(promotion)) or (under_way(work_of(promotion), promotion),)
 
 
-def sign_off_step(promotion: Promotion, request: DecisionRequest) -> NextStep:
-    """The sign-off of one role. If somebody has answered "not yet", their reason is the step's."""
+def sign_off_step(promotion: Promotion, request: DecisionRequest, release: Release | None) -> NextStep:
+    """The sign-off of one role. It says who has answered "not yet", and what else whoever signs has to know."""
     meta = promotion.metadata
     last = {entry.by: entry for entry in promotion.status.sign_offs if entry.role == request.role}
     doubts = (f"{each.by} says not yet: {each.comment}" for each in last.values() if each.choice == "Deferred")
+    warnings = (f"warning: {each}" for each in route_warnings(release, promotion))
     return step(
         StepAction.SIGN_OFF,
         request.role,
         f"sign off {promotion.spec.release_ref.name} in {promotion.spec.environment_ref.name}",
         promotion,
-        why="; ".join(doubts) or "it is deployed there, and cannot go on without that",
+        why="; ".join((*doubts, *warnings)) or "it is deployed there, and cannot go on without that",
         count=request.missing,
         barred=request.excluded,
         command=f"lockflight -n {meta.namespace} sign-off {meta.name} --role {request.role}",

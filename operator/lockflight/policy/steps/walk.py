@@ -16,6 +16,7 @@ from lockflight.api.promotion import Action, GateStatus, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.changes.base_release import has_reached_production, is_behind_production
+from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.following import Follower, leading_to
 from lockflight.policy.changes.lifecycle import asked_to_sign_off
 from lockflight.policy.changes.replacement import replaced_by
@@ -40,6 +41,7 @@ from lockflight.policy.terms.companions import has_ended
 from lockflight.policy.terms.debts import debt_title, in_working_order, open_debts
 from lockflight.policy.terms.internal_errors import internal_error_of
 from lockflight.policy.terms.persons import Persons
+from lockflight.policy.terms.rights import SIGN_OFF
 from lockflight.policy.terms.steps import step, under_way
 
 Subject = Release | Promotion | ChangeRequest
@@ -225,9 +227,9 @@ class _Walk:
         steps: Sequence[NextStep] = ()
         if phase in (Phase.WAITING, Phase.ON_HOLD):
             steps = list(self._waiting(promotion, release))
-        elif phase is Phase.AWAITING_SIGN_OFF and effective is not None:
-            requests = asked_to_sign_off(promotion, effective, release, self._objects.persons)
-            steps = [self._dated(sign_off_step(promotion, each), release, name) for each in requests]
+        elif phase is Phase.AWAITING_SIGN_OFF:
+            requests = _asked_to_sign_off(promotion, effective, release, self._objects.persons)
+            steps = [self._dated(sign_off_step(promotion, each, release), release, name) for each in requests]
         elif phase is Phase.AWAITING_VERIFICATION:
             steps = [self._dated(each, release, name) for each in steps_while_running(promotion)]
         elif phase is not None:
@@ -505,6 +507,16 @@ def _resolving(release: Release, unused: Sequence[ChangeRequest]) -> NextStep:
             why=ready.message,
         )
     return under_way(f"the operator to resolve the charts of {release.metadata.name}", release)
+
+
+def _asked_to_sign_off(
+    promotion: Promotion, effective: EffectiveEnvironment | None, release: Release | None, persons: Persons
+) -> Iterable[DecisionRequest]:
+    """Whoever may not read the rules only learns the roles from the status."""
+    if effective is not None and release is not None:
+        return asked_to_sign_off(promotion, effective, release, persons)
+    missing = [(each.role, each.count) for each in promotion.status.missing_sign_offs or ()] or [("ROLE", 1)]
+    return [DecisionRequest(role, SIGN_OFF, count, {}, frozenset()) for role, count in missing]
 
 
 def _postponed(found: NextStep) -> NextStep:
