@@ -55,6 +55,8 @@ class Item:
     """If given, other people's personal notifiers do not report it, and shared ones only if it has a role."""
     meeting: datetime | None = None
     """The meeting of the change board at which the decision is due."""
+    is_sent_once: bool = False
+    """Whether even a daily message has it only once, however long it lasts."""
 
     def seen_from(self, stack: str) -> "Item":
         """The item without what it says about other stacks."""

@@ -38,10 +38,11 @@ def next_message(
     """
     if not may_send(spec, status, now):
         return None
+    already_asked = frozenset(status.asked)
     if spec.digest is not None:
-        items = [*sorted(requests, key=_urgency), *news]
+        daily = (item for item in requests if not (item.is_sent_once and item.id in already_asked))
+        items = [*sorted(daily, key=_urgency), *news]
     else:
-        already_asked = frozenset(status.asked)
         fresh = [item for item in requests if reminder_id(item, now) not in already_asked]
         if not any(now - first_seen.get(item.id, now) >= GATHERING for item in fresh):
             fresh = []

@@ -135,7 +135,7 @@ class Delivery:
             try:
                 decisions = list(requests.decisions(self.deps, stack))
                 announcements = requests.beginning(self.deps, stack, decisions)
-                notices = requests.notices(self.deps, stack)
+                notices = (*requests.notices(self.deps, stack), *requests.alarms(self.deps, stack))
                 by_stack[stack] = [*decisions, *notices, *announcements, *requests.reviews(self.deps, stack)]
             except Exception as error:
                 log.error("unexpected error while collecting requests", stack=stack, exc_info=error)

@@ -17,6 +17,7 @@ from lockflight.policy.calendar.held_releases import held_releases
 from lockflight.policy.calendar.meetings import Meeting, meetings
 from lockflight.policy.calendar.schedule import Entry
 from lockflight.policy.calendar.times import InvalidTime
+from lockflight.policy.notifications.alarms import not_serving_alarms
 from lockflight.policy.notifications.appointments import appointment
 from lockflight.policy.notifications.message import Item
 from lockflight.policy.notifications.news import announcements
@@ -102,6 +103,12 @@ def notices(deps: Deps, stack: str) -> Iterator[Item]:
             yield from rule_notices(rule)
     for cluster in deps.store.list(Cluster, stack) if stack == deps.options.root_namespace else ():
         yield from outage_notice(cluster, deps.store.list(Environment))
+
+
+def alarms(deps: Deps, stack: str) -> Iterator[Item]:
+    """That a release of the stack is due and cannot start, or has stopped serving in production."""
+    for environment in deps.store.list(Environment, stack):
+        yield from not_serving_alarms(environment)
 
 
 def reviews(deps: Deps, stack: str) -> Iterator[Item]:
