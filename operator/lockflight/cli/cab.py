@@ -180,8 +180,8 @@ def approve(
 ) -> None:
     """Approve the changes on the agenda, one by one, except those that are left out.
 
-    Shows each change and asks. Each approval is bound to the plan that was shown. With --yes, whatever has to be
-    discussed is left out, such as an emergency, a high risk, a setback, or a missing test: approve those by name.
+    Shows each change and asks. Each approval is bound to the plan that was shown. With --yes, whatever is not
+    ready or has to be discussed is left out, such as an emergency, a high risk, or a setback: approve those by name.
     """
     items = _agenda(app, meeting, selector, root, everywhere=False)
     ratify = [change for change in items.to_review if owes_ratification(change)]
@@ -198,12 +198,15 @@ def approve(
         if not view.can_be_decided(change):
             output.note(f"{name}: cannot be decided yet: {change.status.waits_for or 'not processed'}")
             continue
+        command = app.command(f"approve {name} --role {role or 'ROLE'}")
         if yes and (history := view.from_history(change, items.zone)):
-            command = app.command(f"approve {name} --role {role or 'ROLE'}")
             output.note(f"{name}: left out, to be discussed. {'. '.join(history)}. To approve it: {command}")
             continue
         if too_early := why_not_ready(change):
-            output.note(f"{name}: not ready. {too_early}. To leave it out, add --except {name}")
+            way_out = f"It is left out. To approve it: {command}" if yes else f"To leave it out, add --except {name}"
+            output.note(f"{name}: not ready. {too_early}. {way_out}")
+            if yes:
+                continue
         to_approve.append(name)
     if not to_approve:
         if not changes and not app.chosen_namespace:

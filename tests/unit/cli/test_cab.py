@@ -98,6 +98,15 @@ def test_approve_without_asking_leaves_out_what_is_not_ready() -> None:
     assert "chg-1: left out" not in result.stderr
 
 
+def test_approve_without_asking_leaves_out_a_change_on_hold() -> None:
+    held = change("chg-2", phase="OnHold")
+    held["spec"]["hold"] = {"reason": "Audit"}
+    found = api(held)
+    result = run(found, "cab", "approve", "--role", "cab", "--yes")
+    assert (result.exit_code, approvals(found, "chg-2")) == (0, [])
+    assert f"To approve it: lockflight -n {STACK} approve chg-2 --role cab" in result.stderr
+
+
 def test_an_exception_that_is_not_on_the_agenda_is_an_error() -> None:
     found = api(change("chg-1"), change("chg-7"))
     result = run(found, "cab", "approve", "--role", "cab", "--except", "chg-77", "--yes")
