@@ -1,12 +1,13 @@
 """The board: what runs where, what waits for what, and what waits for the person who asks."""
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
 from aiohttp import web
 
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.insight.views.board import Cell, Stack
 from lockflight.insight.views.pipeline import Pipeline, Place
@@ -17,6 +18,8 @@ from lockflight.web.visit import Visit
 _MAX_ROWS: Final = 250
 """Number of applications that are shown without a filter. Applications that need an action are always shown."""
 _MAX_COLUMNS: Final = 7
+_MAX_CHANGES: Final = 10
+"""Number of changes that a search lists."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +59,8 @@ async def show(visit: Visit) -> web.Response:
     limit, objects = None if "all" in query else _MAX_ROWS, await visit.objects(selected, partial=True)
     namespaces = (*selected, visit.site.root)
     pipelines = {name: pipeline for name in selected if (pipeline := pipeline_of(visit, objects, name))}
-    sections, hidden_rows = _sections(pipelines, words, only_open=only_open, limit=limit)
+    changes = _changes_with(words, objects.all(ChangeRequest, namespaces), selected) if words else []
+    sections, hidden_rows = _sections(pipelines, words, changes, only_open=only_open, limit=limit)
     return visit.page(
         "board.html",
         live=selected,
@@ -71,15 +75,49 @@ async def show(visit: Visit) -> web.Response:
         pipelines=pipelines,
         sections=sections,
         hidden=hidden_rows,
+        changes=changes[:_MAX_CHANGES],
+        more_changes=len(changes[_MAX_CHANGES:]),
         command=f"lockflight -n {selected[0]} board" if len(selected) == 1 else "lockflight board -A",
     )
 
 
+def _changes_with(words: Sequence[str], changes: Iterable[ChangeRequest], stacks: Sequence[str]) -> list[ChangeRequest]:
+    """The changes for these stacks in which all of the words are found, the newest first."""
+    found = []
+    for change in changes:
+        spec, status = change.spec, change.status
+        texts = (
+            change.metadata.name,
+            spec.title,
+            spec.incident.id if spec.incident else "",
+            (status.change_system.ticket or "") if status.change_system else "",
+            *(ref.id for ref in spec.external_refs),
+            *(f"{item.id} {item.title or ''}" for covers in status.covers for item in covers.work_items),
+        )
+        text = " ".join(texts).lower()
+        if all(word in text for word in words) and any(stack in stacks for stack, _ in _releases_of(change)):
+            found.append(change)
+    return sorted(found, key=lambda change: str(change.metadata.creation_timestamp), reverse=True)
+
+
+def _releases_of(change: ChangeRequest) -> list[tuple[str, str]]:
+    """Stack and name of each of its releases. The name is empty for a change without one."""
+    own = (change.metadata.namespace, change.spec.release)
+    return [(each.stack, each.name) for each in change.spec.releases or ()] or [own]
+
+
 def _sections(
-    pipelines: Mapping[str, Pipeline], words: Sequence[str], *, only_open: bool, limit: int | None
+    pipelines: Mapping[str, Pipeline],
+    words: Sequence[str],
+    changes: Iterable[ChangeRequest],
+    *,
+    only_open: bool,
+    limit: int | None,
 ) -> tuple[list[Section], int]:
     """The most urgent rows, by stack, and how many quiet ones are left out."""
-    rows = [row for each in pipelines.values() for row in _rows(each, words) if not only_open or row.urgency < 2]
+    releases = {release for change in changes for release in _releases_of(change)}
+    found = (row for each in pipelines.values() for row in _rows(each, words, releases))
+    rows = [row for row in found if not only_open or row.urgency < 2]
     rows.sort(key=lambda row: (row.urgency, row.stack, row.application))
     urgent = sum(row.urgency < 2 for row in rows)
     shown_rows = rows if limit is None else rows[: max(limit, urgent)]
@@ -113,13 +151,16 @@ def _aligned(sections: Sequence[Section]) -> list[Section]:
     return [replace(each, gaps=gaps(ranks[each.name])) for each in sections]
 
 
-def _rows(pipeline: Pipeline, words: Sequence[str]) -> Iterator[Row]:
-    """The applications in which all of the words are found."""
+def _rows(pipeline: Pipeline, words: Sequence[str], in_changes: Container[tuple[str, str]]) -> Iterator[Row]:
+    """The applications in which all of the words are found, and those with a release that is among ``in_changes``."""
     stack = pipeline.stack
+    changed = {
+        each.spec.application for each in stack.releases if words and (stack.name, each.metadata.name) in in_changes
+    }
     releases = _release_words(stack) if words else {}
     for application in stack.applications:
         places = tuple(pipeline.place(application, environment) for environment in stack.environments)
-        if words:
+        if words and application not in changed:
             shown = (text for place in places for text in (place.versions, *(n.headline.text for n in place.notes)))
             text = " ".join((stack.name, application, *shown, *releases.get(application, ()))).lower()
             if not all(word in text for word in words):

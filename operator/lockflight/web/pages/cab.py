@@ -42,6 +42,18 @@ _AT_ONCE: Final = 6
 _MAX_DECISIONS: Final = 200
 """Decisions in one form."""
 _WEEKS: Final = timedelta(weeks=6)
+_STATES: Final = {
+    "ratify": "to ratify",
+    "discuss": "to discuss",
+    "together": "to decide together",
+    "others": "for others",
+    "not-ready": "not ready",
+    "drift": "changed by hand",
+    "review": "to review",
+    "rules": "rules",
+    "decided": "decided by you",
+}
+"""The sections of the agenda: what ``state`` calls each in the address, and the words after its count."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,24 +115,27 @@ class Result:
 
 
 async def show(visit: Visit) -> web.Response:
-    """``/cab``: the agenda. ``day`` is the date of the meeting, ``stack`` a filter."""
+    """``/cab``: the agenda. ``day`` is the date of the meeting; ``stack`` and ``state`` are filters."""
+    state = visit.request.query.get("state", "")
+    if state and state not in _STATES:
+        raise web.HTTPBadRequest(text=f"The agenda has no state {state}: choose one of {', '.join(_STATES)}.")
     stacks = await _stacks(visit)
     objects = await visit.objects(stacks)
     agenda = _agenda(visit, objects, stacks)
     owing = [change for change in agenda.to_review if owes_ratification(change)]
     on_agenda = {change.metadata.uid: change for change in (*agenda.to_decide, *owing)}
     others = [c for c in agenda.all_changes if c.metadata.uid not in on_agenda and _decided_on(visit, c, agenda.day)]
-    everything = await _items(visit, objects, (*on_agenda.values(), *others))
-    decided, ratify, not_ready, to_approve = [], [], [], []
-    for item in everything:
-        if item.change.metadata.uid not in on_agenda or _is_done(visit, item, agenda.day):
-            decided.append(item)
-        elif owes_ratification(item.change):
-            ratify.append(item)
-        elif item.waits_for:
-            not_ready.append(item)
-        else:
-            to_approve.append(item)
+    sections: dict[str, list[Any]] = {name: [] for name in _STATES}
+    undecided = set()
+    for item in await _items(visit, objects, (*on_agenda.values(), *others)):
+        section = _state_of(visit, item, agenda.day) if item.change.metadata.uid in on_agenda else "decided"
+        sections[section].append(item)
+        if section not in ("decided", "not-ready"):
+            undecided.add(item.change.metadata.namespace)
+    sections["drift"] = [change for change in agenda.to_review if change.spec.unauthorized]
+    sections["review"] = [c for c in agenda.to_review if not owes_ratification(c) and not c.spec.unauthorized]
+    sections["rules"] = list(agenda.rules)
+    words = _STATES | ({"rules": "rule"} if len(agenda.rules) == 1 else {})
     return visit.page(
         "cab.html",
         live=stacks,
@@ -128,28 +143,35 @@ async def show(visit: Visit) -> web.Response:
         view=view,
         day=agenda.day,
         meetings=_meetings(visit, objects, stacks),
-        ratify=ratify,
         brief=brief,
         stacks=visit.request.query.getall("stack", []),
-        discuss=[item for item in to_approve if item.needs_discussion],
-        for_others=[item for item in to_approve if not item.needs_discussion and not item.roles],
-        decided=decided,
-        together=[item for item in to_approve if item.together],
-        not_ready=not_ready,
-        drift=[change for change in agenda.to_review if change.spec.unauthorized],
-        review=[c for c in agenda.to_review if not owes_ratification(c) and not c.spec.unauthorized],
+        state=state,
+        counts={name: f"{len(rows)} {words[name]}" for name, rows in sections.items() if rows or name == state},
+        shown={name: rows if state in ("", name) else [] for name, rows in sections.items()},
+        # A checkbox that an open page already has keeps its state. Nobody has looked at a change that arrives later.
+        are_ticked="HX-Request" not in visit.request.headers,
         due=lambda change: min((debt.due_by for debt in open_debts(change)), default=None),
-        rules=agenda.rules,
         rule_view=rule_view,
         rule_link=rule_link,
         all_rules=agenda.all_rules,
-        roles=sorted({role for item in to_approve if item.together for role in item.roles}),
+        roles=sorted({role for item in sections["together"] for role in item.roles}),
         command=f"lockflight cab agenda -A --meeting {agenda.day}",
         decide_command="\n".join(
             f"lockflight -n {namespace} cab approve --meeting {agenda.day} --role ROLE"
-            for namespace in sorted({item.change.metadata.namespace for item in (*to_approve, *ratify)})
+            for namespace in sorted(undecided)
         ),
     )
+
+
+def _state_of(visit: Visit, item: Item, day: date) -> str:
+    """The one section in which the person finds a change that is to be decided."""
+    if _is_done(visit, item, day):
+        return "decided"
+    if owes_ratification(item.change):
+        return "ratify"
+    if item.waits_for:
+        return "not-ready"
+    return "together" if item.together else "discuss" if item.needs_discussion else "others"
 
 
 def _decided_on(visit: Visit, change: ChangeRequest, day: date) -> bool:
