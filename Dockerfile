@@ -27,6 +27,7 @@ COPY pyproject.toml README.md LICENSE ./
 COPY operator operator
 COPY crds crds
 COPY charts charts
+COPY docs docs
 COPY tools tools
 RUN pip wheel --no-index --no-deps --no-build-isolation --wheel-dir /wheels .
 RUN python -m venv /opt/lockflight \

@@ -69,7 +69,9 @@ class OperatorImage:
 
     def _recipe(self) -> str:
         """Return a digest of everything that the image is built from."""
-        sources = [file for folder in ("operator", "crds", "charts") for file in (self._root / folder).rglob("*")]
+        sources = [
+            file for folder in ("operator", "crds", "charts", "docs") for file in (self._root / folder).rglob("*")
+        ]
         ours = sorted(file for file in sources if file.is_file() and "__pycache__" not in file.parts)
         settings = (self._root / name for name in ("pyproject.toml", RUNTIME_LOCK, _EXCLUDES))
         return digest(*settings, *self._programs, Path(__file__), *ours)

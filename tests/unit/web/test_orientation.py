@@ -15,7 +15,7 @@ from lockflight.ports.errors import RefusedError
 from lockflight.web.local import Access, run
 from tests.fakes.kube_api import READ, FakeUser, KubeApi
 from tests.unit.web.bank import NOW, ROOT, at, change, environment, obj, promotion, release
-from tests.unit.web.conftest import BASE, Open, kubeconfig_for
+from tests.unit.web.conftest import BASE, Browser, Open, kubeconfig_for
 from tests.unit.web.meeting import RECORD, add_meeting
 from tests.unit.web.test_pages import AUDIT, PAGES, text
 
@@ -24,6 +24,12 @@ WAITING = "/promotions/payments/payments-2.4.1-production"
 
 def tabs(page: str) -> list[str]:
     return re.findall(r">(\w+)</a></li>", page.partition('aria-label="Pages"')[2].partition("</nav>")[0])
+
+
+async def source(browser: Browser, path: str) -> str:
+    answer = await browser.get(BASE + path)
+    assert answer.status == 200, await answer.text()
+    return await answer.text()
 
 
 async def board_without_namespace(api: KubeApi, folder: Path, user: FakeUser) -> str:
@@ -184,3 +190,42 @@ async def test_a_quarter_is_picked_with_one_click_and_is_what_is_downloaded(open
     assert "No changes in this period" in page
     assert f"{BASE}/audit/changes.csv?quarter=2026-Q3" in page
     assert (await browser.get(f"{BASE}/audit?quarter=2026-Q5")).status == 400
+
+
+async def test_pages_link_the_manual_and_the_governance_document_by_name(opened: Open) -> None:
+    browser = await opened("vera")
+    links = {name: path for path, name in re.findall(r'href="([^"]+)">([^<]+)</a>', await source(browser, "/"))}
+    assert (await browser.get(links["Governance document"])).status == 200
+    assert 'href="web.md"' in await source(browser, links["Manual"].removeprefix(BASE))
+    assert '<h2 id="what-is-sent-and-when">' in await source(browser, "/manual/notifications.md")
+    assert 'href="../charts' not in await source(browser, "/manual/install.md"), "the source code is not served"
+    assert (await browser.get(f"{BASE}/manual/pictures/agenda.png")).content_type == "image/png"
+    assert (await browser.get(f"{BASE}/manual/..%2FREADME.md")).status == 404
+
+
+async def test_the_agenda_filters_by_state(api: KubeApi, opened: Open) -> None:
+    add_meeting(api)
+    browser = await opened("alice")
+    whole = await source(browser, "/cab")
+    states = re.findall(r'<section id="([^"]+)"', whole)
+    assert len(states) > 3
+    assert re.findall(r'cab\?state=([-a-z]+)">', whole) == states
+    for state in states:
+        assert re.findall(r'<section id="([^"]+)"', await source(browser, f"/cab?state={state}")) == [state]
+    assert (await browser.get(f"{BASE}/cab?state=ready")).status == 400
+
+
+@pytest.mark.parametrize("words", ["inc-4711", "chg-77", "CHG7788", "stop+double"])
+async def test_the_search_finds_a_change_and_its_application(api: KubeApi, opened: Open, words: str) -> None:
+    emergency = change("payments", "chg-77", "payments-2.4.1", "Stop double refunds")
+    emergency["spec"] |= {
+        "type": "Emergency",
+        "incident": {"id": "INC-4711", "severity": "Sev1", "openedAt": at(-1)},
+        "externalRefs": [{"system": "servicenow", "id": "CHG7788"}],
+    }
+    api.put(emergency)
+    browser = await opened("jo")
+    page = await source(browser, f"/?find={words}")
+    assert re.findall(r'id="row-\w+\.([^"]+)"', page) == ["payments"]
+    assert re.findall(r"/changes/payments/([-\w]+)", page.partition('id="changes"')[2]) == ["chg-77"]
+    assert "Nothing matches" in await source(browser, f"/?find={words}&stack=ledger")

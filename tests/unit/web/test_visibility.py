@@ -20,7 +20,7 @@ from tests.unit.web.conftest import FORM, Browser, kubeconfig_for, read_all
 
 READ_ONLY = {path for method, path, name in PAGES if method == "GET" and (("POST", path, name) not in PAGES)}
 OVERVIEWS = sorted(path for path in READ_ONLY if "{" not in path and "audit" not in path and "pdf" not in path)
-ABOUT_ONE = sorted(path for path in READ_ONLY if "{" in path and "audit" not in path and "pdf" not in path)
+ABOUT_ONE = sorted(path for path in READ_ONLY if "{stack}" in path and "audit" not in path and "pdf" not in path)
 NAMES = {
     "pipelines": {"payments": "payments", "ledger": "ledger"},
     "promotions": {"payments": "payments-2.4.1-production", "ledger": "ledger-1.9.1-integration"},

@@ -56,6 +56,7 @@ PAGES: Final = (
     ("GET", "/audit", "audit.show"),
     ("GET", "/audit/changes/{stack}/{name}", "audit.change"),
     ("GET", "/audit/rules/{stack}/{name}", "audit.rules"),
+    ("GET", "/manual/{name:.+}", "manual.show"),
     ("GET", "/me", "me.show"),
     ("POST", "/me", "me.choose"),
     ("POST", "/me/mails", "mails.choose"),
