@@ -1,7 +1,7 @@
 """What a notifier remembers as sent, in each stored situation. Run with a released version, it writes ``asked.json``:
 
-    cp tests/stored/{asked.py,fixtures.py,format-6.json.xz} ../released/tests/stored
-    cd ../released && PYTHONPATH=operator:. python -m tests.stored.asked ../lockflight/tests/stored/asked.json
+cp tests/stored/{asked.py,fixtures.py,format-6.json.xz} ../released/tests/stored
+cd ../released && PYTHONPATH=operator:. python -m tests.stored.asked ../lockflight/tests/stored/asked.json
 """
 
 import asyncio

@@ -1,21 +1,116 @@
 """Silence means that all is well: channels hear once that a release cannot start, or has stopped serving."""
 
+import json
 from datetime import timedelta
+from pathlib import Path
 
 import pytest
 
 from tests.fakes import FakeHelm
 from tests.kubelets import Pod
+from tests.workflow.company import Company, beginning, live
+from tests.workflow.fixes import NEW
 from tests.workflow.test_health import Running
 from tests.workflow.test_notifications import Post, notifier
 from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld
 
 LIVE = "payments-production"
+BLOCKED = "The deployment of payments-1.1.0 to production is due and cannot start"
 STOPPED = "payments-1.0.0 has stopped serving in production"
 
 
 def heard(world: FakeWorld) -> list[str]:
     return [title for message in world.notify.titles for title in message]
+
+
+@beginning
+async def scheduled(bank: Company) -> str:
+    """1.1.0 is signed off, and the CAB has approved it for the train of February 23, which is tomorrow."""
+    release = await bank.tested("1.1.0")
+    await bank.until("2027-02-16")
+    await bank.accept(release, "business")
+    await bank.run("jo", f"{NEW} {release}")
+    for person in ("carl", "cora"):
+        await bank.run(person, f"approve {release}-production --role cab")
+    await bank.until("2027-02-22")
+    return release
+
+
+async def through_the_morning(bank: Company, post: Post) -> None:
+    """The last hours before the train of February 23 pass in silence. Then it is due for two hours."""
+    for _ in range(2):
+        await post.later(hours=1)
+    assert heard(bank) == []
+    await bank.until("2027-02-23", 9)
+    for _ in range(4):
+        await post.later(minutes=30)
+
+
+async def test_a_release_that_cannot_take_its_train_is_reported_once(tmp_path: Path) -> None:
+    bank = await live(tmp_path)
+    release = await scheduled(bank)
+    post = await notifier(bank, news=["Failed"])
+    bank.foreign_lock("production", "payments-app")
+    await through_the_morning(bank, post)
+    assert heard(bank) == [BLOCKED]
+    (item,) = json.loads(bank.notify.posts[0][1].body)["items"]
+    assert item["details"][0].startswith("Gate Concurrency is closed (HelmLocked). It waits for the platform team to")
+    assert (item["type"], item["name"]) == ("release.cannotStart", f"{release}-production")
+    await post.restart()
+    for _ in range(3):
+        await post.later(hours=8)
+    assert heard(bank) == [BLOCKED]
+
+
+@pytest.mark.parametrize(
+    ("person", "line", "titles"),
+    [
+        ("jo", "hold payments-1.1.0 --reason 'secret plan'", [BLOCKED]),
+        (
+            "jo",
+            "abort payments-1.1.0-production",
+            ["Change payments-1.1.0-production of payments-1.1.0 is due and cannot start"],
+        ),
+        ("cora", "withdraw payments-1.1.0-production --role cab --yes", []),
+        ("jo", "board", []),
+    ],
+)
+async def test_only_what_nobody_was_asked_for_is_an_alarm(
+    tmp_path: Path, person: str, line: str, titles: list[str]
+) -> None:
+    bank = await live(tmp_path)
+    await scheduled(bank)
+    await bank.run(person, line)
+    await through_the_morning(bank, await notifier(bank, news=["Failed"]))
+    assert heard(bank) == titles
+    assert all(b"secret plan" not in post.body for _, post in bank.notify.posts), "no gate's message is quoted"
+
+
+async def test_an_obstacle_that_is_removed_within_minutes_is_no_alarm(tmp_path: Path) -> None:
+    bank = await live(tmp_path)
+    release = await scheduled(bank)
+    await bank.run("jo", f"hold {release} --reason check")
+    post = await notifier(bank, news=["Failed"])
+    await bank.until("2027-02-23", 9)
+    for _ in range(3):
+        await post.later(minutes=3)
+    await bank.run("jo", f"unhold {release}")
+    await post.later(minutes=30)
+    assert (await bank.running("production"), heard(bank)) == ({"app": "1.1.0"}, [])
+
+
+async def test_a_build_that_queues_behind_a_long_test_is_no_alarm(tmp_path: Path) -> None:
+    bank = await live(tmp_path)
+    bank.unreported.add("regression")
+    post = await notifier(bank, news=["Failed"])
+    for version in ("1.1.0", "1.2.0"):
+        await bank.build("payments", version)
+    await bank.promote("payments-1.2.0", "system-test")
+    await bank.settle()
+    assert await bank.phase("payments-1.2.0-system-test") == "Waiting"
+    for _ in range(2):
+        await post.later(minutes=15)
+    assert heard(bank) == []
 
 
 async def serving(**spec: object) -> tuple[Running, Post]:

@@ -276,7 +276,7 @@ async def test_a_failure_of_helm_names_the_component_but_no_value(fake: FakeWorl
     assert last_item(fake)["details"] == ["Helm could not apply component app"]
 
 
-async def test_an_approval_is_due_at_the_next_meeting_and_then_at_the_end_of_the_schedule() -> None:
+async def test_an_approval_is_requested_before_each_meeting_and_before_the_end_of_the_schedule() -> None:
     bank = Bank()
     await bank.settle()
     await bank.approve_rules()
@@ -293,10 +293,10 @@ async def test_an_approval_is_due_at_the_next_meeting_and_then_at_the_end_of_the
         deadlines += [(day, last_item(bank)["details"][1])] if len(bank.notify.posts) > before else []
     needs = "Needs 2 approvals as cab by"
     assert deadlines == [
-        ("2026-12-21", f"{needs} 2026-12-29 13:00Z (CAB meeting tuesday)"),
-        ("2026-12-28", f"{needs} 2026-12-29 13:00Z (CAB meeting tuesday)"),
+        ("2026-12-21", f"{needs} 2027-01-05 13:00Z (CAB meeting tuesday at 2026-12-29 13:00Z)"),
+        ("2026-12-28", f"{needs} 2027-01-05 13:00Z (CAB meeting tuesday at 2026-12-29 13:00Z)"),
         ("2027-01-04", f"{needs} 2027-01-05 13:00Z (CAB meeting tuesday)"),
-        ("2027-01-06", f"{needs} 2027-01-07 15:00Z"),
+        ("2027-01-06", f"{needs} 2027-01-07 09:00Z"),
     ]
 
 

@@ -5,7 +5,7 @@ from typing import Annotated, Final
 
 from pydantic import Field
 
-from lockflight.api.common import ObjectName, Schema, Time
+from lockflight.api.common import Meta, ObjectName, Schema, Time
 
 MAX_STEPS: Final = 8
 MAX_BARRED: Final = 16
@@ -106,6 +106,10 @@ class NextStep(Schema):
     kubectl: Annotated[str, Field(max_length=4096)] | None = Field(
         None, description="How to do it with kubectl. Replace the words in capitals."
     )
+
+    def is_on(self, kind: str, meta: Meta) -> bool:
+        """Whether it is a step on that object, and not on one that the object waits for."""
+        return (self.object.kind, self.object.namespace, self.object.name) == (kind, meta.namespace, meta.name)
 
 
 NextSteps = Annotated[tuple[NextStep, ...], Field(max_length=MAX_STEPS)]

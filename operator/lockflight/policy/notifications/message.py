@@ -3,7 +3,7 @@
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from hashlib import sha256
 from typing import Any, Final
 from urllib.parse import quote
@@ -55,6 +55,10 @@ class Item:
     """If given, other people's personal notifiers do not report it, and shared ones only if it has a role."""
     meeting: datetime | None = None
     """The meeting of the change board at which the decision is due."""
+    is_later: bool = False
+    """Whether other steps come before the decision."""
+    patience: timedelta = timedelta()
+    """For how long it has to last until it is worth a message."""
     is_sent_once: bool = False
     """Whether even a daily message has it only once, however long it lasts."""
 

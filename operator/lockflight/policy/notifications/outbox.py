@@ -39,6 +39,7 @@ def next_message(
     if not may_send(spec, status, now):
         return None
     already_asked = frozenset(status.asked)
+    requests = [item for item in requests if now - first_seen.get(item.id, now) >= item.patience]
     if spec.digest is not None:
         daily = (item for item in requests if not (item.is_sent_once and item.id in already_asked))
         items = [*sorted(daily, key=_urgency), *news]
@@ -72,9 +73,9 @@ def last_digest_time(digest: Digest, now: datetime) -> datetime:
     return due if due <= now else wall_time_to_instant(today - timedelta(days=1), zone)
 
 
-def _urgency(item: Item) -> tuple[bool, datetime]:
-    """Deadlines first, then the oldest."""
-    return item.due is None, item.due or item.at
+def _urgency(item: Item) -> tuple[bool, bool, bool, datetime]:
+    """Alarms first, then deadlines, then the oldest, and last what is not ready. People only see the first items."""
+    return not item.is_sent_once, item.is_later, item.due is None, item.due or item.at
 
 
 def after_delivery(status: NotifierStatus, message: Message, requests: Iterable[Item], now: datetime) -> NotifierStatus:

@@ -12,8 +12,8 @@ from lockflight.api.coverage import Coverage
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import RATIFICATION
 from lockflight.api.history import EventType
-from lockflight.api.kinds import BY_NAME
 from lockflight.api.kinds import Rule as Rule
+from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.account import account_of
@@ -24,29 +24,27 @@ from lockflight.policy.approvals.coverage import describe_comparison, describe_w
 from lockflight.policy.approvals.decisions import reviews
 from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.approvals.replaced import describe_replacement
-from lockflight.policy.approvals.required import barred_from_reviewing, editors_of, same_person
+from lockflight.policy.approvals.required import same_person
 from lockflight.policy.calendar.meetings import Meeting
 from lockflight.policy.changes.asked import decide_by
 from lockflight.policy.changes.back_out import back_out_until
-from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.lifecycle import (
-    asked_to_accept,
-    asked_to_approve,
-    asked_to_confirm,
     asked_to_sign_off,
-    roles_asked,
 )
-from lockflight.policy.changes.review import review_command_for
+from lockflight.policy.changes.readiness import why_not_ready
 from lockflight.policy.changes.review import reviewing_role as reviewing_role
 from lockflight.policy.changes.route_status import route_warnings
 from lockflight.policy.notifications.message import Item, item_id, plain
+from lockflight.policy.promotion.attesting import results_to_report
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.steps.changes import review_step, rule_steps, steps_to_authorize
+from lockflight.policy.steps.started import sign_off_step
 from lockflight.policy.terms.debts import describe_debt, open_debts
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.policy.terms.rights import AssumedRights
 from lockflight.policy.terms.status_text import describe_versions
-from lockflight.policy.terms.undone_text import accept_command, awaiting_acceptance, undone_rows, what_is_undone
+from lockflight.policy.terms.undone_text import awaiting_acceptance, undone_rows, what_is_undone
 from lockflight.policy.terms.verdicts import format_utc
 
 DUE_SOON: Final = timedelta(days=1)
@@ -61,46 +59,85 @@ _MAX_WORK_ITEMS: Final = 20
 _MAX_REPLACED: Final = 5
 _MAX_CONCERNS: Final = 5
 _MAX_COMMENT: Final = 200
+_APPROVED: Final = (ChangePhase.SCHEDULED, ChangePhase.IMPLEMENT)
 _LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
 
 
-def change_requests(change: ChangeRequest, release: Release | None, meetings: Iterable[Meeting] = ()) -> Iterator[Item]:
-    """The approvals that a change is waiting for. ``meetings`` are the board's next ones in its environments."""
-    meta, status = change.metadata, change.status
-    meeting = _deciding_meeting(change, meetings)
-    yield from _confirmation_requests(change, release)
-    yield from _acceptance_requests(change, release)
-    use = status.change_system
-    if use is not None and use.needs_ticket and use.ticket is None and change.spec.type is ChangeType.NORMAL:
-        # People are asked once, so the request waits for the link. An emergency does not.
-        return
-    for asked in asked_to_approve(change, release):
-        request = replace(asked, by=meeting.at) if meeting else asked
-        decision = "ratify" if owes_ratification(change) else "approve"
-        yield Item(
-            id=item_id(meta.uid, request.role, status.plan_digest, decision, *_answers(change, request.role)),
-            type="change.approvalRequested",
-            stack=meta.namespace,
-            kind=change.kind,
-            name=meta.name,
-            at=meta.creation_timestamp or _LONG_AGO,
-            title=plain(f"{decision.capitalize()} {meta.name}: {change.spec.title}"),
-            details=_about_change(change, release, request, meeting),
-            page=("changes", meta.namespace, meta.name),
-            command=f"lockflight -n {meta.namespace} approve {meta.name} --role {request.role}",
-            role=request.role,
-            due=request.by,
-            meeting=meeting.at if meeting else None,
-            not_for=request.decided | request.barred.keys() | _unable(change, request.role),
-            remind_from=request.by if owes_ratification(change) else None,
-            environments=environments_of(change),
-            data={"planDigest": status.plan_digest or ""},
-            lists={"obstacles": [gate.dump() for gate in status.obstacles]},
-            details_by_stack={
-                row.stack: _about_change(change, release, request, meeting, row.stack)
-                for row in change.spec.releases or ()
-            },
-        )
+def change_requests(
+    change: ChangeRequest,
+    release: Release | None,
+    meetings: Iterable[Meeting] = (),
+    steps: Iterable[NextStep] | None = None,
+) -> Iterator[Item]:
+    """The decisions among the ``steps`` of a change, except its review. Without them, its own status tells.
+
+    ``meetings`` are the board's next ones in its environments.
+    """
+    meeting, use = _deciding_meeting(change, meetings), change.status.change_system
+    # People are asked once, so the request waits for the link to the ticket. An emergency does not.
+    lacks_link = use is not None and use.needs_ticket and use.ticket is None and change.spec.type is ChangeType.NORMAL
+    for step in steps_to_authorize(change, release) if steps is None else steps:
+        if not step.is_on(change.kind, change.metadata) or step.at is not None:
+            continue
+        if step.action in (StepAction.APPROVE, StepAction.RATIFY) and not lacks_link:
+            yield _approval_request(change, release, step, meeting)
+        elif step.action is StepAction.CONFIRM:
+            yield _confirmation_request(change, step)
+        elif step.action is StepAction.ACCEPT_LOSS and change.status.phase in _APPROVED:
+            # Until the change is approved otherwise, the request for its approval names the loss.
+            yield _acceptance_request(change, step)
+
+
+def _request(subject: ChangeRequest | Promotion | Rule, step: NextStep, item_type: str, *identity: str | None) -> Item:
+    """What all requests take from their step.
+
+    Notifiers have stored the IDs that they sent, so ``identity`` must never change for a request.
+    """
+    meta = subject.metadata
+    return Item(
+        id=item_id(meta.uid, step.who, *identity),
+        type=item_type,
+        stack=meta.namespace,
+        kind=subject.kind,
+        name=meta.name,
+        at=meta.creation_timestamp or _LONG_AGO,
+        title=plain(f"{step.what[:1].upper()}{step.what[1:]}"),
+        command=step.command or "",
+        role=step.who or "",
+        not_for=frozenset(step.barred or ()),
+        is_later=bool(step.later),
+    )
+
+
+def _change_request(change: ChangeRequest, step: NextStep, heading: str, *identity: str) -> Item:
+    digest = change.status.plan_digest
+    return replace(
+        _request(change, step, "change.approvalRequested", digest, *identity),
+        title=plain(f"{heading}: {change.spec.title}"),
+        page=("changes", change.metadata.namespace, change.metadata.name),
+        due=decide_by(change),
+        environments=environments_of(change),
+        data={"planDigest": digest or ""},
+    )
+
+
+def _approval_request(change: ChangeRequest, release: Release | None, step: NextStep, meeting: Meeting | None) -> Item:
+    """People are reminded before each meeting that could decide, and not only before the step's deadline."""
+    is_ratification, role = step.action is StepAction.RATIFY, step.who or ""
+    heading, decision = f"{step.action.value} {change.metadata.name}", step.action.value.lower()
+    item = _change_request(change, step, heading, decision, *_answers(change, role))
+    return replace(
+        item,
+        details=_about_change(change, release, step, meeting),
+        due=meeting.at if meeting else step.by if is_ratification else item.due,
+        meeting=meeting.at if meeting else None,
+        not_for=item.not_for | _unable(change, role),
+        remind_from=step.by if is_ratification else None,
+        lists={"obstacles": [gate.dump() for gate in change.status.obstacles]},
+        details_by_stack={
+            row.stack: _about_change(change, release, step, meeting, row.stack) for row in change.spec.releases or ()
+        },
+    )
 
 
 def _answers(change: ChangeRequest, role: str) -> Iterator[str]:
@@ -111,59 +148,29 @@ def _answers(change: ChangeRequest, role: str) -> Iterator[str]:
             yield f"answer/{index}"
 
 
-def _confirmation_requests(change: ChangeRequest, release: Release | None) -> Iterator[Item]:
-    meta, status = change.metadata, change.status
-    for asked in asked_to_confirm(change, release):
-        conditions = [each for each in status.unmet_conditions or () if each.role == asked.role]
-        texts = [plain(f"Condition of {each.by}: {each.text}") for each in conditions]
-        yield Item(
-            id=item_id(meta.uid, asked.role, status.plan_digest, f"confirm/{conditions[-1].index}"),
-            type="change.approvalRequested",
-            stack=meta.namespace,
-            kind=change.kind,
-            name=meta.name,
-            at=meta.creation_timestamp or _LONG_AGO,
-            title=plain(f"Confirm the condition of {meta.name}: {change.spec.title}"),
-            details=(*texts, *_history(change, without_conditions=True)),
-            page=("changes", meta.namespace, meta.name),
-            command=f"lockflight -n {meta.namespace} confirm {meta.name} --role {asked.role}",
-            role=asked.role,
-            due=asked.by,
-            not_for=frozenset(asked.barred),
-            environments=environments_of(change),
-            data={"planDigest": status.plan_digest or ""},
-            details_by_stack={
-                row.stack: (*texts, *_history(change, row.stack, without_conditions=True))
-                for row in change.spec.releases or ()
-            },
-        )
+def _confirmation_request(change: ChangeRequest, step: NextStep) -> Item:
+    conditions = [each for each in change.status.unmet_conditions or () if each.role == step.who]
+    texts = [plain(f"Condition of {each.by}: {each.text}") for each in conditions]
+    heading = f"Confirm the condition of {change.metadata.name}"
+    return replace(
+        _change_request(change, step, heading, *(f"confirm/{each.index}" for each in conditions[-1:])),
+        details=(*texts, *_history(change, without_conditions=True)),
+        details_by_stack={
+            row.stack: (*texts, *_history(change, row.stack, without_conditions=True))
+            for row in change.spec.releases or ()
+        },
+    )
 
 
-def _acceptance_requests(change: ChangeRequest, release: Release | None) -> Iterator[Item]:
-    """For a change that is approved otherwise. Until then, the request for its approval names the loss."""
-    meta, status, losses = change.metadata, change.status, awaiting_acceptance(change)
-    if status.phase is not ChangePhase.SCHEDULED and status.phase is not ChangePhase.IMPLEMENT:
-        return
+def _acceptance_request(change: ChangeRequest, step: NextStep) -> Item:
+    losses = awaiting_acceptance(change)
+    heading = f"Decide whether {change.metadata.name} may undo {what_is_undone(losses)}"
     ways = "It waits until the team replaces the release, or one approver accepts the loss."
-    for asked in asked_to_accept(change, release):
-        yield Item(
-            id=item_id(meta.uid, asked.role, status.plan_digest, "accept", *(each.fix for each in losses)),
-            type="change.approvalRequested",
-            stack=meta.namespace,
-            kind=change.kind,
-            name=meta.name,
-            at=meta.creation_timestamp or _LONG_AGO,
-            title=plain(f"Decide whether {meta.name} may undo {what_is_undone(losses)}: {change.spec.title}"),
-            details=(*_undone(change), ways),
-            page=("changes", meta.namespace, meta.name),
-            command=f"{accept_command(change, losses)} --role {asked.role}",
-            role=asked.role,
-            due=asked.by,
-            not_for=frozenset(asked.barred),
-            environments=environments_of(change),
-            data={"planDigest": status.plan_digest or ""},
-            details_by_stack={row.stack: (*_undone(change, row.stack), ways) for row in change.spec.releases or ()},
-        )
+    return replace(
+        _change_request(change, step, heading, "accept", *(each.fix for each in losses)),
+        details=(*_undone(change), ways),
+        details_by_stack={row.stack: (*_undone(change, row.stack), ways) for row in change.spec.releases or ()},
+    )
 
 
 def _undone(change: ChangeRequest, stack: str | None = None) -> Iterator[str]:
@@ -189,7 +196,7 @@ def _unable(change: ChangeRequest, role: str) -> frozenset[str]:
 def _about_change(
     change: ChangeRequest,
     release: Release | None,
-    request: DecisionRequest,
+    step: NextStep,
     meeting: Meeting | None,
     stack: str | None = None,
 ) -> tuple[str, ...]:
@@ -199,7 +206,8 @@ def _about_change(
     brought = (line for each in covers for line in _brought(each, max(1, _MAX_WORK_ITEMS // len(covers))))
     return (
         plain(f"{subject(change, stack)}, {change.spec.type.value} change, risk: {account.risk}", _MAX_LINE),
-        _missing(request, "approval") + (f" (CAB meeting {meeting.name})" if meeting else ""),
+        _missing(step, "approval", meeting),
+        *([plain(f"Not ready. {why_not_ready(change) or 'Other steps come first'}")] if step.later else []),
         *_lines(account, (Part.OUTCOME, Part.REQUEST, Part.WAY, Part.WAY_BACK, Part.TIME)),
         *ticket_link(change),
         *brought,
@@ -269,44 +277,42 @@ def review_requests(
     now: datetime,
     persons: Persons = BUILT_IN,
 ) -> Iterator[Item]:
+    """The ``review_requests_among`` the steps of a change, for callers that do not have those."""
+    role, has_debts = reviewing_role(effective), any(row.gate != RATIFICATION for row in open_debts(change))
+    is_reviewed = not has_debts and reviews(change, release).evaluate_entries(AssumedRights(persons=persons))[0]
+    if change.status.phase is ChangePhase.REVIEW and role is not None and not is_reviewed:
+        yield from review_requests_among([review_step(change, release, role, ())], change, now)
+
+
+def review_requests_among(steps: Iterable[NextStep], change: ChangeRequest, now: datetime) -> Iterator[Item]:
     """The review that a change needs after it was carried out, and what an emergency has skipped.
 
     It is requested when the change does not cover a rollback anymore, but at least a day before it is overdue.
     """
-    meta, status = change.metadata, change.status
-    owed = [row for row in open_debts(change) if row.gate != RATIFICATION]
-    if status.phase is not ChangePhase.REVIEW or (
-        not owed and reviews(change, release).evaluate_entries(AssumedRights(persons=persons))[0]
-    ):
+    meta = change.metadata
+    step = next((each for each in steps if each.action is StepAction.REVIEW and each.is_on(change.kind, meta)), None)
+    if step is None:
         return
-    due = min((row.due_by for row in owed), default=None)
     waiting_since = back_out_until(change) or meta.creation_timestamp or _LONG_AGO
-    waiting_since = min(waiting_since, due - DUE_SOON) if due else waiting_since
-    role = reviewing_role(effective)
-    if role is None or now < waiting_since:
+    waiting_since = min(waiting_since, step.by - DUE_SOON) if step.by else waiting_since
+    if now < waiting_since:
         return
+    owed = [row for row in open_debts(change) if row.gate != RATIFICATION]
     open_debts_text = [f"Still open: {', '.join(describe_debt(row, now) for row in owed)}"] if owed else []
-    if due is not None:
+    if step.by is not None:
         open_debts_text.append(
             "Once something is overdue, other changes to the same application and environment have to wait."
         )
     needed = tuple(map(plain, (*open_debts_text, "Needed: a review by somebody who was not involved.")))
-    yield Item(
-        id=item_id(meta.uid, role, "review", *(row.gate for row in owed)),
-        type=REVIEW_REQUESTED,
-        stack=meta.namespace,
-        kind=change.kind,
-        name=meta.name,
+    yield replace(
+        _request(change, step, REVIEW_REQUESTED, "review", *(row.gate for row in owed)),
         at=waiting_since,
         title=plain(f"Review {meta.name}: {change.spec.title}"),
         details=(*needed, *_history(change)),
         details_by_stack={row.stack: (*needed, *_history(change, row.stack)) for row in change.spec.releases or ()},
         page=("changes", meta.namespace, meta.name),
-        command=review_command_for(change, role),
-        role=role,
-        due=due,
-        not_for=frozenset(barred_from_reviewing(change, release)),
-        remind_from=due or waiting_since + REMINDER,
+        due=step.by,
+        remind_from=step.by or waiting_since + REMINDER,
         environments=environments_of(change),
     )
 
@@ -318,84 +324,59 @@ def sign_off_requests(
     persons: Persons = BUILT_IN,
     url: str | None = None,
 ) -> Iterator[Item]:
-    """The sign-offs and reported results that a promotion is waiting for. ``url`` is where people try the release."""
+    """The ``promotion_requests``, for callers that do not have the steps."""
+    asked = asked_to_sign_off(promotion, effective, release, persons) if effective else ()
+    return promotion_requests(promotion, [sign_off_step(promotion, each) for each in asked], release, url)
+
+
+def promotion_requests(
+    promotion: Promotion, steps: Iterable[NextStep], release: Release | None, url: str | None
+) -> Iterator[Item]:
+    """The sign-offs among the steps of a promotion, and the results to report. ``url`` is where people try it."""
     meta, status = promotion.metadata, promotion.status
     environment, plan = promotion.spec.environment_ref.name, status.plan.digest if status.plan else ""
     version = (
         f"{status.application or promotion.spec.release_ref.name} {release.spec.version if release else ''}".strip()
     )
     waiting_since = status.verified_at or status.deployed_at or meta.creation_timestamp or _LONG_AGO
-    if effective is not None:
+    for step in (each for each in steps if each.action is StepAction.SIGN_OFF):
         replaced = [describe_replacement(each) for each in replaced_failures(release, (promotion,))] if release else []
-        for request in asked_to_sign_off(promotion, effective, release, persons):
-            yield Item(
-                id=item_id(meta.uid, request.role, plan, "sign off"),
-                type="promotion.signOffRequested",
-                stack=meta.namespace,
-                kind=promotion.kind,
-                name=meta.name,
-                at=waiting_since,
-                title=plain(f"Sign off {version} in {environment}"),
-                details=(
-                    "It is deployed there and has passed its checks.",
-                    *([plain(f"Try it: {url}", _MAX_LINE)] if url else []),
-                    *_replaced(replaced),
-                    *(plain(f"Warning: {each}", _MAX_LINE) for each in route_warnings(release, promotion)),
-                    _missing(request, "sign-off"),
-                    *_what_is_new(status.covers, release),
-                ),
-                data={"url": url} if url else {},
-                page=("sign-off", meta.namespace, meta.name),
-                command=f"lockflight -n {meta.namespace} sign-off {meta.name} --role {request.role}",
-                role=request.role,
-                not_for=request.decided | request.barred.keys(),
-                environments=((meta.namespace, environment),),
-            )
-    if status.phase not in (Phase.DEPLOYING, Phase.VERIFYING, Phase.AWAITING_VERIFICATION):
-        return
-    reports = [(row.role, row.name, row.due_by) for row in status.verification
-               if row.state in ("Pending", "Running")]  # fmt: skip
-    reports += [(row.role, row.name, row.due_by) for row in status.steps if row.state == "Authorized"]
-    for role, name, due in reports:
-        if role is not None:
-            yield Item(
-                id=item_id(meta.uid, role, plan, name),
-                type="promotion.resultRequested",
-                stack=meta.namespace,
-                kind=promotion.kind,
-                name=meta.name,
-                at=waiting_since,
-                title=plain(f"Report the result of {name}: {version} in {environment}"),
-                page=("promotions", meta.namespace, meta.name),
-                command=f"lockflight -n {meta.namespace} attest {meta.name} --step {name} --role {role} "
-                "--result RESULT",
-                role=role,
-                due=due,
-                environments=((meta.namespace, environment),),
-            )
+        yield replace(
+            _request(promotion, step, "promotion.signOffRequested", plan, "sign off"),
+            at=waiting_since,
+            title=plain(f"Sign off {version} in {environment}"),
+            details=(
+                "It is deployed there and has passed its checks.",
+                *([plain(f"Try it: {url}", _MAX_LINE)] if url else []),
+                *_replaced(replaced),
+                *(plain(f"Warning: {each}", _MAX_LINE) for each in route_warnings(release, promotion)),
+                _missing(step, "sign-off"),
+                *_what_is_new(status.covers, release),
+            ),
+            data={"url": url} if url else {},
+            page=("sign-off", meta.namespace, meta.name),
+            environments=((meta.namespace, environment),),
+        )
+    is_running = status.phase in (Phase.DEPLOYING, Phase.VERIFYING, Phase.AWAITING_VERIFICATION)
+    for name, step in results_to_report(promotion) if is_running else ():
+        yield replace(
+            _request(promotion, step, "promotion.resultRequested", plan, name),
+            at=waiting_since,
+            title=plain(f"Report the result of {name}: {version} in {environment}"),
+            page=("promotions", meta.namespace, meta.name),
+            due=step.by,
+            environments=((meta.namespace, environment),),
+        )
 
 
 def rule_requests(rule: Rule) -> Iterator[Item]:
     """The approvals that a changed rule is waiting for."""
-    meta, status = rule.metadata, rule.status
-    if not status.how_to_approve:
-        return
-    name = f"{BY_NAME[rule.kind].short}/{meta.name}"
-    for need in roles_asked(status):
-        role = need.role
-        yield Item(
-            id=item_id(meta.uid, role, str(meta.generation), "approve"),
-            type="rule.approvalRequested",
-            stack=meta.namespace,
-            kind=rule.kind,
-            name=meta.name,
-            at=meta.creation_timestamp or _LONG_AGO,
-            title=f"Approve {rule.kind} {meta.name}",
-            details=(f"{need.count} more as {role}; see the CAB page for what has changed.",),
+    meta = rule.metadata
+    for step in rule_steps(rule):
+        yield replace(
+            _request(rule, step, "rule.approvalRequested", str(meta.generation), "approve"),
+            details=(f"{step.count} more as {step.who}; see the CAB page for what has changed.",),
             page=("cab",),
-            command=f"lockflight -n {meta.namespace} rule approve {name} --role {role}",
-            role=role,
-            not_for=frozenset(editors_of(meta, "the rule")),
             environments=((meta.namespace, meta.name),) if isinstance(rule, Environment) else (),
         )
 
@@ -425,6 +406,11 @@ def reminder_id(item: Item, now: datetime) -> str:
     return f"{item.id}!" if is_due_soon(item, now) else item.id
 
 
-def _missing(request: DecisionRequest, decision: str) -> str:
-    due = f" by {format_utc(request.by)}" if request.by else ""
-    return f"Needs {request.missing} {decision}{'' if request.missing == 1 else 's'} as {request.role}{due}"
+def _missing(step: NextStep, decision: str, meeting: Meeting | None = None) -> str:
+    """Such as "Needs 2 approvals as cab by 2027-02-18 13:00Z", with the meeting that could give them first."""
+    by = step.by or (meeting.at if meeting else None)
+    text = f"Needs {step.count} {decision}{'' if step.count == 1 else 's'} as {step.who}"
+    text += f" by {format_utc(by)}" if by else ""
+    if meeting is None:
+        return text
+    return f"{text} (CAB meeting {meeting.name}{'' if meeting.at == by else f' at {format_utc(meeting.at)}'})"

@@ -17,8 +17,8 @@ def how_to_attest(promotion: Promotion) -> str | None:
     return None if phase is None or phase.final else next((each.kubectl for each in reports(promotion)), None)
 
 
-def reports(promotion: Promotion) -> Iterator[NextStep]:
-    """The results of external steps and verifications, and the decisions on canaries, that are missing."""
+def results_to_report(promotion: Promotion) -> Iterator[tuple[str, NextStep]]:
+    """The external step and the verifications whose results are missing, each with its name."""
     status, meta = promotion.status, promotion.metadata
     where = f"{promotion.spec.release_ref.name} in {promotion.spec.environment_ref.name}"
     program = f"lockflight -n {meta.namespace}"
@@ -38,11 +38,20 @@ def reports(promotion: Promotion) -> Iterator[NextStep]:
 
     if external := authorized_step(status.steps):
         why = "the deployment waits for this step, which may be carried out now"
-        yield report(external.role, external.name, {"step": external.name}, by=external.due_by, why=why)
+        yield external.name, report(external.role, external.name, {"step": external.name}, by=external.due_by, why=why)
     for check in running_verifications(status.verification) if status.phase is Phase.AWAITING_VERIFICATION else ():
         comment, option = ({"comment": "WHY"}, " --comment WHY") if check.failed_before else ({}, "")
         why = "it is deployed there; RESULT is Passed or Failed, and without a result in time, the test has failed"
-        yield report(check.role, check.name, {"verification": check.name, **comment}, option, by=check.due_by, why=why)
+        yield (
+            check.name,
+            report(check.role, check.name, {"verification": check.name, **comment}, option, by=check.due_by, why=why),
+        )
+
+
+def reports(promotion: Promotion) -> Iterator[NextStep]:
+    """The results of external steps and verifications, and the decisions on canaries, that are missing."""
+    yield from (each for _, each in results_to_report(promotion))
+    meta, where = promotion.metadata, f"{promotion.spec.release_ref.name} in {promotion.spec.environment_ref.name}"
     for canary in paused_canaries(promotion):
         # This is no test's result: it is how the API says "resume".
         resume = {"role": canary.role, "canary": canary.name, "pause": canary.pause, "result": "Passed"}
@@ -53,7 +62,7 @@ def reports(promotion: Promotion) -> Iterator[NextStep]:
             promotion,
             why="it is paused, and is aborted unless it is resumed in time",
             by=canary.due_by,
-            command=f"{program} canary resume {meta.name} --canary {canary.name}",
+            command=f"lockflight -n {meta.namespace} canary resume {meta.name} --canary {canary.name}",
             kubectl=_attest_command(promotion, resume),
         )
 

@@ -8,7 +8,7 @@ from lockflight.api.common import Meta, Ref
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.kinds import BY_NAME, AnyObject
-from lockflight.api.next_steps import NextStep, StepObject
+from lockflight.api.next_steps import MAX_BARRED, MAX_STEPS, NextStep, StepObject
 from lockflight.api.promotion import Action, Promotion, PromotionSpec
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
@@ -33,6 +33,18 @@ from lockflight.workflow.runtime.keys import Index
 def next_steps_of(context: ReadContext, subject: Subject) -> tuple[NextStep, ...]:
     """The next steps of a release, a promotion, or a change, whose status may be newer than that in the store."""
     return next_steps(subject, _StoredObjects(context, subject), context.now())
+
+
+def stored_steps(subject: Subject) -> tuple[NextStep, ...] | None:
+    """The steps in the status. None if they may be cut or outdated, or an earlier version wrote it without any."""
+    status, steps = subject.status, subject.status.next_steps
+    if steps is None or status.observed_generation != subject.metadata.generation:
+        return None
+    is_cut = len(steps) == MAX_STEPS or any(len(each.barred or ()) == MAX_BARRED for each in steps)
+    has_unseen_decision = (
+        isinstance(subject, ChangeRequest) and subject.status.approvals[len(subject.status.observed) :]
+    )
+    return None if is_cut or has_unseen_decision else steps
 
 
 class _StoredObjects:

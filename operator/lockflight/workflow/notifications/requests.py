@@ -10,6 +10,7 @@ from lockflight.api.cluster import Cluster
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.kinds import RULE_MODELS
+from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
@@ -17,7 +18,7 @@ from lockflight.policy.calendar.held_releases import held_releases
 from lockflight.policy.calendar.meetings import Meeting, meetings
 from lockflight.policy.calendar.schedule import Entry
 from lockflight.policy.calendar.times import InvalidTime
-from lockflight.policy.notifications.alarms import not_serving_alarms
+from lockflight.policy.notifications.alarms import cannot_start_alarms, not_serving_alarms
 from lockflight.policy.notifications.appointments import appointment
 from lockflight.policy.notifications.message import Item
 from lockflight.policy.notifications.news import announcements
@@ -31,14 +32,15 @@ from lockflight.policy.notifications.notices import (
 from lockflight.policy.notifications.requests import (
     change_requests,
     environments_of,
-    review_requests,
+    promotion_requests,
+    review_requests_among,
     rule_requests,
-    sign_off_requests,
 )
 from lockflight.policy.promotion.canaries.requests import canary_requests
-from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.companions import has_ended
 from lockflight.workflow.gather.rule_lookup import calendar_of
 from lockflight.workflow.gather.snapshot import effective_environment
+from lockflight.workflow.gather.steps import next_steps_of, stored_steps
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
 
@@ -61,21 +63,21 @@ def decisions(deps: Deps, stack: str) -> Iterator[Item]:
         places = environments_of(change) if change.status.phase in (ChangePhase.AUTHORIZE, ChangePhase.ON_HOLD) else ()
         meetings_by_environment |= {key: _meetings(deps, *key) for key in places if key not in meetings_by_environment}
         ahead = [meeting for key in places for meeting in meetings_by_environment[key]]
-        yield from change_requests(change, deps.store.get(Release, stack, change.spec.release), ahead)
-    rules_by_environment: dict[str, EffectiveEnvironment | None] = {}
+        release = deps.store.get(Release, stack, change.spec.release)
+        yield from change_requests(change, release, ahead, _steps(deps, change))
     for promotion in deps.store.by_index(Promotion, Index.PROMOTIONS_UNDER_WAY, stack, ""):
-        name = promotion.spec.environment_ref.name
-        environment = deps.store.get(Environment, stack, name)
-        if name not in rules_by_environment:
-            rules_by_environment[name] = effective_environment(deps, environment) if environment is not None else None
-        effective = rules_by_environment[name]
+        environment = deps.store.get(Environment, stack, promotion.spec.environment_ref.name)
         release = deps.store.get(Release, stack, promotion.spec.release_ref.name)
         url = environment.url(release.spec.application) if environment and release else None
-        yield from sign_off_requests(promotion, effective, release, deps.options.persons, url)
+        yield from promotion_requests(promotion, _steps(deps, promotion), release, url)
         yield from canary_requests(promotion)
     for kind in RULE_MODELS:
         for rule in deps.store.list(kind, stack):
             yield from rule_requests(rule)
+
+
+def _steps(deps: Deps, subject: ChangeRequest | Promotion) -> tuple[NextStep, ...]:
+    return stored_steps(subject) or next_steps_of(deps, subject)
 
 
 def _meetings(deps: Deps, stack: str, name: str) -> list[Meeting]:
@@ -109,16 +111,29 @@ def alarms(deps: Deps, stack: str) -> Iterator[Item]:
     """That a release of the stack is due and cannot start, or has stopped serving in production."""
     for environment in deps.store.list(Environment, stack):
         yield from not_serving_alarms(environment)
+    store, now = deps.store, deps.clock.now()
+    for promotion in store.by_index(Promotion, Index.PROMOTIONS_WAITING, stack, ""):
+        release = store.get(Release, stack, promotion.spec.release_ref.name)
+        target = store.get(Environment, stack, promotion.spec.environment_ref.name)
+        if release is not None and target is not None:
+            yield from cannot_start_alarms(promotion, _steps(deps, promotion), release, target, now)
+    for change in store.by_index(ChangeRequest, Index.CHANGES_APPROVED, stack, ""):
+        release = store.get(Release, stack, change.spec.release)
+        target = store.get(Environment, stack, change.spec.environments[0])
+        period = change.spec.schedule or change.status.train
+        if release is None or target is None or period is None or now < period.start:
+            continue
+        # Its time has come. An open promotion speaks for itself.
+        promotions = store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, change.spec.release)
+        if all(has_ended(each) or each.spec.environment_ref.name != target.metadata.name for each in promotions):
+            yield from cannot_start_alarms(change, _steps(deps, change), release, target, now)
 
 
 def reviews(deps: Deps, stack: str) -> Iterator[Item]:
     """The reviews that the changes of a stack still need."""
     for change in deps.store.by_index(ChangeRequest, Index.CHANGES_TO_DECIDE, stack, ""):
         if change.status.phase is ChangePhase.REVIEW:
-            environments = (deps.store.get(Environment, *key) for key in environments_of(change))
-            effective = [effective_environment(deps, each) for each in environments if each is not None]
-            release = deps.store.get(Release, stack, change.spec.release)
-            yield from review_requests(change, release, effective, deps.clock.now(), deps.options.persons)
+            yield from review_requests_among(_steps(deps, change), change, deps.clock.now())
 
 
 def held_back(deps: Deps, freeze: FreezeWindow, namespace: str) -> list[str]:

@@ -84,6 +84,8 @@ class Index(StrEnum):
     OPENINGS_IN = "changes under which the guard of a namespace was open"
     OWING_FOR = "changes that owe something for an environment"
     CHANGES_TO_DECIDE = "changes that may be waiting for somebody's decision"
+    CHANGES_APPROVED = "changes that are approved and were not used yet"
+    PROMOTIONS_WAITING = "promotions with a closed gate"
     PROMOTIONS_UNDER_WAY = "promotions that have started and not ended"
     CHANGES_NAMING = "changes that name a release, whatever their status"
     CHANGES_TOGETHER = "changes whose release belongs together with others in an environment"
@@ -111,7 +113,9 @@ def _promotion_entries(promotion: Promotion) -> Iterable[tuple[Index, str]]:
     if promotion.status.change:
         yield Index.PROMOTIONS_UNDER, promotion.status.change
     phase = promotion.status.phase
-    if phase is not None and not phase.final and phase not in (Phase.WAITING, Phase.ON_HOLD):
+    if phase in (Phase.WAITING, Phase.ON_HOLD):
+        yield Index.PROMOTIONS_WAITING, ""
+    elif phase is not None and not phase.final:
         yield Index.PROMOTIONS_UNDER_WAY, ""
     if promotion.rolls_back and not has_ended(promotion):
         yield Index.OPEN_ROLLBACKS_IN, promotion.spec.environment_ref.name
@@ -162,7 +166,13 @@ def _change_entries(change: ChangeRequest) -> Iterable[tuple[Index, str]]:
         yield Index.BULK_CHANGES_FOR, f"{row.stack}/{row.name}"
     for name in environments_with_debts(change):
         yield Index.OWING_FOR, name
+    yield from _entries_for_notifications(change)
+
+
+def _entries_for_notifications(change: ChangeRequest) -> Iterable[tuple[Index, str]]:
     status = change.status
+    if status.phase is ChangePhase.SCHEDULED:
+        yield Index.CHANGES_APPROVED, ""
     concerns_somebody = status.missing_approvals or status.uncounted_approvals or status.missing_statements
     if status.phase in _UNDECIDED or concerns_somebody or awaiting_acceptance(change) or open_debts(change):
         yield Index.CHANGES_TO_DECIDE, ""
@@ -279,12 +289,14 @@ def _reading(reader: _Reader) -> Iterator[None]:
 
 _LOOKUP_INDEXES = frozenset(
     {
+        Index.CHANGES_APPROVED,
         Index.CHANGES_NAMING,
         Index.CHANGES_SCHEDULED,
         Index.CHANGES_TO_DECIDE,
         Index.CHANGES_TOGETHER,
         Index.BULK_CHANGES_FOR,
         Index.PROMOTIONS_UNDER_WAY,
+        Index.PROMOTIONS_WAITING,
         Index.RELEASES_REQUIRING,
     }
 )

@@ -1,0 +1,19 @@
+"""An upgrade repeats no notification: today's operator gives each request the ID under which a notifier stored it."""
+
+import json
+
+import pytest
+
+from lockflight.workflow.notifications.requests import alarms
+from tests.stored.asked import FORMAT, asked_in
+from tests.stored.fixtures import FOLDER, Stored
+
+RECORDED = json.loads((FOLDER / "asked.json").read_text())
+
+
+@pytest.mark.parametrize("name", RECORDED)
+async def test_requests_and_reminders_keep_their_ids(name: str) -> None:
+    world = Stored(FORMAT, name).world()
+    asked = await asked_in(world)
+    new = {item.id for item in alarms(world.process.deps, "payments")}
+    assert [[each for each in ids if each not in new] for ids in asked] == RECORDED[name]
