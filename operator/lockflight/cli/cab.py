@@ -32,7 +32,6 @@ from lockflight.insight.pruned import overlaps, with_archived
 from lockflight.insight.views import agenda as view
 from lockflight.insight.views import minutes as minutes_view
 from lockflight.insight.views.agenda import agenda_document
-from lockflight.insight.views.brief import why_not_ready
 from lockflight.operations.agenda import ALL_NAMESPACES, ServerListing, read_agenda
 from lockflight.operations.pruned import pruned_files
 from lockflight.operations.trail import archived_stacks
@@ -106,6 +105,8 @@ def _show(items: view.Agenda, now: datetime) -> None:
     for change in items.to_decide:
         output.heading(f"{change.metadata.namespace}/{change.metadata.name}: {change.spec.title}")
         output.line(f"{change.spec.type.value} change", 2)
+        if waits_for := _why_not_ready(change, now, items.zone):
+            output.line(f"Not ready: {waits_for}", 2)
         for name, text in view.agenda_facts(change, items.zone):
             output.line(f"{name}: {text}", 2)
         click.echo()
@@ -123,6 +124,10 @@ def _show(items: view.Agenda, now: datetime) -> None:
             output.line(f"{view.rule_name(rule)}: {rule.status.approvals_summary or 'no approvals yet'}", 2)
             for difference in view.describe_rule_differences(rule):
                 output.line(difference, 4)
+
+
+def _why_not_ready(change: ChangeRequest, now: datetime, zone: ZoneInfo) -> str:
+    return view.why_board_waits(change, change.status.next_steps or (), now, zone)
 
 
 def _agenda(app: App, meeting: datetime | None, selector: str | None, root: str, *, everywhere: bool) -> view.Agenda:
@@ -202,7 +207,7 @@ def approve(
         if yes and (history := view.from_history(change, items.zone)):
             output.note(f"{name}: left out, to be discussed. {'. '.join(history)}. To approve it: {command}")
             continue
-        if too_early := why_not_ready(change):
+        if too_early := _why_not_ready(change, app.now(), items.zone):
             way_out = f"It is left out. To approve it: {command}" if yes else f"To leave it out, add --except {name}"
             output.note(f"{name}: not ready. {too_early}. {way_out}")
             if yes:

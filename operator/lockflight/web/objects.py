@@ -284,7 +284,9 @@ def _shared(omitted: Omitted) -> Omitted:
 
 
 def _outline_of_release(status: Mapping[str, Any]) -> dict[str, Any]:
-    outline = _only(status, ("conditions", "digest", "trains", "route", "obstacles", "earlierHold", "pruned"))
+    outline = _only(
+        status, ("conditions", "digest", "trains", "route", "obstacles", "earlierHold", "pruned", "nextSteps")
+    )
     # Only a release that runs somewhere can be ready for the next environment. What a fix displaced is due later.
     passages = status.get("environments") or ()
     if passages and (status.get("inUse") or any(passage.get("displaced") for passage in passages)):

@@ -15,11 +15,12 @@ from lockflight.api.common import Tier
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.freezewindow import FreezePhase, FreezeWindow
 from lockflight.api.kinds import CHANGE_REQUEST, FREEZE_WINDOW, PROMOTION, RELEASE
+from lockflight.api.next_steps import StepAction
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.insight.displaced import find_displaced, has_displaced
 from lockflight.insight.views.board import ordered
-from lockflight.insight.views.headline import change_waited_for
+from lockflight.insight.views.next_steps import current
 from lockflight.operations.change_states import REQUESTER, why_not_answerable, why_not_cancelable, why_not_editable
 from lockflight.operations.freezes import requested_lift
 from lockflight.policy.changes.answers import standing_deferrals
@@ -39,25 +40,6 @@ _PROMOTE: Final = ("create", PROMOTION.plural)
 _ABORT: Final = ("patch", PROMOTION.plural)
 _HOLD: Final = ("patch", RELEASE.plural)
 _RAISE: Final = ("create", CHANGE_REQUEST.plural)
-_INCOMPLETE: Final = frozenset(
-    {reasons.NOT_SUBMITTED, reasons.ASSESSMENT_MISSING, reasons.SECURITY_IMPACT_MISSING, reasons.NO_ROLLBACK_PLAN}
-)
-_TO_CORRECT: Final = frozenset(
-    {
-        reasons.PATTERN_EXCEEDED,
-        reasons.NO_RUNNING_RELEASE,
-        reasons.STANDARD_CHANGE_MISSING,
-        reasons.STANDARD_CHANGE_EXPIRED,
-        reasons.STANDARD_CHANGE_SUSPENDED,
-        reasons.CATALOG_APPROVALS_MISSING,
-        reasons.CATALOG_REJECTED,
-        reasons.FIRST_DEPLOYMENT,
-        reasons.NOT_FIRST_DEPLOYMENT,
-        reasons.NO_ROLLBACK_TARGET,
-        reasons.IRREVERSIBLE,
-    }
-)
-"""Reasons of gates that an edit of the change opens: another type, or another rollback plan."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,15 +142,26 @@ class StackOffers:
             return [offer if target.spec.tier is Tier.LOCAL else replace(offer, tone="primary")] if is_offered else []
         if environment in self._promotes_to and any(g.reason == reasons.WOULD_DISPLACE for g in existing.status.gates):
             return [Offer(f"Promote {version} in place of a newer version", link)]
-        lacking = {gate.reason for gate in existing.status.gates} if _RAISE in self._rights else set()
-        if existing.spec.action is Action.DEPLOY and reasons.NO_MATCHING_CHANGE in lacking:
-            return [Offer(f"Raise a change for {version}", link, "primary")]
-        if existing.spec.action is Action.DEPLOY and lacking & _INCOMPLETE:
-            return [Offer(f"Submit the change for {version}", link, "primary")]
-        change = change_waited_for(existing, self._objects.all(ChangeRequest, (self._stack,)))
-        if change is not None and lacking & _TO_CORRECT and why_not_editable(change) is None:
-            link = self._visit.link("edit", self._stack, change.metadata.name)
-            return [Offer(f"Edit the change for {version}", link, "primary")]
+        return self._complete_change(existing, version, link) if _RAISE in self._rights else []
+
+    def _complete_change(self, promotion: Promotion, version: str, form: str) -> list[Offer]:
+        """The form for the requester's next step, if it is one on the change. ``form`` raises and submits one."""
+        now, link = self._visit.now, self._visit.link
+        is_deployment = promotion.spec.action is Action.DEPLOY
+        for step in current(self._objects.steps_of(promotion, now), now):
+            change = self._objects.get(ChangeRequest, step.object.namespace, step.object.name)
+            if step.action is StepAction.RAISE_CHANGE and is_deployment:
+                return [Offer(f"Raise a change for {version}", form, "primary")]
+            if change is None or step.action not in (StepAction.EDIT_CHANGE, StepAction.SUBMIT):
+                continue
+            if is_deployment and any(
+                each.field == "status.submissions" for each in change.status.missing_statements or ()
+            ):
+                return [Offer(f"Submit the change for {version}", form, "primary")]
+            if step.action is StepAction.SUBMIT:
+                return [Offer("Answer the deferral", link("answer", self._stack, step.object.name), "primary", version)]
+            if why_not_editable(change) is None:
+                return [Offer(f"Edit the change for {version}", link("edit", self._stack, step.object.name), "primary")]
         return []
 
     def _missing_change(self, release: Release, environment: str) -> str | None:

@@ -3,23 +3,31 @@
 import asyncio
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
+from datetime import datetime
 from functools import cached_property
+from typing import Any
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import BY_NAME
+from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.insight.roles import required_roles
+from lockflight.insight.stack_objects import StackObjects
 from lockflight.insight.views.board import Stack, stacks
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.environments.fates import Fates
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.steps.changes import steps_to_authorize
+from lockflight.policy.steps.order import in_order
 from lockflight.policy.terms.baselines import baseline_for_tier
+from lockflight.policy.terms.companions import has_ended, is_open
 from lockflight.policy.terms.persons import Persons
 from lockflight.web.objects import WATCHED, Objects, Omitted, T
 from lockflight.web.person import Rights
+from lockflight.workflow.gather.steps import next_steps_of, stored_steps
 
 
 class ReadableObjects:
@@ -28,6 +36,7 @@ class ReadableObjects:
     def __init__(self, store: Objects, root: str, namespaces: Mapping[str, Collection[str]]) -> None:
         """``namespaces`` are those in which the person may list objects, by kind."""
         self._store, self._root, self._namespaces = store, root, namespaces
+        self._contexts: dict[str, StackObjects] = {}
 
     @classmethod
     async def of(cls, person: Rights, store: Objects, root: str, namespaces: Iterable[str]) -> "ReadableObjects":
@@ -117,6 +126,39 @@ class ReadableObjects:
         return Fates(
             (*self.all(Environment, stacks), *self.all(Release, stacks), *self.all(Promotion, stacks), *changes)
         )
+
+    def steps_of(self, obj: ChangeRequest | Promotion | Release, now: datetime) -> tuple[NextStep, ...]:
+        """The next steps in its status. Where those do not do, they are worked out from what the person may read."""
+        if isinstance(obj, Release) or (has_ended(obj) if isinstance(obj, Promotion) else not is_open(obj)):
+            return obj.status.next_steps or ()
+        if isinstance(obj, ChangeRequest):
+            return stored_steps(obj) or self._with_own_steps(obj, now)
+        return stored_steps(obj) or next_steps_of(self._context(obj.metadata.namespace, now), obj)
+
+    def _with_own_steps(self, change: ChangeRequest, now: datetime) -> tuple[NextStep, ...]:
+        """The stored steps, with those to authorize the change worked out anew.
+
+        The way of its release is left as it is stored. This store lacks the details of releases, so it could wrongly
+        conclude that one cannot go on, and take its change off the board's list.
+        """
+        stored = {(each.who, each.what): each for each in change.status.next_steps or ()}
+        kept = (
+            s for s in stored.values() if s.action is StepAction.REVIEW or not s.is_on(change.kind, change.metadata)
+        )
+        own = (
+            stored.get((each.who, each.what), each).with_fields(barred=each.barred, count=each.count)
+            for each in steps_to_authorize(change, self.get(Release, change.metadata.namespace, change.spec.release))
+        )
+        return in_order((*kept, *own), now)
+
+    def _context(self, stack: str, now: datetime) -> StackObjects:
+        if stack not in self._contexts:
+            models: tuple[Any, ...] = WATCHED
+            known = (each for model in models for each in self.all(model, {stack, self._root}))
+            # As in ``rules_for``, the baselines say who is asked.
+            baselines = self._store.all(Environment, (self._root,))
+            self._contexts[stack] = StackObjects(stack, self._root, (*known, *baselines), now)
+        return self._contexts[stack]
 
     def rules_for(self, promotion: Promotion) -> EffectiveEnvironment | None:
         """The environment of a promotion with the baseline of its tier; None if it does not exist.

@@ -33,7 +33,8 @@ def buttons(page: str, tone: str) -> list[str]:
 
 async def test_a_waiting_promotion_says_who_acts_and_has_one_main_button(vera: Browser) -> None:
     found = await text(vera, WAITING)
-    assert "Who acts CAB Earliest start Thu 3 Dec, 09:42 CET if everybody acts now" in found
+    assert "Needs 2 CAB approvals Your step: approve change chg-1042 , by Tue 1 Dec, 15:00 CET" in found
+    assert "Earliest start Thu 3 Dec, 09:42 CET if everybody acts now" in found
     assert "Gates Needs 2 CAB approvals Deployment Not reached Verification Not reached" in found
     assert "Change chg-1042 still needs 2 approvals from CAB." in found
     assert "Its change is scheduled for Thu 3 Dec, 09:42 CET" in found
@@ -42,19 +43,25 @@ async def test_a_waiting_promotion_says_who_acts_and_has_one_main_button(vera: B
     assert "Emergency fix" in found
 
 
+async def test_those_whose_step_it_is_not_get_no_main_button(opened: Open) -> None:
+    jo = await opened("jo")
+    assert "Waits for CAB (2 people) to approve change chg-1042" in await text(jo, WAITING)
+    for path in (WAITING, "/promotions/payments/payments-2.4.1-uat"):
+        assert buttons(await source(jo, path), "primary") == []
+
+
 async def test_a_freeze_is_nobody_who_acts_and_can_be_lifted_from_its_gate(vera: Browser) -> None:
     found = await text(vera, "/promotions/shop/app-1.3.0-production")
-    assert "Who acts whoever may lift the freeze Earliest start When all gates are open" in found
+    assert "Waits for the owner of the freeze to lift it" in found
+    assert "Earliest start When all gates are open" in found
     assert "The freeze “Data center moves” holds it until further notice. Lift freeze move" in found
 
 
-@pytest.mark.parametrize(("reason", "is_nobody"), [("Soaking", True), ("UpstreamNotPassed", False)])
-async def test_nobody_acts_only_if_the_gates_open_by_the_clock(
-    api: KubeApi, opened: Open, reason: str, is_nobody: bool
-) -> None:
-    gates = [busy_day.gate("Soak", reason, retryAt=at(1))]
+async def test_a_wait_for_the_clock_names_nobody(api: KubeApi, opened: Open) -> None:
+    gates = [busy_day.gate("Soak", "Soaking", retryAt=at(1))]
     api.put(promotion("payments", "payments", "2.4.1", "production", "Waiting", gates=gates))
-    assert ("Who acts Nobody" in await text(await opened("jo"), WAITING)) == is_nobody
+    found = await text(await opened("jo"), WAITING)
+    assert "Waits for the soak time of payments-2.4.1 before production, until Wed 2 Dec" in found
 
 
 async def test_a_rollback_is_told_on_both_pages_and_nobody_is_urged_to_repeat_the_deployment(vera: Browser) -> None:

@@ -1,6 +1,6 @@
 """What the change advisory board (CAB) decides and reviews in a meeting."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, tzinfo
 from typing import Any, Final
@@ -9,11 +9,13 @@ from zoneinfo import ZoneInfo
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import RiskLevel
 from lockflight.api.kinds import Rule as Rule
+from lockflight.api.next_steps import NextStep
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.documents.model import Document, Facts, clean, document, section, table, text
 from lockflight.insight.views.brief import history_beside_topics
 from lockflight.insight.views.change import conflicts, dump_history, freezes, subject
 from lockflight.insight.views.drift import running_now
+from lockflight.insight.views.next_steps import current, describe_step, dump_steps
 from lockflight.insight.views.rule import changed_settings, rejection_of
 from lockflight.policy.account import account_of
 from lockflight.policy.account.request import HIGH_RISK as HIGH_RISK
@@ -22,6 +24,7 @@ from lockflight.policy.account.request import NOT_STATED
 from lockflight.policy.account.statements import Part, by_label
 from lockflight.policy.changes.asked import is_too_early
 from lockflight.policy.changes.emergency import owes_ratification
+from lockflight.policy.changes.readiness import why_not_ready
 from lockflight.policy.changes.story import describe_rollback_plan, story_of
 from lockflight.policy.gates.rules import changes_since_approval
 from lockflight.policy.terms.debts import open_debts
@@ -80,6 +83,16 @@ def can_be_decided(change: ChangeRequest) -> bool:
     is_complete = status.plan_digest is not None and not status.missing_statements and not is_too_early(status)
     is_asked = status.phase in (ChangePhase.AUTHORIZE, ChangePhase.ON_HOLD) or bool(awaiting_acceptance(change))
     return (is_complete and is_asked) or owes_ratification(change)
+
+
+def why_board_waits(change: ChangeRequest, steps: Sequence[NextStep], now: datetime, zone: tzinfo) -> str:
+    """Why a change is not ready for a decision, and who is next; empty if it is ready. ``steps`` are its next steps."""
+    own = [step for step in steps if step.action.is_decision and step.is_on(change.kind, change.metadata)]
+    if can_be_decided(change) and (current(own, now) if own else not why_not_ready(change)):
+        return ""
+    reason = why_not_ready(change) if can_be_decided(change) else change.status.waits_for
+    first = f"Waits for {describe_step(steps[0], now, zone)}" if steps and steps[0] not in own else ""
+    return ". ".join(filter(None, (reason, first))) or "The operator has not processed it yet"
 
 
 def is_to_decide(change: ChangeRequest, day: date, zone: ZoneInfo) -> bool:
@@ -218,6 +231,7 @@ def dump_item(change: ChangeRequest, zone: ZoneInfo) -> dict[str, object]:
         "externalRefs": [ref.dump() for ref in spec.external_refs],
         "phase": status.phase.value if status.phase else None,
         "waitsFor": status.waits_for,
+        **dump_steps(status.next_steps),
         "findings": [finding.dump() for finding in status.findings],
         "history": dump_history(change),
         "train": status.train.dump() if status.train else None,

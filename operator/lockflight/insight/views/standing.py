@@ -13,14 +13,12 @@ from lockflight.api.analysis import AnalysisState
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import RoleCount
 from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.next_steps import StepAction
 from lockflight.api.promotion import Action, GateStatus, Phase, Promotion, WaveStatus
-from lockflight.insight.views.headline import Headline, Tone, closed_gates, role_name, who_acts
+from lockflight.insight.views.headline import Headline, Tone, closed_gates, role_name
 from lockflight.policy.changes.asked import roles_asked
-from lockflight.policy.promotion.canaries.requests import paused_canaries
 from lockflight.policy.terms.status_text import no_tests_in
 
-_NOBODY: Final = frozenset({"clock", "freeze", "upstream", "other promotion", "connector"})
-"""What forecasts name in the place of a person if the promotion only has to wait."""
 _WORK: Final = {Action.DEPLOY: "Deployment", Action.ROLLBACK: "Rollback", Action.REMOVE: "Removal"}
 _AFTER_DEPLOYMENT: Final = (Phase.VERIFYING, Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF, Phase.SUCCEEDED)
 _DONE: Final = Headline("Done", Tone.GOOD)
@@ -139,29 +137,15 @@ def _wave(wave: WaveStatus) -> Step:
 
 
 def people_to_act(promotion: Promotion) -> list[str]:
-    """The roles and people that it waits for. Empty if it continues by itself, or has ended."""
-    status = promotion.status
-    if status.phase is None or status.phase.final:
-        return []
-    names = [need.role for need in status.missing_sign_offs or ()] if status.phase is Phase.AWAITING_SIGN_OFF else []
-    names += [step.role for step in status.steps if step.state == "Authorized"]
-    names += [canary.role for canary in paused_canaries(promotion)]
-    if status.phase is Phase.AWAITING_VERIFICATION:
-        names += [check.role for check in status.verification if check.role and not check.done]
-    if status.phase in (Phase.WAITING, Phase.ON_HOLD):
-        names += [each.who for each in status.forecast.waiting_for] if status.forecast else []
-        names += [role for gate in closed_gates(promotion) for role in gate.roles or ()]
-    people = [name for name in names if name not in _NOBODY]
-    if any(gate.reason == reasons.FREEZE_ACTIVE and gate.retry_at is None for gate in closed_gates(promotion)):
-        people.append("freeze")
-    return list(dict.fromkeys(map(who_acts, people)))
+    """The roles and people that its next steps name first. Empty if it continues by itself, or has ended."""
+    steps = promotion.status.next_steps or ()
+    return list(dict.fromkeys(role_name(step.who) for step in steps if step.who and not step.later))
 
 
 def only_takes_time(promotion: Promotion) -> bool:
-    """Whether it waits, and all its closed gates open at a known time."""
-    gates = closed_gates(promotion) if promotion.status.phase in (Phase.WAITING, Phase.ON_HOLD) else []
-    timed = (*_UNTIL, reasons.FREEZE_ACTIVE, reasons.FREEZE_STARTS_TOO_SOON)
-    return bool(gates) and all(gate.reason in timed and gate.retry_at is not None for gate in gates)
+    """Whether all of its next steps are waits with a known end."""
+    steps = promotion.status.next_steps or ()
+    return bool(steps) and all(step.action is StepAction.WAIT for step in steps)
 
 
 def describe_phase(promotion: Promotion) -> str:

@@ -12,7 +12,7 @@ from multidict import MultiDictProxy
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Decision
 from lockflight.api.kinds import CHANGE_REQUEST
-from lockflight.api.release import Release
+from lockflight.api.next_steps import StepAction
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.insight.decisions import DEFERRED
 from lockflight.insight.documents.model import Document
@@ -26,7 +26,6 @@ from lockflight.policy.calendar.times import InvalidTime, read_day
 from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.emergency import owes_ratification
-from lockflight.policy.changes.lifecycle import asked_to_accept, asked_to_approve
 from lockflight.policy.changes.ratifications import decision_words
 from lockflight.policy.terms.debts import open_debts
 from lockflight.policy.terms.rights import APPROVE
@@ -35,7 +34,7 @@ from lockflight.web import decisions
 from lockflight.web.decisions import Given, Unsent
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
-from lockflight.web.waiting import rule_link
+from lockflight.web.waiting import request_of, rule_link
 
 _AT_ONCE: Final = 6
 """Decisions that are sent at the same time."""
@@ -66,13 +65,8 @@ class Item:
     topics: tuple[str, ...]
     own: Decision | None = None
     """What the person has decided on it."""
-
-    @property
-    def waits_for(self) -> str:
-        """Why it is not ready for a decision; empty if it is."""
-        if view.can_be_decided(self.change):
-            return brief.why_not_ready(self.change)
-        return self.change.status.waits_for or "The operator has not processed it yet"
+    waits_for: str = ""
+    """Why it is not ready for a decision; empty if it is."""
 
     @property
     def own_word(self) -> str:
@@ -216,6 +210,9 @@ async def decide(visit: Visit) -> web.Response:
             brief=brief,
             rows=rows,
             left_out=left_out,
+            waits_for=lambda change: view.why_board_waits(
+                change, objects.steps_of(change, visit.now), visit.now, visit.zone
+            ),
             given=ticked[0].given,
             unsent=unsent,
         )
@@ -286,11 +283,13 @@ async def _items(visit: Visit, objects: ReadableObjects, changes: Iterable[Chang
     """The changes with what the person can do about them, earliest schedule first. Raises PortError."""
     item_rows, role_names = [], dict[str, set[str]]()
     for change in changes:
-        release = objects.get(Release, change.metadata.namespace, change.spec.release)
-        requests = tuple(asked_to_approve(change, release)) or tuple(asked_to_accept(change, release))
+        steps = objects.steps_of(change, visit.now)
+        own = [step for step in steps if step.is_on(change.kind, change.metadata) and step.at is None]
+        approvals = [step for step in own if step.action in (StepAction.APPROVE, StepAction.RATIFY)]
+        requests = tuple(map(request_of, approvals or [step for step in own if step.action is StepAction.ACCEPT_LOSS]))
         free = {each.role for each in requests if each.excludes(visit.person.name, visit.persons) is None}
         role_names.setdefault(change.metadata.namespace, set()).update(free)
-        item_rows.append((change, requests, free))
+        item_rows.append((change, requests, free, view.why_board_waits(change, steps, visit.now, visit.zone)))
     own_roles = {
         namespace: set(await visit.person.roles(APPROVE, namespace, sorted(names)))
         for namespace, names in role_names.items()
@@ -302,8 +301,9 @@ async def _items(visit: Visit, objects: ReadableObjects, changes: Iterable[Chang
             tuple(sorted(free & own_roles[change.metadata.namespace])),
             view.to_discuss(change),
             decisions.own_decision(visit, change),
+            waits_for,
         )
-        for change, asked, free in item_rows
+        for change, asked, free, waits_for in item_rows
     ]
     return sorted(
         items, key=lambda i: (_start(i.change, visit.now), i.change.metadata.namespace, i.change.metadata.name)

@@ -17,7 +17,7 @@ from lockflight.insight.decisions import drift_of_record
 from lockflight.insight.ratifications import RATIFIED, decision_words
 from lockflight.insight.views import brief, measurements
 from lockflight.insight.views import change as view
-from lockflight.insight.views.agenda import risk
+from lockflight.insight.views.agenda import risk, why_board_waits
 from lockflight.insight.views.change import subject
 from lockflight.insight.views.drift import FINDING_HEADERS, drift_lines, finding_rows
 from lockflight.operations.agenda import read_histories
@@ -40,7 +40,7 @@ from lockflight.policy.changes.lifecycle import asked_to_accept, asked_to_approv
 from lockflight.policy.changes.review import owes_security_impact, review_command_for
 from lockflight.policy.terms.debts import open_debts
 from lockflight.policy.terms.undone_text import awaiting_acceptance
-from lockflight.web import decisions, offers
+from lockflight.web import decisions, offers, waiting
 from lockflight.web.absence import not_in_cluster
 from lockflight.web.decisions import Unsent
 from lockflight.web.person import Right
@@ -77,6 +77,8 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         live=(stack,) if status == 200 else None,
         title=f"{name}: {change.spec.title}",
         change=change,
+        next_steps=await waiting.steps_for_page(visit, objects, change),
+        waits_for=why_board_waits(change, objects.steps_of(change, visit.now), visit.now, visit.zone),
         is_being_rejected=_is_being_rejected(change),
         what=subject(change),
         risk=risk(change),

@@ -33,7 +33,7 @@ from lockflight.insight.views.pipeline import Pipeline, graph
 from lockflight.insight.views.timeline import earlier_setbacks, progress, timeline
 from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.terms.versions import version_order
-from lockflight.web import offers
+from lockflight.web import offers, waiting
 from lockflight.web.absence import not_in_cluster
 from lockflight.web.pipelines import banners, pipeline_of
 from lockflight.web.readable import ReadableObjects
@@ -122,6 +122,7 @@ async def application(visit: Visit) -> web.Response:
         banners=await banners(visit, objects, (pipeline,), (namespace, visit.site.root)),
         timeline=timeline(pipeline, known, release, promotions) if release else None,
         sees_all_rules=_sees_all_rules(objects, namespace, visit.site.root, release),
+        next_steps=await waiting.steps_for_page(visit, objects, release) if release else (),
         route=list(route_lines(release)),
         release_offers=offered.for_release(release) if release else (),
         releases=[(each, progress(pipeline, each, promotions)) for each in releases],

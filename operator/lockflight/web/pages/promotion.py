@@ -2,7 +2,6 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import Final
 
 from aiohttp import web
 
@@ -11,6 +10,7 @@ from lockflight.api.address import cluster_of
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.next_steps import StepAction
 from lockflight.api.promotion import GateStatus, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.insight.views import measurements, standing
@@ -32,19 +32,11 @@ from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.environments.fates import Fate
 from lockflight.policy.environments.health_text import health_of_promotion
 from lockflight.policy.terms.status_text import describe_canary, describe_versions
-from lockflight.web import offers
+from lockflight.web import offers, waiting
 from lockflight.web.absence import not_in_cluster
 from lockflight.web.offers import Offer
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
-
-_DECIDED_ON_THE_CHANGE: Final = (
-    reasons.APPROVALS_MISSING,
-    reasons.PLAN_CHANGED,
-    reasons.CONDITION_UNMET,
-    reasons.FIX_NOT_INCLUDED,
-    reasons.ROLLBACK_UNSEEN,
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,6 +67,7 @@ async def show(visit: Visit) -> web.Response:
     offered = (await offers.StackOffers.of(visit, objects, stack)).for_promotion(promotion)
     environments = {each.metadata.name: each for each in objects.all(Environment, (stack,))}
     environment = environments.get(promotion.spec.environment_ref.name)
+    next_steps = await waiting.steps_for_page(visit, objects, promotion)
     return visit.page(
         "promotion.html",
         live=(stack,),
@@ -88,9 +81,8 @@ async def show(visit: Visit) -> web.Response:
         fate=fate,
         since_then=list(since_then(promotion, fates, visit.zone, visit.now)),
         undone=fates.undone_by(promotion),
-        who_acts=standing.people_to_act(promotion),
-        only_takes_time=standing.only_takes_time(promotion),
-        actions=_actions(visit, promotion, offered, change, fate),
+        next_steps=next_steps,
+        actions=_actions(visit, next_steps, offered, fate),
         steps=_steps(visit, objects, promotion, change, fate),
         change=_change(promotion, change or _rejected_change(objects, promotion)),
         brings=describe_versions(covers) if (covers := promotion.status.covers) and covers.versions[1:] else "",
@@ -110,21 +102,19 @@ async def show(visit: Visit) -> web.Response:
 
 
 def _actions(
-    visit: Visit, promotion: Promotion, offered: Sequence[Offer], change: ChangeRequest | None, fate: Fate | None
+    visit: Visit, steps: Sequence[waiting.ShownStep], offered: Sequence[Offer], fate: Fate | None
 ) -> list[Offer]:
-    """What people can do, the next step first. Only that is the main button, and at most one action is red."""
-    stack, phase = promotion.metadata.namespace, promotion.status.phase
+    """What the person can do, their own step first. Only that is the main button, and at most one action is red."""
     next_steps = [offer for offer in offered if offer.tone == "primary"]
-    if phase is Phase.AWAITING_SIGN_OFF:
-        next_steps.insert(0, Offer("Try it and sign off", visit.link("sign-off", stack, promotion.metadata.name)))
-    is_waiting = phase in (Phase.WAITING, Phase.ON_HOLD)
-    if change and is_waiting and any(gate.reason in _DECIDED_ON_THE_CHANGE for gate in closed_gates(promotion)):
-        address = visit.link("changes", change.metadata.namespace, change.metadata.name)
-        next_steps.append(Offer("Open the change", address))
+    for each in (each for each in steps if each.is_own and each.link != visit.request.path):
+        if each.step.action is StepAction.SIGN_OFF:
+            next_steps.append(Offer("Try it and sign off", each.link))
+        elif each.step.object.kind == ChangeRequest.__name__:
+            next_steps.append(Offer("Open the change", each.link))
     # Nobody is urged to deploy again what was taken back.
     main = next_steps[0] if next_steps and not (fate and fate.is_taken_back) else None
     red = next((offer for offer in offered if offer.tone == "danger"), None)
-    others = [offer for offer in (*next_steps, *offered) if offer is not main and offer is not red]
+    others = [offer for offer in (*next_steps, *offered) if offer not in (main, red)]
     quiet = [replace(offer, tone="") for offer in dict.fromkeys(others)]
     return [*([replace(main, tone="primary")] if main else ()), *quiet, *([red] if red else ())]
 

@@ -59,6 +59,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
     not_counted = uncounted.get(max(own, default=-1))
     own_entries = [] if not_counted else list(own.values())
     panel = await decisions.panel(visit, stack, requests, matter)
+    steps = objects.steps_of(promotion, visit.now)
     return visit.page(
         "sign_off.html",
         status=status,
@@ -81,6 +82,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         next_steps=_following(objects, promotion, release),
         waits=promotion.status.phase is Phase.AWAITING_SIGN_OFF,
         panel=panel,
+        by=min((each.by for each in steps if each.by and each.who in panel.roles), default=None),
         withdrawal=await decisions.withdrawal(visit, matter)
         if promotion.status.phase is Phase.AWAITING_SIGN_OFF
         else None,
