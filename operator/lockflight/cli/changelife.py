@@ -29,6 +29,7 @@ from lockflight.cli.options import (
     yes_option,
 )
 from lockflight.insight.views.drift import drift_lines
+from lockflight.insight.views.next_steps import describe_wait
 from lockflight.operations import changes
 from lockflight.operations.decisions import Assessment, Decider, change_of
 from lockflight.operations.matters import REVIEW, review_warning
@@ -281,33 +282,32 @@ def wait(app: App, *, change: str, step: str | None, condition_type: str, timeou
     if step is not None:
         _for_step(app, change, step, timeout)
         return
-    last_condition: list[Condition | None] = [None]
+    last_message = [f"change {change} has not been evaluated yet"]
 
-    def look() -> ChangeRequest | None:
+    def look() -> tuple[ChangeRequest, Condition] | None:
         change_request = get(app, ChangeRequest, change)
-        condition = last_condition[0] = find(change_request.status.conditions, condition_type)
+        status = change_request.status
+        condition = find(status.conditions, condition_type)
         if (
             condition is not None
             and condition.status == "True"
             and condition.observed_generation == change_request.metadata.generation
         ):
-            return change_request
-        if change_request.status.phase in _FINAL_PHASES:
-            reason = condition.message if condition else "no decision was made"
-            msg = f"change {change} is {change_request.status.phase}: {reason}"
+            return change_request, condition
+        if status.phase in _FINAL_PHASES:
+            msg = f"change {change} is {status.phase}: {condition.message if condition else 'no decision was made'}"
             raise CliError(msg)
+        if status.next_steps:
+            last_message[0] = f"change {change} {describe_wait(status.next_steps, app.now())}"
+        elif condition is not None:
+            last_message[0] = condition.message
         return None
 
-    change_request = wait_for(
-        app,
-        timeout,
-        look,
-        lambda: last_condition[0].message if last_condition[0] else f"change {change} has not been evaluated yet",
-    )
+    change_request, condition = wait_for(app, timeout, look, lambda: last_message[0])
     if app.as_data:
         output.show_data(app, change_request.dump())
     else:
-        output.line(f"change {change} is {condition_type}: {last_condition[0].message if last_condition[0] else ''}", 0)
+        output.line(f"change {change} is {condition_type}: {condition.message}", 0)
 
 
 def _for_sign_off(app: App, promotion: str, timeout: timedelta) -> None:

@@ -15,6 +15,7 @@ from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import CliError, Command, Group
 from lockflight.cli.objects import create, get, note_missing_operator, parse, wait_for
 from lockflight.cli.options import environment_option, promotion_argument, release_argument, timeout_option
+from lockflight.insight.views.next_steps import describe_wait
 from lockflight.operations.builds import promotions_of
 from lockflight.operations.dead_ends import DeadEnds, Foresight
 from lockflight.operations.deployed import configuration_change
@@ -120,7 +121,8 @@ def _wait_until(app: App, name: str, timeout: timedelta, is_reached: Callable[[P
     def look() -> Promotion | None:
         promotion = get(app, Promotion, name)
         phase = promotion.status.phase or Phase.WAITING
-        message = f"{phase.value}: {promotion.status.waits_for or 'not evaluated yet'}"
+        waits_for = describe_wait(promotion.status.next_steps, app.now()) or promotion.status.waits_for
+        message = f"{phase.value}: {waits_for or 'not evaluated yet'}"
         if not phase.final and (not reported or reported[-1] != message):
             output.note(message)
             reported.append(message)

@@ -23,6 +23,7 @@ from lockflight.cli.release_options import Content, content_options
 from lockflight.cli.release_source import read_surroundings as read_surroundings
 from lockflight.cli.release_source import scope as scope
 from lockflight.cli.release_source import source as source
+from lockflight.insight.views.next_steps import describe_wait
 from lockflight.operations.builds import promotions_of
 from lockflight.operations.dead_ends import DeadEnds
 from lockflight.policy.promotion.dead_ends import recorded_dead_ends
@@ -212,5 +213,6 @@ def _progress(app: App, release: Release, environment: str, dead_ends: DeadEnds)
     waiting = [p for p in latest.values() if not (p.status.phase and p.status.phase.final)]
     if waiting:
         name, status = waiting[-1].metadata.name, waiting[-1].status
-        return f"{name} is {(status.phase or Phase.WAITING).value}: {status.waits_for or 'not evaluated yet'}"
+        waits_for = describe_wait(status.next_steps, app.now()) or status.waits_for
+        return f"{name} is {(status.phase or Phase.WAITING).value}: {waits_for or 'not evaluated yet'}"
     return f"release {name} has not passed {environment}, and {end.message if end else 'no promotion of it is open'}"

@@ -13,6 +13,7 @@ from lockflight.api.release import Release
 from lockflight.cli.app import App
 from lockflight.cli.commands import CliError, NotFoundError
 from lockflight.cli.objects import get, list_all, wait_for
+from lockflight.insight.views.next_steps import describe_wait
 from lockflight.operations.builds import list_for_application
 from lockflight.operations.dead_ends import DeadEnds
 from lockflight.operations.promotions import has_ended
@@ -132,7 +133,9 @@ def _wait_until(
         if any(each.reason == reasons.UPSTREAM_NOT_PASSED for each in current.status.gates):
             release = get(app, Release, current.spec.release_ref.name)
             _check_way(app, dead_ends, release, current.spec.environment_ref.name, has_promotion=True)
-        last_message[0] = current.status.waits_for or last_message[0]
+        last_message[0] = (
+            describe_wait(current.status.next_steps, app.now()) or current.status.waits_for or last_message[0]
+        )
         return None
 
     return wait_for(app, timeout, look, lambda: f"{not_yet}: {last_message[0]}")

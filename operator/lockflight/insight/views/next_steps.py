@@ -58,6 +58,13 @@ def answer(name: str, steps: Sequence[NextStep], now: datetime, zone: tzinfo | N
     return f"{name} {verb} {describe_step(first, now, zone)}"
 
 
+def describe_wait(steps: Sequence[NextStep] | None, now: datetime) -> str:
+    """The first step and its reason on one line, for commands that wait; empty for a status without steps."""
+    if not steps:
+        return ""
+    return f"waits for {describe_step(steps[0], now)}{f' ({steps[0].why})' if steps[0].why else ''}"
+
+
 def instruction(step: NextStep) -> str:
     """The step without its times, and with its command."""
     text = f"{who_is_next(step)} has to {step.what}" if step.who else f"wait for {step.what}"
