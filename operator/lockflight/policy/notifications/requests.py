@@ -326,7 +326,7 @@ def sign_off_requests(
 ) -> Iterator[Item]:
     """The ``promotion_requests``, for callers that do not have the steps."""
     asked = asked_to_sign_off(promotion, effective, release, persons) if effective else ()
-    return promotion_requests(promotion, [sign_off_step(promotion, each) for each in asked], release, url)
+    return promotion_requests(promotion, [sign_off_step(promotion, each, release) for each in asked], release, url)
 
 
 def promotion_requests(
