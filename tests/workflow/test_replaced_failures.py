@@ -38,7 +38,7 @@ async def test_approvers_and_auditors_see_the_failure_and_the_reason(fake: FakeW
     await fake.settle()
 
     for command in (
-        ("why", promotion),
+        ("why", promotion, "--all"),
         ("diff", "chg-1"),
         ("cab", "agenda", "--meeting", "2099-01-01"),
         ("report", "change", "chg-1"),

@@ -10,7 +10,6 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Promotion
 from lockflight.insight.views.agenda import can_be_decided
 from lockflight.insight.views.change import approvals, change_diff
-from lockflight.insight.views.promotion import next_step
 from lockflight.policy.changes.lifecycle import asked_to_approve, roles_asked, roles_required
 from tests.workflow import test_bulk
 from tests.workflow.test_clusters import connect, production
@@ -215,8 +214,9 @@ async def test_the_requester_is_asked_for_what_is_missing_before_anybody_approve
     assert f"spec.{field}" in str(fake.notify.posts)
     assert (await asked(fake, "bob"), can_be_decided(change), change.status.how_to_approve) == ([], False, None)
     promotion = Promotion.model_validate(await fake.raw("Promotion", name))
-    gate = next(gate for gate in promotion.status.gates if gate.name == "ChangeControl")
-    assert next_step(gate, promotion).startswith("not yet: an edit voids approvals")
+    actions = [step.action for step in promotion.status.next_steps]
+    assert "EditChange" in actions
+    assert "Approve" not in actions
 
 
 async def test_nobody_is_asked_for_a_schedule_inside_a_freeze(fake: FakeWorld) -> None:

@@ -310,7 +310,7 @@ def _show_board(app: App, stack: Stack, root: str) -> None:
                 m.environment,
                 m.phase,
                 output.age(m.promotion.metadata.creation_timestamp, app.now()),
-                describe_step(steps[0], app.now()) if (steps := m.promotion.status.next_steps) else m.why,
+                next((describe_step(each, app.now()) for each in m.promotion.status.next_steps or ()), m.why),
             )
             for m in listed
         ]

@@ -1391,6 +1391,10 @@ spec:
                     format: date-time
                     pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                     type: string
+                  needsSchedule:
+                    description: 'true: the approvals expire before earliestStart,
+                      unless the change gets a schedule.'
+                    type: boolean
                   waitingFor:
                     description: Who or what the promotion is waiting for.
                     items:

@@ -4,6 +4,8 @@ from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.approvals.decisions import how_to_sign_off
+from lockflight.policy.approvals.failures import replaced_failures
+from lockflight.policy.approvals.replaced import describe_replacement
 from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.route_status import route_warnings
 from lockflight.policy.promotion.attesting import reports
@@ -32,12 +34,13 @@ def sign_off_step(promotion: Promotion, request: DecisionRequest, release: Relea
     last = {entry.by: entry for entry in promotion.status.sign_offs if entry.role == request.role}
     doubts = (f"{each.by} says not yet: {each.comment}" for each in last.values() if each.choice == "Deferred")
     warnings = (f"warning: {each}" for each in route_warnings(release, promotion))
+    replaced = map(describe_replacement, replaced_failures(release, (promotion,)) if release else ())
     return step(
         StepAction.SIGN_OFF,
         request.role,
         f"sign off {promotion.spec.release_ref.name} in {promotion.spec.environment_ref.name}",
         promotion,
-        why="; ".join((*doubts, *warnings)) or "it is deployed there, and cannot go on without that",
+        why="; ".join((*doubts, *replaced, *warnings)) or "it is deployed there, and cannot go on without that",
         count=request.missing,
         barred=request.excluded,
         command=f"lockflight -n {meta.namespace} sign-off {meta.name} --role {request.role}",
