@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.common import API_VERSION, CREATOR_ANNOTATION
-from lockflight.workflow.runtime.keys import Key, key_of
+from lockflight.workflow.runtime.keys import NEXT_STEPS, Key, key_of
 from tests.workflow.gallery import SITUATIONS
 from tests.workflow.scenarios import SCENARIOS
 from tests.workflow.world import INTEGRATION, PRODUCTION, ROOT, UAT, FakeWorld
@@ -59,9 +59,10 @@ async def only(fake: FakeWorld, name: str) -> list[Key]:
 
 
 async def woken(fake: FakeWorld) -> set[str]:
-    """Kind and name of all keys that were queued since everything was settled."""
+    """Kind and name of all objects that were queued since everything was settled."""
     await fake.watch()
-    return {f"{k.kind} {k.name}" if k.namespace == "payments" else str(k) for k in fake.process.take()}
+    keys = (key for key in fake.process.take() if key.kind != NEXT_STEPS)
+    return {f"{k.kind} {k.name}" if k.namespace == "payments" else str(k) for k in keys}
 
 
 async def test_a_new_phase_queues_all_related_objects(fake: FakeWorld) -> None:

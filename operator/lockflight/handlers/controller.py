@@ -93,7 +93,11 @@ class Enqueuer:
 
     def changed(self, key: Key, old: AnyObject | None, new: AnyObject | None) -> None:
         """A Lockflight object changed from ``old`` to ``new``; None means that it did not or does not exist."""
-        if was_only_labeled(self._deps, key, old) or _has_only_other_steps(old, new):
+        if was_only_labeled(self._deps, key, old):
+            return
+        if _has_only_other_steps(old, new):
+            # No reconciliation reads them, but they may have new deadlines.
+            self._add(_steps_key(new), at_once=None)
             return
         _interrupt(self._deps, old, new)
         keys = self._deps.store.readers(key, old, new) | _steps_key(new or old)
@@ -108,6 +112,9 @@ class Enqueuer:
             # It has read itself, but no gate depends on whether it was on hold.
             keys.discard(key)
         self._add(keys, at_once=key if _spec_changed(old, new) else None, started=_started(old, new))
+        if key in self._deps.backlog.running and not _spec_changed(old, new):
+            # That was its own write, so the next pass will hardly find anything new.
+            self._deps.backlog.queued.pop(key, None)
 
     def _releases_named_by(self, obj: AnyObject | None) -> set[Key]:
         """After a start, they may still wait behind other releases at rest, and have read nothing yet."""
@@ -145,9 +152,10 @@ class Enqueuer:
         if not self._deps.deployment_slots.in_burst:
             postponed, self._postponed = self._postponed, set()
             return keys | postponed
-        followers = {key for key in keys if key.kind in (Release.__name__, Environment.__name__)}
+        followers = {key for key in keys if key.kind in (Release.__name__, Environment.__name__, NEXT_STEPS)}
         self._postponed |= followers
         for key in followers:
+            self._deps.backlog.queued[key] = self._deps.clock.now()
             self._queue.add_at(key, self._deps.clock.now() + DEBOUNCE_CROWDED)
         return keys - followers
 
@@ -168,6 +176,7 @@ class Enqueuer:
     def _add(self, keys: Iterable[Key], at_once: Key | None, *, started: bool = False) -> None:
         now = self._deps.clock.now()
         for key in keys:
+            self._deps.backlog.queued[key] = now
             if key.kind == "Promotion" or key == at_once:
                 self._queue.add(key)
             else:
@@ -254,14 +263,13 @@ def _waits_for_event(obj: AnyObject) -> bool:
 
 def _steps_key(obj: AnyObject | None) -> set[Key]:
     """The key that updates the next steps of the object, and of those that belong to the same release."""
-    if not isinstance(obj, Subject):
-        return set()
-    release = obj.metadata if isinstance(obj, Release) else obj.spec.release_ref
-    return {Key(NEXT_STEPS, obj.metadata.namespace, release.name)} if release is not None else set()
+    if isinstance(obj, Subject) and (name := steps.release_name_of(obj)):
+        return {Key(NEXT_STEPS, obj.metadata.namespace, name)}
+    return set()
 
 
 def _has_only_other_steps(old: AnyObject | None, new: AnyObject | None) -> bool:
-    """Whether nothing but its next steps were written, which nothing reads."""
+    """Whether nothing but its next steps were written."""
     if not isinstance(old, Subject) or not isinstance(new, Subject) or old.status.next_steps == new.status.next_steps:
         return False
     metadata = old.metadata.with_fields(resource_version=new.metadata.resource_version)
@@ -335,7 +343,7 @@ async def reconcile(deps: Deps, key: Key) -> datetime | None:
     Errors of the cluster are logged and retried later. Any other exception is a bug: it is shown in the object's
     status, and raised for the queue to log and retry.
     """
-    with structlog.contextvars.bound_contextvars(key=str(key)):
+    with structlog.contextvars.bound_contextvars(key=str(key)), deps.backlog.reconciling(key, deps.clock.now()):
         if key.kind == NEXT_STEPS:
             return await _refresh_steps(deps, key)
         await unlabel_if_in_use(deps, key)
@@ -369,6 +377,7 @@ async def reconcile(deps: Deps, key: Key) -> datetime | None:
             # The object was modified concurrently: try again soon, with some jitter.
             if key.kind != NAMESPACE:
                 await _read_again(deps, key)
+            deps.backlog.queued[key] = deps.clock.now()
             return deps.clock.now() + timedelta(seconds=0.05 + random.random() * 0.2)  # noqa: S311
         except GoneError:
             return None
@@ -389,8 +398,8 @@ async def _refresh_steps(deps: Deps, key: Key) -> datetime | None:
         with deps.store.tracking_reads(key):
             return await steps.refresh(deps, key.namespace, key.name)
     except (ConflictError, GoneError):
-        # The event of the other write adds this key again.
-        return None
+        # By then, the store usually has what the other write has changed.
+        return deps.clock.now() + DEBOUNCE
     except PortError as error:
         log.warning("could not update the next steps", problem=str(error))
         return deps.clock.now() + deps.options.plan_retry

@@ -4,34 +4,62 @@ Each of these objects gets its steps whenever its own status is written. They al
 promotion upstream. Evaluating all gates again for that would be wasteful, so ``refresh`` has a key of its own.
 """
 
+from collections.abc import Iterable
+from contextlib import nullcontext
 from datetime import datetime, timedelta
-from typing import TypeVar
+from typing import Final, TypeVar
 
 import structlog
 
-from lockflight.api.changerequest import ChangeRequest, ChangeRequestStatus
+from lockflight.api.changerequest import ENDED, ChangeRequest, ChangeRequestStatus
 from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Promotion, PromotionStatus
 from lockflight.api.release import Release, ReleaseStatus
 from lockflight.policy.calendar.meetings import MEETING_LENGTH
+from lockflight.policy.changes.rest import seems_at_rest
 from lockflight.policy.steps.order import for_status
 from lockflight.policy.steps.walk import Subject
 from lockflight.workflow.gather.steps import next_steps_of
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.keys import Index, key_of
+from lockflight.workflow.runtime.keys import Index, Key, key_of
 from lockflight.workflow.runtime.status import write_status
 from lockflight.workflow.runtime.store import is_open
 
 log = structlog.get_logger()
 
+_SOON: Final = timedelta(milliseconds=300)
+_LONGEST_RUN: Final = timedelta(seconds=10)
+"""How long steps wait for a running reconciliation. If a deployment has ended by then, they are written only once."""
+_LONGEST_WAIT: Final = timedelta(minutes=1)
+"""How long they wait for one that has not begun."""
+
 _Status = TypeVar("_Status", ReleaseStatus, PromotionStatus, ChangeRequestStatus)
 
 
 def with_next_steps(deps: Deps, obj: Subject, status: _Status) -> _Status:
-    """The status that is about to be written, with its steps."""
+    """The status that is about to be written, with its steps, unless these are better left to ``refresh``."""
+    kept = status.with_fields(next_steps=obj.status.next_steps)
+    # A release only repeats the steps of the others. A change has its own, but these do not change without its status.
+    can_wait = isinstance(obj, Release) or (isinstance(obj, ChangeRequest) and kept == obj.status)
     # What they depend on is tracked by ``refresh``, which follows each write.
     with deps.store.without_tracking():
+        if can_wait and _are_others_outdated(deps, obj):
+            return kept
         return status.with_fields(next_steps=_steps_or_none(deps, obj.with_fields(status=status)))
+
+
+def _are_others_outdated(deps: Deps, obj: Subject) -> bool:
+    if (release := release_name_of(obj)) is None:
+        return False
+    promotions, changes = _open_objects(deps, obj.metadata.namespace, release)
+    others = {*map(key_of, promotions), *map(key_of, changes)} - {key_of(obj)}
+    return _postponed_until(deps, others) is not None
+
+
+def release_name_of(obj: Subject) -> str | None:
+    """The release under whose name ``refresh`` updates the object; None for a change without one of its own."""
+    release = obj.metadata if isinstance(obj, Release) else obj.spec.release_ref
+    return release.name if release is not None else None
 
 
 def _steps_or_none(deps: Deps, obj: Subject) -> tuple[NextStep, ...] | None:
@@ -43,36 +71,70 @@ def _steps_or_none(deps: Deps, obj: Subject) -> tuple[NextStep, ...] | None:
 
 
 async def refresh(deps: Deps, stack: str, name: str) -> datetime | None:
-    """Update the steps of a release and of its objects. Returns when a deadline or a wait passes. Raises PortError."""
-    store = deps.store
-    keys = [
-        key_of(each)
-        for each in (
-            *(each for each in store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, name) if is_open(each)),
-            *store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, name),
-            store.get(Release, stack, name),
-        )
-        if each is not None
-    ]
+    """Update the steps of a release and of its objects. Returns when to do that again. Raises PortError."""
+    store, now = deps.store, deps.clock.now()
+    release = store.get(Release, stack, name)
+    promotions, changes = _open_objects(deps, stack, name)
+    if release is not None and not release.status.next_steps and seems_at_rest(release, promotions, changes, now):
+        # It has read no rules, so it does not run again for each old build when one of them changes.
+        return None
+    keys = [key_of(each) for each in (*promotions, *changes, release) if each is not None]
     times: list[datetime] = []
     for key in keys:
+        # Each write gives other reconciliations time to begin.
+        if (later := _postponed_until(deps, keys)) is not None:
+            return later
         obj = store.find(key)
-        if not isinstance(obj, Subject) or _is_being_written(deps, obj):
+        if not isinstance(obj, Subject) or _writes_its_own_steps(obj):
+            continue
+        if key in deps.backlog.running or deps.change_writers.busy(key):
+            # A write would make theirs fail.
+            times.append(now + _LONGEST_RUN)
             continue
         steps = _steps_or_none(deps, obj)
-        await write_status(deps, obj, obj.status.with_fields(next_steps=steps), guarded=True)
+        status = obj.status.with_fields(next_steps=steps)
+        is_change = isinstance(obj, ChangeRequest)
+        # A promotion that starts meanwhile waits for this write, and then records its use of the change.
+        async with deps.change_writers.exclusive(key, obj.metadata.uid) if is_change else nullcontext():
+            await write_status(deps, obj, status, guarded=True)
         times += (time for each in steps or () for time in _turning_points(each))
-    return min((each for each in times if each > deps.clock.now()), default=None)
+    return min((each for each in times if each > now), default=None)
 
 
-def _is_being_written(deps: Deps, obj: Subject) -> bool:
-    """Whether its own reconciliation is about to write it, which a second write would make fail."""
-    if obj.status.observed_generation != obj.metadata.generation or obj.metadata.deletion_timestamp is not None:
-        return True
-    if isinstance(obj, Promotion):
-        phase = obj.status.phase
-        return phase is None or phase.executing or deps.executions.is_reserved_by(obj.metadata.uid)
-    return deps.change_writers.busy(key_of(obj))
+def _open_objects(deps: Deps, stack: str, release: str) -> tuple[list[Promotion], list[ChangeRequest]]:
+    promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, release)
+    changes = deps.store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, release)
+    return list(filter(is_open, promotions)), [each for each in changes if each.status.phase not in ENDED]
+
+
+def _postponed_until(deps: Deps, keys: Iterable[Key]) -> datetime | None:
+    """When to look again, if one of these objects is about to get a new status.
+
+    Until then, their statuses contradict each other: a promotion has ended, but its change still lacks approvals.
+    Steps that were worked out from that would be wrong, and would have to be written again a moment later.
+    """
+    now, backlog = deps.clock.now(), deps.backlog
+    for key in keys:
+        began, queued = backlog.running.get(key), backlog.queued.get(key)
+        if began is None:
+            is_imminent = queued is not None and now < queued + _LONGEST_WAIT
+        else:
+            is_imminent = now < began + _LONGEST_RUN
+        if is_imminent:
+            # The end of a deployment cuts the longer pause short.
+            is_slow = deps.deployment_slots.in_burst or (began is not None and _is_executing(deps.store.find(key)))
+            return (began or now) + _LONGEST_RUN if is_slow else now + _SOON
+    return None
+
+
+def _is_executing(obj: object) -> bool:
+    return isinstance(obj, Promotion) and obj.status.phase is not None and obj.status.phase.executing
+
+
+def _writes_its_own_steps(obj: Subject) -> bool:
+    """Whether it is new, edited, or executing. An object that is being deleted needs none."""
+    is_outdated = obj.status.observed_generation != obj.metadata.generation
+    return is_outdated or obj.metadata.deletion_timestamp is not None or _is_executing(obj)
 
 
 def _turning_points(step: NextStep) -> list[datetime]:

@@ -29,6 +29,7 @@ from lockflight.workflow.runtime.lookups import Lookups
 from lockflight.workflow.runtime.shared_reads import SharedReads
 from lockflight.workflow.runtime.slots import LONG_SECONDS, ChangeWriters, DeploymentSlots
 from lockflight.workflow.runtime.state import (
+    Backlog,
     CheckedInputs,
     ClusterTest,
     Comparisons,
@@ -162,6 +163,7 @@ class Deps:
     shared_reads: SharedReads = field(default_factory=SharedReads)
     new_reads: Callable[[], RecordedReads] = RecordedReads
     """A port."""
+    backlog: Backlog = field(default_factory=Backlog)
 
     def now(self) -> datetime:
         """The time of the clock."""

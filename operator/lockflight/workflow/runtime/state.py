@@ -22,6 +22,7 @@ from lockflight.policy.live.health import Workloads
 from lockflight.policy.live.manifest_comparison import Difference, Drift
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.plan import PlanProblem, Ref
+from lockflight.workflow.runtime.keys import Key
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -70,6 +71,25 @@ class RunningPromotion:
         return f"aborted by {self.aborted_by}" if self.aborted_by else "aborted"
 
 
+class Backlog:
+    """The objects whose status is about to be brought up to date, and since when."""
+
+    def __init__(self) -> None:
+        self.queued: dict[Key, datetime] = {}
+        """Something that they depend on has changed."""
+        self.running: dict[Key, datetime] = {}
+
+    @contextmanager
+    def reconciling(self, key: Key, now: datetime) -> Iterator[None]:
+        """The object counts as running until the end of the block."""
+        self.queued.pop(key, None)
+        self.running[key] = now
+        try:
+            yield
+        finally:
+            self.running.pop(key, None)
+
+
 class Executions:
     """The promotions that this process executes, and the targets that are reserved meanwhile."""
 
@@ -105,10 +125,6 @@ class Executions:
     def is_reserved(self, namespace: str, application: str) -> bool:
         """Whether something starts or executes in the target."""
         return (namespace, application) in self._holders
-
-    def is_reserved_by(self, holder: str) -> bool:
-        """Whether that promotion has reserved a target."""
-        return holder in self._holders.values()
 
     @contextmanager
     def reserve(self, namespace: str, application: str, holder: str) -> Iterator[bool]:
