@@ -9,10 +9,9 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from lockflight.api.approval_conditions import ApprovalConditions
-from lockflight.api.change_records import Incident
+from lockflight.api.change_records import Incident, TicketKey
 from lockflight.api.common import ChangeType, Comment, Label, ObjectName, Schema, SkippedSignOffs
 from lockflight.api.fixes import UndoneFixes
-from lockflight.api.tickets import TicketKey
 
 ApprovalIndexes = Annotated[tuple[int, ...], Field(max_length=32)]
 """Entries in ``status.approvals`` of a change. That list only grows."""

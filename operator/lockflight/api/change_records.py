@@ -9,6 +9,9 @@ from pydantic import Field
 
 from lockflight.api.common import SET, Comment, Digest, Groups, Label, ObjectName, Schema, Text, Time, Timeout
 
+TicketKey = Annotated[str, Field(pattern=r"^[A-Za-z0-9][-A-Za-z0-9_.:]*$", max_length=100)]
+"""Lockflight's identifier of a ticket, which is also stored in the ticket."""
+
 
 class ActivityKind(StrEnum):
     """Type of work."""

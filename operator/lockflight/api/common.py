@@ -293,6 +293,10 @@ RELEASE_VERSION: Final = (
     r"(-[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?(\+[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?$"
 )
 """Semantic Versioning 2.0.0, except that a number in a pre-release may begin with 0, as a commit's hash can."""
+CHART_VERSION = (
+    r"^v?([0-9]+)(\.[0-9]+)?(\.[0-9]+)?(-[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?(\+[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?$"
+)
+"""What Helm accepts as the version of a chart, which is more than Semantic Versioning allows."""
 
 Semver = Annotated[str, Field(pattern=RELEASE_VERSION, max_length=63)]
 """The version of a release."""

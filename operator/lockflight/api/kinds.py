@@ -1,42 +1,24 @@
-"""All kinds with their names and printer columns."""
+"""All kinds with their names and printer columns.
 
-from dataclasses import dataclass
-from typing import get_args
+Defining all models takes a third of a short command's time, so this module imports each only when it is asked for.
+"""
 
-from lockflight.api.auditrecord import AuditRecord
-from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.changesystem import ChangeSystem
-from lockflight.api.cluster import Cluster
-from lockflight.api.delegation import Delegation
-from lockflight.api.environment import Environment
-from lockflight.api.freezewindow import FreezeWindow
-from lockflight.api.notifier import Notifier
-from lockflight.api.promotion import Promotion
-from lockflight.api.release import Release
-from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.api.standardchange import StandardChange
+from dataclasses import dataclass, field
+from importlib import import_module
+from typing import TYPE_CHECKING, Any, cast
 
-Living = (
-    Environment
-    | Release
-    | Promotion
-    | ChangeRequest
-    | FreezeWindow
-    | ReleaseCalendar
-    | StandardChange
-    | Delegation
-    | Cluster
-    | Notifier
-    | ChangeSystem
-)
-"""The kinds that have a status and are watched and reconciled."""
+if TYPE_CHECKING:
+    from lockflight.api.models import RULE_MODELS as RULE_MODELS
+    from lockflight.api.models import AnyObject as AnyObject
+    from lockflight.api.models import Living as Living
+    from lockflight.api.models import Rule as Rule
+else:
 
-AnyObject = Living | AuditRecord
-"""All Lockflight kinds."""
-
-Rule = Environment | FreezeWindow | ReleaseCalendar | StandardChange | ChangeSystem
-"""The kinds that hold rules: people approve each version, and it is on the agenda of the board until they have."""
-RULE_MODELS: tuple[type[Rule], ...] = get_args(Rule)
+    def __getattr__(name: str) -> Any:
+        if not name[:1].isupper():
+            # Python itself asks for names such as __path__ at each import.
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        return getattr(import_module("lockflight.api.models"), name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,22 +38,36 @@ class Kind:
     name: str
     plural: str
     short: str
-    model: type[AnyObject]
+    model: "type[AnyObject]" = field(compare=False)
     columns: tuple[Column, ...]
 
+    if not TYPE_CHECKING:
 
-def _ready(kind: str, field: str) -> str:
-    return f'.status.conditions[?(@.type=="{kind}")].{field}'
+        def __getattr__(self, name: str) -> Any:
+            """Only called for an attribute that is not set, as ``_kind`` leaves the model."""
+            if name == "model":
+                object.__setattr__(self, name, getattr(import_module(f"lockflight.api.{self.name.lower()}"), self.name))
+            return object.__getattribute__(self, name)
+
+
+def _kind(name: str, plural: str, short: str, columns: tuple[Column, ...]) -> Kind:
+    """A kind whose model is imported on first use, from the module of the same name."""
+    kind = Kind(name, plural, short, cast("type[AnyObject]", None), columns)
+    object.__delattr__(kind, "model")
+    return kind
+
+
+def _ready(kind: str, part: str) -> str:
+    return f'.status.conditions[?(@.type=="{kind}")].{part}'
 
 
 _READABLE = Column("Readable", _ready("Readable", "status"), priority=1)
 _AGE = Column("Age", ".metadata.creationTimestamp", "date")
 
-ENVIRONMENT = Kind(
+ENVIRONMENT = _kind(
     "Environment",
     "environments",
     "lfenv",
-    Environment,
     (
         Column("Tier", ".spec.tier"),
         Column("Promotes from", ".spec.promotesFrom"),
@@ -81,11 +77,10 @@ ENVIRONMENT = Kind(
         _AGE,
     ),
 )
-RELEASE = Kind(
+RELEASE = _kind(
     "Release",
     "releases",
     "lfrel",
-    Release,
     (
         Column("Application", ".spec.application"),
         Column("Version", ".spec.version"),
@@ -99,11 +94,10 @@ RELEASE = Kind(
         _AGE,
     ),
 )
-PROMOTION = Kind(
+PROMOTION = _kind(
     "Promotion",
     "promotions",
     "lfpromo",
-    Promotion,
     (
         Column("Release", ".spec.releaseRef.name"),
         Column("Environment", ".spec.environmentRef.name"),
@@ -116,11 +110,10 @@ PROMOTION = Kind(
         _AGE,
     ),
 )
-CHANGE_REQUEST = Kind(
+CHANGE_REQUEST = _kind(
     "ChangeRequest",
     "changerequests",
     "lfchg",
-    ChangeRequest,
     (
         Column("Type", ".spec.type"),
         Column("Release", ".status.subject"),
@@ -136,11 +129,10 @@ CHANGE_REQUEST = Kind(
         _AGE,
     ),
 )
-FREEZE_WINDOW = Kind(
+FREEZE_WINDOW = _kind(
     "FreezeWindow",
     "freezewindows",
     "lffw",
-    FreezeWindow,
     (
         Column("Phase", ".status.phase"),
         Column("Active until", ".status.active.end"),
@@ -154,11 +146,10 @@ FREEZE_WINDOW = Kind(
         _AGE,
     ),
 )
-RELEASE_CALENDAR = Kind(
+RELEASE_CALENDAR = _kind(
     "ReleaseCalendar",
     "releasecalendars",
     "lfcal",
-    ReleaseCalendar,
     (
         Column("Train", ".status.train"),
         Column("Cut-off", ".status.cutOff"),
@@ -169,11 +160,10 @@ RELEASE_CALENDAR = Kind(
         _AGE,
     ),
 )
-DELEGATION = Kind(
+DELEGATION = _kind(
     "Delegation",
     "delegations",
     "lfdel",
-    Delegation,
     (
         Column("From", ".spec.from"),
         Column("To", ".spec.to"),
@@ -185,11 +175,10 @@ DELEGATION = Kind(
     ),
 )
 
-STANDARD_CHANGE = Kind(
+STANDARD_CHANGE = _kind(
     "StandardChange",
     "standardchanges",
     "lfstd",
-    StandardChange,
     (
         Column("Title", ".spec.title"),
         Column("Ready", _ready("Ready", "status")),
@@ -201,11 +190,10 @@ STANDARD_CHANGE = Kind(
     ),
 )
 
-CLUSTER = Kind(
+CLUSTER = _kind(
     "Cluster",
     "clusters",
     "lfcl",
-    Cluster,
     (
         Column("Ready", _ready("Ready", "status")),
         Column("Guarded", _ready("Guarded", "status")),
@@ -217,11 +205,10 @@ CLUSTER = Kind(
     ),
 )
 
-NOTIFIER = Kind(
+NOTIFIER = _kind(
     "Notifier",
     "notifiers",
     "lfntf",
-    Notifier,
     (
         Column("Asks", ".spec.asks"),
         Column("News", ".spec.news", priority=1),
@@ -232,11 +219,10 @@ NOTIFIER = Kind(
     ),
 )
 
-CHANGE_SYSTEM = Kind(
+CHANGE_SYSTEM = _kind(
     "ChangeSystem",
     "changesystems",
     "lfcs",
-    ChangeSystem,
     (
         Column("Type", ".spec.type"),
         Column("URL", ".spec.url"),
@@ -247,11 +233,10 @@ CHANGE_SYSTEM = Kind(
     ),
 )
 
-AUDIT_RECORD = Kind(
+AUDIT_RECORD = _kind(
     "AuditRecord",
     "auditrecords",
     "lfaudit",
-    AuditRecord,
     (
         Column("Action", ".spec.action"),
         Column("Kind", ".spec.subject.kind"),

@@ -43,8 +43,8 @@ from lockflight.api.coverage import Coverage
 from lockflight.api.deployer import ToolStatus
 from lockflight.api.failure_log import FailureLog
 from lockflight.api.failures import EarlierFailure
+from lockflight.api.neighbors import Neighbors
 from lockflight.api.next_steps import MAX_STEPS, NextSteps, StepObject
-from lockflight.api.release import Neighbors
 from lockflight.api.removals import (
     MAX_GENERATED,
     MAX_HARMLESS,

@@ -1,10 +1,9 @@
 """Release: an immutable, versioned set of Helm charts by digest, with configuration and evidence."""
 
 from enum import StrEnum
-from functools import lru_cache
-from typing import Annotated, Any, Final, Literal
+from typing import Annotated, Final, Literal
 
-from pydantic import BeforeValidator, ConfigDict, Field
+from pydantic import ConfigDict, Field
 
 from lockflight.api import legacy
 from lockflight.api.artifacts import MAX_ARTIFACTS, ArtifactFacts
@@ -38,11 +37,14 @@ from lockflight.api.common import (
     keyed,
     rules,
 )
+from lockflight.api.common import CHART_VERSION as CHART_VERSION  # Released versions defined it here.
 from lockflight.api.coverage import Contributions
 from lockflight.api.environment_rules import DataSet
 from lockflight.api.evidence import MOST_WORDS, Evidence, EvidenceWord
 from lockflight.api.failures import MAX_EARLIER_FAILURES, EvidenceFailure
 from lockflight.api.health import Interruptions
+from lockflight.api.neighbors import Beside as Beside  # Released versions defined both here.
+from lockflight.api.neighbors import Neighbors as Neighbors
 from lockflight.api.next_steps import NextSteps
 from lockflight.api.removals import MAX_DELETE_DATA, DataObjectName
 from lockflight.api.replacing import MAX_REPLACED, NEVER_REPLACED, KindAndName
@@ -52,10 +54,6 @@ from lockflight.api.routes import MAX_LATE_FIXES, Replacement, RouteStatus, Warn
 from lockflight.api.scans import MAX_SCAN_REPORTS, MAX_SCANS, Scan, ScanReport
 
 HELM_NAME = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"
-CHART_VERSION = (
-    r"^v?([0-9]+)(\.[0-9]+)?(\.[0-9]+)?(-[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?(\+[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?$"
-)
-"""What Helm accepts as the version of a chart, which is more than Semantic Versioning allows."""
 DEFAULT_COMPONENT = "app"
 """The component's name in a Release with the short form ``chart``."""
 MOST_IMAGES = 256
@@ -532,32 +530,6 @@ class ResolvedImage(Schema):
 
     name: Image = Field(description="The image as the chart names it.")
     reference: Image = Field(description="The image as it is deployed: by digest, and from the mirror if there is one.")
-
-
-class Beside(Schema):
-    """Another application that was running and verified in the environment when this release was verified there."""
-
-    application: ObjectName = Field(description="Name of the other application.")
-    release: ObjectName = Field(description="Release of the other application.")
-    version: ObjectName = Field(description="Version of that release.")
-    digest: Digest = Field(description="Digest of that release.")
-
-
-@lru_cache(maxsize=16_384)
-def _parse_neighbor(**fields: Any) -> Beside:
-    return Beside.model_validate(fields)
-
-
-def _share_neighbors(rows: Any) -> Any:
-    """Keep equal entries in memory once. In a stack with many applications, they are most of each promotion."""
-    try:
-        return [_parse_neighbor(**row) for row in rows] if isinstance(rows, list) else rows
-    except (TypeError, ValueError):
-        # The regular validation says what is wrong.
-        return rows
-
-
-Neighbors = Annotated[tuple[Beside, ...], Field(max_length=64), BeforeValidator(_share_neighbors)]
 
 
 class Passage(Schema):

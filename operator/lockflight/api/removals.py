@@ -131,7 +131,7 @@ class WithRemovalOptions(Schema):
         return self.removal.left_in if self.removal is not None else None
 
 
-UNINSTALL: Final = RemovalOptions()
+UNINSTALL: Final = RemovalOptions.model_construct()
 """What a removal does without options."""
 
 

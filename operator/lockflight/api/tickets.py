@@ -5,6 +5,7 @@ from typing import Annotated, Final
 
 from pydantic import Field
 
+from lockflight.api.change_records import TicketKey as TicketKey  # Released versions defined it here.
 from lockflight.api.common import GROUP, SET, Digest, Label, Name, ObjectName, Schema, Time, keyed
 
 CONNECTOR_ACCOUNT: Final = "lockflight-connector"
@@ -17,8 +18,6 @@ MAX_PROBLEM_LENGTH: Final = 1024
 MAX_APPROVERS: Final = 64
 MAX_REFUSAL_LENGTH: Final = 448
 
-TicketKey = Annotated[str, Field(pattern=r"^[A-Za-z0-9][-A-Za-z0-9_.:]*$", max_length=100)]
-"""Lockflight's identifier of a ticket, which is also stored in the ticket."""
 TicketNumber = Annotated[str, Field(pattern=r"^[A-Za-z0-9][-A-Za-z0-9_]*$", max_length=64)]
 """What people call a ticket, such as CHG0030001 or OPS-12."""
 TicketUrl = Annotated[str, Field(pattern=r"^https?://\S+$", max_length=1024)]

@@ -1,7 +1,9 @@
 """The requests that create and edit objects, signed as the admission policies require it."""
 
+from __future__ import annotations
+
 from collections.abc import Mapping, Sequence
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from lockflight.api import legacy
 from lockflight.api.common import (
@@ -11,7 +13,10 @@ from lockflight.api.common import (
     EDITORS_ANNOTATION,
     LAST_EDIT_ANNOTATION,
 )
-from lockflight.api.kinds import DELEGATION, LIVING, PROMOTION, RELEASE, AnyObject, Kind
+from lockflight.api.kinds import DELEGATION, LIVING, PROMOTION, RELEASE, Kind
+
+if TYPE_CHECKING:
+    from lockflight.api.kinds import AnyObject
 
 Manifest = dict[str, Any]
 """Unlike ``api.common.Manifest``, it may be edited."""

@@ -1,28 +1,21 @@
 """Reads, writes, and waits for Lockflight objects."""
 
+from __future__ import annotations
+
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from datetime import datetime, timedelta
 from difflib import get_close_matches
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from pydantic import ValidationError
 
 from lockflight.api.ballots import signed
-from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.changesystem import ChangeSystem
-from lockflight.api.cluster import Cluster
 from lockflight.api.common import listed
-from lockflight.api.delegation import Delegation
-from lockflight.api.environment import Environment
-from lockflight.api.freezewindow import FreezeWindow
-from lockflight.api.kinds import BY_NAME, AnyObject, Kind
-from lockflight.api.promotion import Phase, Promotion
-from lockflight.api.release import Release
-from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.api.kinds import BY_NAME, PROMOTION, RELEASE, Kind
+from lockflight.api.promotion import Phase
 from lockflight.api.schema import MOST_LEVELS, TOO_DEEP
-from lockflight.api.standardchange import StandardChange
 from lockflight.api.unreadable import advice, parse_known_fields
 from lockflight.insight.views.wording import when
 from lockflight.operations.errors import (
@@ -34,23 +27,35 @@ from lockflight.operations.errors import (
 )
 from lockflight.operations.manifests import SIGNED, Manifest, creator_annotations, edit_patch, last_edit, manifest
 from lockflight.operations.session import Session, StreamingApi
-from lockflight.policy.terms.past_labels import PRESENT
+
+if TYPE_CHECKING:
+    from lockflight.api.changerequest import ChangeRequest
+    from lockflight.api.changesystem import ChangeSystem
+    from lockflight.api.cluster import Cluster
+    from lockflight.api.delegation import Delegation
+    from lockflight.api.environment import Environment
+    from lockflight.api.freezewindow import FreezeWindow
+    from lockflight.api.kinds import AnyObject
+    from lockflight.api.promotion import Promotion
+    from lockflight.api.release import Release
+    from lockflight.api.releasecalendar import ReleaseCalendar
+    from lockflight.api.standardchange import StandardChange
 
 _MAX_NAMED = 5
 _kept_lists: ContextVar[dict[object, Any]] = ContextVar("kept_lists")
 
 T = TypeVar(
     "T",
-    Environment,
-    Release,
-    Promotion,
-    ChangeRequest,
-    FreezeWindow,
-    ReleaseCalendar,
-    Delegation,
-    StandardChange,
-    Cluster,
-    ChangeSystem,
+    "Environment",
+    "Release",
+    "Promotion",
+    "ChangeRequest",
+    "FreezeWindow",
+    "ReleaseCalendar",
+    "Delegation",
+    "StandardChange",
+    "Cluster",
+    "ChangeSystem",
 )
 
 
@@ -120,11 +125,13 @@ def get(app: Session, model: type[T], name: str) -> T:
         similar = _similar_names(app, kind, name)
         more = f", and {len(similar) - _MAX_NAMED} more" if len(similar) > _MAX_NAMED else ""
         msg = f"{error}; {app.namespace} has {', '.join(similar[:_MAX_NAMED])}{more}" if similar else str(error)
-        raise NotFoundError(msg, advice=if_archived(app, name) if model is Release else "") from error
+        raise NotFoundError(msg, advice=if_archived(app, name) if kind is RELEASE else "") from error
 
 
 def if_archived(app: Session, name: str) -> str:
     """The advice for the name of a release that is not in the cluster; empty if retention has removed nothing."""
+    from lockflight.api.environment import Environment
+
     with suppress(CliError):
         if any(each.status.pruned for each in list_all(app, Environment, app.namespace)):
             command = app.command(f"release restore {name} --archive ARCHIVE")
@@ -134,6 +141,8 @@ def if_archived(app: Session, name: str) -> str:
 
 def _similar_names(app: Session, kind: Kind, name: str) -> Sequence[str]:
     """The names in the namespace, except past builds: a near match, open promotions, then the most similar ones."""
+    from lockflight.policy.terms.past_labels import PRESENT
+
     try:
         items = {
             str(item["metadata"]["name"]): item for item in app.api.list(kind, app.namespace, selectable(app, PRESENT))
@@ -142,7 +151,7 @@ def _similar_names(app: Session, kind: Kind, name: str) -> Sequence[str]:
         return ()
     by_similarity = get_close_matches(name, items, n=len(items) or 1, cutoff=0)
     near_match = get_close_matches(name, by_similarity[:1], cutoff=0.9)
-    open_promotions = [each for each in by_similarity if kind is kind_of(Promotion) and not _has_ended(items[each])]
+    open_promotions = [each for each in by_similarity if kind is PROMOTION and not _has_ended(items[each])]
     return list(dict.fromkeys((*near_match, *open_promotions, *by_similarity)))
 
 

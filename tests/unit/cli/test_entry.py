@@ -1,5 +1,7 @@
 """The entry point: help, names, missing libraries, exit codes."""
 
+import asyncio
+import json
 import os
 import re
 import subprocess
@@ -9,9 +11,11 @@ from pathlib import Path
 import click
 import pytest
 
+from lockflight.api.kinds import KINDS
 from lockflight.cli.commands import EXIT_CODES, CliError, Entry, LazyGroup
 from lockflight.cli.main import ENTRIES, cli
 from tests.unit.cli.fakes import FakeApi, run
+from tests.workflow.world import PRODUCTION, FakeWorld
 
 LOCKFLIGHT = Path(sys.executable).with_name("lockflight")
 
@@ -56,6 +60,35 @@ def test_board_and_why_do_not_load_what_computes_a_status(name):
     assert "lockflight.insight.views.next_steps" in loaded
     needless = ("policy.snapshot", "policy.changes.lifecycle", "insight.views.change")
     assert {f"lockflight.{each}" for each in needless}.isdisjoint(loaded)
+
+
+async def test_the_short_answer_of_why_defines_no_other_kind() -> None:
+    """Defining them would make it take a third longer. Import them for annotations only, or where they are used."""
+    world = FakeWorld()
+    await world.environment("production", PRODUCTION)
+    name = await world.promote(await world.release("1.0.0"), "production")
+    await world.settle()
+    script = """
+import json, sys
+import lockflight.cli.connection, lockflight.cli.whereabouts
+from lockflight.cli.app import App
+from lockflight.cli.main import cli
+
+class Api:
+    def get(self, *_):
+        return json.load(sys.stdin)
+    def lease(self, *_):
+        return {"spec": {}}
+
+cli.main(sys.argv[1:], obj=App(server=Api()), standalone_mode=False)
+print(*sys.modules)
+"""
+    command = [sys.executable, "-c", script, "why", name, "-n", world.stack, "--root-namespace", "root"]
+    promotion = json.dumps(await world.raw("Promotion", name)).encode()
+    process = await asyncio.create_subprocess_exec(*command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    printed = (await process.communicate(promotion))[0].decode()
+    assert printed.startswith(f"{name} waits for")
+    assert [kind.name for kind in KINDS if kind.model.__module__ in printed.split()] == ["Promotion"]
 
 
 def test_a_large_command_starts_without_a_search_for_garbage():

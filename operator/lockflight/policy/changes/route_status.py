@@ -1,13 +1,18 @@
 """Reads the routes that the operator has written into a status. Pages, commands, mails, and tickets all say this."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from __future__ import annotations
 
-from lockflight.api.changerequest import ChangeRequest
+from collections.abc import Iterable, Iterator, Mapping
+from typing import TYPE_CHECKING
+
 from lockflight.api.promotion import Action, Promotion
-from lockflight.api.release import Release
 from lockflight.api.routes import MAX_LATE_FIXES, Replacement, RouteKind
 from lockflight.policy.environments.health_text import health_warnings
 from lockflight.policy.terms.versions import version_order
+
+if TYPE_CHECKING:
+    from lockflight.api.changerequest import ChangeRequest
+    from lockflight.api.release import Release
 
 
 def takes_train(release: Release) -> bool:

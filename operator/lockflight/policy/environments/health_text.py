@@ -1,13 +1,17 @@
 """Health in words: the same on the command line, on the pages, and in events."""
 
+from __future__ import annotations
+
 from collections.abc import Iterator
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from lockflight.api.address import cluster_of, namespace_in
-from lockflight.api.environment import Environment
 from lockflight.api.health import EVICTED, HealthState, InterruptionCause, TargetHealth
 from lockflight.api.promotion import Promotion
-from lockflight.api.release import Passage
+
+if TYPE_CHECKING:
+    from lockflight.api.environment import Environment
+    from lockflight.api.release import Passage
 
 TROUBLE: Final = (HealthState.GONE, HealthState.CRASHING, HealthState.DEGRADED)
 _STATES: Final = {

@@ -1,10 +1,15 @@
 """What people are told about an exception that nobody expected."""
 
+from __future__ import annotations
+
 from traceback import walk_tb
+from typing import TYPE_CHECKING
 
 from lockflight.api import reasons
 from lockflight.api.common import find
-from lockflight.api.kinds import Living
+
+if TYPE_CHECKING:
+    from lockflight.api.kinds import Living
 
 
 def describe_exception(error: Exception) -> str:
