@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:b9e90d6cc98d3c1223cb9ba927bebd3ca3ba59495de2f1727658fa2867847d9d '
+      'sha256:dd81bae939074b590203d9a1ecda91f7031de44c23a2281a010ca459deb106c8 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -40,6 +40,7 @@ resources:
 - people-releases-scanreports.yaml
 - people-standardchanges-approvals.yaml
 - pins.yaml
+- placeholders.yaml
 - probe.yaml
 - promoters.yaml
 - releases.yaml

@@ -18,6 +18,7 @@ from lockflight.api.common import (
     GUARD_WRITERS_ANNOTATION,
     PROMOTERS_ANNOTATION,
 )
+from lockflight.policy.terms.placeholders import PLACEHOLDERS, UNREPLACED
 
 _OBSERVED = ("clusters", "delegations", "notifiers")
 """Kinds without a list for people in status."""
@@ -264,9 +265,46 @@ def _changes() -> list[dict[str, Any]]:
     )
 
 
+_STATEMENTS = (
+    "title", "reason", "expectedOutcome", "impact.security", "impact.customers", "risk.assessment", "hotfix.defect",
+    "incident.id", "activity.description", "freezeOverride.justification", "hold.reason", "cancel.reason",
+)  # fmt: skip
+
+
+def _placeholders_in(spec: str) -> str:
+    """In CEL: each placeholder in ``spec``, after the name of its field."""
+    texts = (f"['{path}', string({spec}.?{path.replace('.', '.?')}.orValue(''))]" for path in _STATEMENTS)
+    steps = f"{spec}.?rollbackPlan.?steps.orValue([]).map(step, ['rollbackPlan.steps', string(step)])"
+    return (
+        f"([{', '.join(texts)}] + {steps}).filter(e, e[1].trim() in variables.words).map(e, e[0] + ': ' + e[1].trim())"
+    )
+
+
+def _placeholders() -> list[dict[str, Any]]:
+    """One that is stored already may stay, so that its object can still be edited."""
+    return validating(
+        "placeholders",
+        "A word in capitals from a printed command has to be replaced.",
+        Match(
+            ["changerequests", "promotions", "releases"],
+            ["CREATE", "UPDATE"],
+            condition=f"{_USER} != {literal(OPERATOR)}",
+        ),
+        {
+            "words": f"[{', '.join(map(literal, PLACEHOLDERS))}]",
+            "spec": "dyn(object).?spec.orValue({})",
+            "before": "oldObject == null ? dyn({}) : dyn(oldObject).spec",
+            "stored": _placeholders_in("variables.before"),
+            "added": f"{_placeholders_in('variables.spec')}.filter(e, !(e in variables.stored))",
+        },
+        [Check("size(variables.added) == 0", f"'spec.' + variables.added[0] + ' {UNREPLACED}'")],
+    )
+
+
 def policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
     """File name and objects."""
     yield "changes", _changes()
+    yield "placeholders", _placeholders()
     yield "promoters", _promoters()
     yield "status", _status()
     yield "in-use", _in_use()

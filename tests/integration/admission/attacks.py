@@ -922,6 +922,22 @@ _PROMOTERS: dict[str, _Tries] = {
         ),
     ),
 }
+_PLACEHOLDERS: dict[str, _Tries] = {
+    "is only a placeholder": (
+        (
+            "a placeholder as an assessment",
+            "jo",
+            lambda w, who: w.make("changerequests", who, risk={"assessment": "RISK"}),
+        ),
+        ("a placeholder as a rollback's reason", "jo", lambda w, who: w.make("promotions", who, reason=" WHY")),
+        (
+            "a placeholder as a step",
+            "jo",
+            _edit("changerequests", rollbackPlan={"strategy": "Manual", "steps": ["ask", "HOW"]}),
+        ),
+        ("a placeholder as a hold's reason", "jo", _edit("releases", hold={"reason": "WHY"})),
+    ),
+}
 _ENVIRONMENTS: dict[str, _Tries] = {
     "is in use: ": (
         (
@@ -935,6 +951,7 @@ _ENVIRONMENTS: dict[str, _Tries] = {
 }
 _POLICIES = {
     "environments": _ENVIRONMENTS,
+    "placeholders": _PLACEHOLDERS,
     "promoters": _PROMOTERS,
     **IDENTITY_POLICIES,
     "delegations": _DELEGATIONS,

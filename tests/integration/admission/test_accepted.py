@@ -484,3 +484,11 @@ def test_an_author_can_submit_a_change_and_answer_its_deferral(world: World) -> 
     world.append("jo", change, "submissions", {"role": "requester"})
     world.append_entries("alice", change, entry() | {"decision": "Withdrawn", "deferred": True, "comment": "Why?"})
     world.append("jo", change, "submissions", {"role": "requester", "comment": "Because", "answers": [0]})
+
+
+def test_an_object_with_a_stored_placeholder_can_still_be_edited(world: World) -> None:
+    change = world.make("changerequests", "operator", title="TITLE")
+    edited = world.send("jo", "PATCH", change.path, {"spec": {"reason": "WHY is explained in PAY-7"}}, MERGE_PATCH)
+    assert edited["spec"]["title"] == "TITLE"
+    with pytest.raises(RefusedError, match=r"spec\.reason: TITLE is only a placeholder"):
+        world.send("jo", "PATCH", change.path, {"spec": {"reason": "TITLE"}}, MERGE_PATCH)
