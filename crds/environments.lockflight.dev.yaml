@@ -41,6 +41,9 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.conditions[?(@.type=="ConfigurationPending")].status
+      name: Values pending
+      type: string
     name: v1alpha1
     schema:
       openAPIV3Schema:

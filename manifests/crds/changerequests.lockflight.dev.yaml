@@ -64,6 +64,15 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .spec.action
+      name: Action
+      type: string
+    - jsonPath: .status.nextSteps[0].who
+      name: Who
+      type: string
+    - jsonPath: .status.nextSteps[0].what
+      name: Next step
+      type: string
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -369,7 +378,8 @@ spec:
                     type: string
                   security:
                     description: 'Impact on security: which protection gets weaker or stronger, or that there is none.
-                      Required in tier Production, except for standard changes.'
+                      Required in tier Production, except for standard changes. An emergency may say LeftToReview: its
+                      review then has to state the impact.'
                     maxLength: 1024
                     type: string
                   services:

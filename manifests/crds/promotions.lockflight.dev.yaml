@@ -53,6 +53,15 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .spec.action
+      name: Action
+      type: string
+    - jsonPath: .status.nextSteps[0].who
+      name: Who
+      type: string
+    - jsonPath: .status.nextSteps[0].what
+      name: Next step
+      type: string
     name: v1alpha1
     schema:
       openAPIV3Schema:

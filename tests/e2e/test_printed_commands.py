@@ -8,7 +8,7 @@ from tests.e2e.stack import Stack
 from tests.printed import PLACEHOLDER, commands_in
 from tests.waiting import eventually
 
-TYPED = {"WHY": "it is mended"}
+TYPED = {"WHY": "it is mended", "IMPACT": "none"}
 FREEZE = {"reason": "incident", "timeZone": "UTC", "start": "2020-01-01T00:00:00"}
 WATCHED = {"name": "integration", "tier": "Integration", "spec": {"drift": {"mode": "Detect", "interval": "1h"}}}
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 from enum import StrEnum
-from typing import Annotated, Literal
+from typing import Annotated, Final, Literal
 
 from pydantic import ConfigDict, Field
 
@@ -111,6 +111,10 @@ class Schedule(Schema):
     end: Time = Field(description="No promotion or activity starts at or after this time.")
 
 
+LEFT_TO_REVIEW: Final = "LeftToReview"
+"""In ``impact.security`` of an emergency: its review has to state the impact."""
+
+
 class Impact(Schema):
     """Who is affected."""
 
@@ -121,9 +125,15 @@ class Impact(Schema):
     security: Comment | None = Field(
         None,
         description="Impact on security: which protection gets weaker or stronger, or that there is none. Required in "
-        "tier Production, except for standard changes.",
+        f"tier Production, except for standard changes. An emergency may say {LEFT_TO_REVIEW}: its review then has to "
+        "state the impact.",
     )
     customers: Comment | None = Field(None, description="Impact on customers.")
+
+    @property
+    def is_left_to_review(self) -> bool:
+        """Whether ``security`` has the value for that, so that it states nothing."""
+        return (self.security or "").strip().casefold() == LEFT_TO_REVIEW.casefold()
 
 
 class DeclaredRisk(Schema):
@@ -421,7 +431,8 @@ class ChangeRequestSpec(WithRemovalOptions):
     @property
     def states_security_impact(self) -> bool:
         """Whether the change says how it affects security. For a standard change, its pattern does."""
-        stated = self.impact.security if self.impact else None
+        impact = self.impact or Impact()
+        stated = None if impact.is_left_to_review and self.type is not ChangeType.EMERGENCY else impact.security
         return self.type is ChangeType.STANDARD or self.unauthorized is not None or bool((stated or "").strip())
 
 

@@ -63,6 +63,9 @@ def _ready(kind: str, part: str) -> str:
 
 _READABLE = Column("Readable", _ready("Readable", "status"), priority=1)
 _AGE = Column("Age", ".metadata.creationTimestamp", "date")
+_NEXT_STEP = (Column("Who", ".status.nextSteps[0].who"), Column("Next step", ".status.nextSteps[0].what"))
+"""New columns come after Age, because scripts count columns. A sentence comes last, where it pushes nothing aside."""
+_ACTION = Column("Action", ".spec.action")
 
 ENVIRONMENT = _kind(
     "Environment",
@@ -75,6 +78,7 @@ ENVIRONMENT = _kind(
         Column("Running", ".status.running"),
         Column("Message", _ready("Ready", "message"), priority=1),
         _AGE,
+        Column("Values pending", _ready("ConfigurationPending", "status")),
     ),
 )
 RELEASE = _kind(
@@ -92,6 +96,7 @@ RELEASE = _kind(
         Column("Message", _ready("Ready", "message"), priority=1),
         Column("Digest", ".status.digest", priority=1),
         _AGE,
+        *_NEXT_STEP,
     ),
 )
 PROMOTION = _kind(
@@ -108,6 +113,8 @@ PROMOTION = _kind(
         Column("Plan", ".status.plan.digest", priority=1),
         _READABLE,
         _AGE,
+        _ACTION,
+        *_NEXT_STEP,
     ),
 )
 CHANGE_REQUEST = _kind(
@@ -127,6 +134,8 @@ CHANGE_REQUEST = _kind(
         Column("Plan", ".status.planDigest", priority=1),
         _READABLE,
         _AGE,
+        _ACTION,
+        *_NEXT_STEP,
     ),
 )
 FREEZE_WINDOW = _kind(

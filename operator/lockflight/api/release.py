@@ -744,7 +744,9 @@ class ReleaseStatus(Schema):
         ),
     ] = ()
     passed: Annotated[str, Field(max_length=2048)] | None = Field(
-        None, description="Environments that the release has passed, as shown by kubectl get."
+        None,
+        description="Environments that the release has passed, and whether it was rolled back or removed there, as "
+        "shown by kubectl get.",
     )
     trains: Annotated[tuple[Boarded, ...], Field(max_length=8, json_schema_extra=keyed("calendar"))] = Field(
         (), description="Release trains assigned by the calendars of the stack's environments."

@@ -79,7 +79,12 @@ from lockflight.workflow.gather.passages import current_targets_and_copies
 from lockflight.workflow.gather.rule_lookup import calendar_of
 from lockflight.workflow.gather.rule_objects import environment_approvals, missing_calendar
 from lockflight.workflow.gather.snapshot import effective_environment
-from lockflight.workflow.live.configuration import check_configuration, last_returning_values, next_configuration_check
+from lockflight.workflow.live.configuration import (
+    check_configuration,
+    last_returning_values,
+    next_configuration_check,
+    report_pending_values,
+)
 from lockflight.workflow.live.unauthorized import break_glass_condition
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
@@ -204,6 +209,7 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
         status = status.with_fields(conditions=merge(status.conditions, [moved]))
     # Guarded, because the new status is computed from the one that was read.
     written = await write_status(deps, environment, status, guarded=True)
+    report_pending_values(deps, environment, written)
     times = (next_configuration_check(deps, written, effective), next_metrics_check(deps, queries))
     return min(filter(None, times), default=None)
 

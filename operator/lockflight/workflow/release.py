@@ -12,12 +12,13 @@ from lockflight.api.auditrecord import AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import API_VERSION, Reason, Tier, condition, find, merge
 from lockflight.api.environment import Environment
-from lockflight.api.promotion import Action, Promotion
+from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import (
     MAX_BULK_CHANGES,
     MAX_REFUSALS,
     BulkChangeUse,
     Obstacle,
+    Passage,
     Refusal,
     Release,
     ReleaseStatus,
@@ -246,7 +247,6 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     effective_environments = {name: effective_environment(deps, e) for name, e in environments.items()}
     rows = current_passages(deps, release.with_fields(status=status), environments, effective_environments)
     running = any(row.running_since is not None for row in rows)
-    passed = ", ".join(row.name for row in rows if row.signed)
     # If not all clusters of an environment got it, no proof says that it runs in some of them.
     several = (e for e in environments.values() if e.clusters)
     running = running or any(row.release == release.metadata.name for e in several for row in e.status.targets)
@@ -261,7 +261,7 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
         route, status = routed.status.route, status.with_fields(late_for=routed.status.late_for)
     status = status.with_fields(
         environments=rows,
-        passed=passed or None,
+        passed=", ".join(_name_with_fate(row, promotions) for row in rows if row.signed) or None,
         route=route,
         trains=trains,
         train=", ".join(dict.fromkeys(row.name for row in trains)) or None,
@@ -291,6 +291,18 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     # Last, because they may need the archive, for which nothing else waits.
     await seal_release(deps, written, effective_environments.values())
     return min((t for t in times if t is not None), default=None)
+
+
+def _name_with_fate(row: Passage, promotions: Iterable[Promotion]) -> str:
+    """The name of a passed environment. Alone, it would suggest that the release has stayed there."""
+    if row.rolled_back_at is not None:
+        return f"{row.name} (rolled back)"
+    removals = (each for each in promotions if each.spec.action is Action.REMOVE and not each.spec.hands_over)
+    ends = (each.status for each in removals if each.spec.environment_ref.name == row.name)
+    is_removed = any(
+        end.phase is Phase.SUCCEEDED and end.finished_at and end.finished_at >= row.deployed_at for end in ends
+    )
+    return f"{row.name} (removed)" if is_removed and row.running_since is None else row.name
 
 
 def _is_only_for_rollbacks(status: ReleaseStatus, promotions: Iterable[Promotion]) -> bool:

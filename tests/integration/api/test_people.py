@@ -86,8 +86,19 @@ def test_columns_show_the_next_step_of_a_change(cluster: ClusterLike, server: Se
         "subject": "payments-2.4.0",
         "approvalsSummary": "1/2 cab",
         "waitsFor": "cab: 1 of 2 approvals",
+        "nextSteps": [
+            {
+                "action": "Approve",
+                "who": who,
+                "what": what,
+                "object": {"kind": "ChangeRequest", "namespace": "a", "name": "b"},
+            }
+            for who, what in (("security", "approve it"), ("cab", "review it"))
+        ],
     }
     server.patch_status(stored, {"status": status}, MERGE_PATCH)
+    narrow = cluster.kubectl("-n", NAMESPACE, "get", "lfchg", stored["metadata"]["name"], "--no-headers")
+    assert narrow.split()[-3:] == ["security", "approve", "it"]
     row = cluster.kubectl(
         "-n", NAMESPACE, "get", "lfchg", stored["metadata"]["name"], "-o", "wide", "--no-headers"
     ).strip()

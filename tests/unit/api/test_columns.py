@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Mapping
+from itertools import takewhile
 from typing import Any
 
 import pytest
@@ -25,7 +26,7 @@ WIDEST: Mapping[str, tuple[str, Mapping[str, Any], Mapping[str, Any]]] = {
     "Environment": (
         "system-test-2",
         {"tier": "SystemTest", "promotesFrom": ["integration", "integration-2"]},
-        {"running": listed([RELEASE] * 12), "conditions": _said("Ready")},
+        {"running": listed([RELEASE] * 12), "conditions": [*_said("Ready"), *_said("ConfigurationPending")]},
     ),
     "Release": (
         RELEASE,
@@ -117,9 +118,11 @@ def _shown(found: Mapping[str, Any], path: str) -> str:
 
 @pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind.name)
 def test_the_widest_row_fits_on_a_screen(kind: Kind) -> None:
+    """Up to the action and the next step. They come last, so that they can wrap without moving anything else."""
     name, spec, status = WIDEST[kind.name]
     found = {"metadata": {"creationTimestamp": "364d"}, "spec": spec, "status": status}
-    columns = [column for column in kind.columns if not column.priority]
+    before_step = takewhile(lambda column: column.name not in ("Action", "Who"), kind.columns)
+    columns = [column for column in before_step if not column.priority]
     cells = [(column.name, _shown(found, column.path)) for column in columns]
     assert all(text for _, text in cells), cells
     assert len(name) + sum(3 + max(map(len, cell)) for cell in cells) <= WIDTH, cells

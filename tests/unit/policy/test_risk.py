@@ -13,6 +13,7 @@ from lockflight.api.common import RiskLevel, Tier
 from lockflight.api.promotion import Action, Outcome, Phase
 from lockflight.api.release import EarlierPassage
 from lockflight.api.replacing import ImmutableChange
+from lockflight.policy.changes.review import NOT_ASSESSED, owes_security_impact, stated_security_impact
 from lockflight.policy.changes.risk import (
     Facts,
     change_base,
@@ -184,9 +185,20 @@ def test_a_change_to_production_states_its_impact_on_security(impact: object, ki
     found = verdict(reasons.RISK, world(changes=(change(impact=impact, **kind),)))
     assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.SECURITY_IMPACT_MISSING)
     assert (
-        """kubectl -n payments patch lfchg chg-1042 --type=merge -p '{"spec":{"impact":{"security":"none"}}}'"""
+        """kubectl -n payments patch lfchg chg-1042 --type=merge -p '{"spec":{"impact":{"security":"IMPACT"}}}'"""
         in found.message
     )
+
+
+@pytest.mark.parametrize("value", ["LeftToReview", " lefttoreview"])
+def test_only_an_emergency_leaves_its_impact_on_security_to_the_review(value: str) -> None:
+    urgent = {"type": "Emergency", "incident": INCIDENT}
+    assert "write LeftToReview" in verdict(reasons.RISK, world(changes=(change(impact=None, **urgent),))).message
+    emergency = change(impact={"security": value}, **urgent)
+    assert verdict(reasons.RISK, world(changes=(emergency,))).open
+    assert (owes_security_impact(emergency), stated_security_impact(emergency)) == (True, NOT_ASSESSED)
+    normal = verdict(reasons.RISK, world(changes=(change(impact={"security": value}),)))
+    assert (normal.reason, "only an emergency" in normal.message) == (reasons.SECURITY_IMPACT_MISSING, True)
 
 
 def test_the_message_explains_the_risk() -> None:

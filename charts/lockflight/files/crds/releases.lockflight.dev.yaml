@@ -57,6 +57,12 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.nextSteps[0].who
+      name: Who
+      type: string
+    - jsonPath: .status.nextSteps[0].what
+      name: Next step
+      type: string
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -1884,8 +1890,8 @@ spec:
                   so that its approvals stay.'
                 type: boolean
               passed:
-                description: Environments that the release has passed, as shown by
-                  kubectl get.
+                description: Environments that the release has passed, and whether
+                  it was rolled back or removed there, as shown by kubectl get.
                 maxLength: 2048
                 type: string
               pruned:

@@ -69,6 +69,7 @@ from lockflight.policy.terms.verdicts import Verdict
 _ONE_LINE: Final = 256
 _NEEDS_REVIEW: Final = (reasons.IMPLEMENTED, reasons.UNAUTHORIZED)
 """The reasons of a change in phase Review that has no review yet."""
+_UNDECIDED: Final = (ChangePhase.NEW, ChangePhase.ASSESS, ChangePhase.AUTHORIZE)
 _READY_PHASES: Final = (ChangePhase.SCHEDULED, ChangePhase.IMPLEMENT, ChangePhase.REVIEW, ChangePhase.CLOSED)
 
 
@@ -286,7 +287,7 @@ def with_impossible_schedule(
 ) -> ChangeRequestStatus:
     """``status`` that says so if freezes or the lead time leave no time in the schedule."""
     schedule = change.spec.schedule
-    if schedule is None or status.phase not in (ChangePhase.ASSESS, ChangePhase.AUTHORIZE, ChangePhase.SCHEDULED):
+    if schedule is None or status.phase not in (*_UNDECIDED, ChangePhase.SCHEDULED):
         return status
     problems, lasting = [], []
     closed = [row for row in status.freezes if row.closes_schedule]
@@ -346,10 +347,7 @@ def with_impossible_rollback(
     change: ChangeRequest, status: ChangeRequestStatus, irreversible: Sequence[str]
 ) -> ChangeRequestStatus:
     """``status`` that says so if gate RollbackPlan will refuse the strategy because of ``irreversible`` components."""
-    plan, is_undecided = (
-        change.spec.rollback_plan,
-        status.phase in (ChangePhase.ASSESS, ChangePhase.AUTHORIZE, ChangePhase.ON_HOLD),
-    )
+    plan, is_undecided = change.spec.rollback_plan, status.phase in (*_UNDECIDED, ChangePhase.ON_HOLD)
     if not irreversible or not is_undecided or plan is None or change.spec.type is not ChangeType.NORMAL:
         return status
     if plan.strategy not in (Strategy.HELM_ROLLBACK, Strategy.UNINSTALL):
@@ -392,7 +390,8 @@ def with_overtaken_release(change: ChangeRequest, status: ChangeRequestStatus) -
 def _needs_edit(status: ChangeRequestStatus, field: str, problem: str) -> ChangeRequestStatus:
     """An edit voids all approvals, so the requester is asked instead of the approvers."""
     statements = (*(status.missing_statements or ()), MissingStatement(field=field, message=problem[:MAX_MESSAGE]))
-    return status.with_fields(missing_statements=statements, missing_approvals=(), how_to_approve=None)
+    edits_first = sorted(statements, key=lambda each: not each.field.startswith("spec."))
+    return status.with_fields(missing_statements=tuple(edits_first), missing_approvals=(), how_to_approve=None)
 
 
 def change_subject(change: ChangeRequest) -> str:

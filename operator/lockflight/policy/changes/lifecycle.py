@@ -263,14 +263,30 @@ def _incomplete(  # noqa: PLR0913
     statements: Sequence[tuple[str, MissingStatement]],
     persons: Persons,
 ) -> ChangeState | None:
-    """Return the state if something is missing before people can approve the change."""
-    spec, status, names = change.spec, change.status, ", ".join(change.spec.environments)
+    """Return the state if something is missing before people can approve the change.
+
+    Its message names all that is missing. The submission comes last, because every edit voids it.
+    """
+    meta, unfit = change.metadata, _unfit(change, count, problems, pattern, emergency)
+    lacks = [unfit] if unfit else []
+    lacks += (ChangeState(ChangePhase.ASSESS, reason, each.message, count.until) for reason, each in statements)
     if lacks_submission(change, persons):
         message = (
-            f"{change.metadata.creator}, which created this change, may be a program: a person has to submit it "
-            f"with lockflight -n {change.metadata.namespace} change submit {change.metadata.name}"
+            f"{meta.creator}, which created this change, may be a program: {'once it is complete, ' if lacks else ''}"
+            f"a person has to submit it with lockflight -n {meta.namespace} change submit {meta.name}"
         )
-        return ChangeState(ChangePhase.NEW, reasons.NOT_SUBMITTED, message)
+        lacks.append(ChangeState(ChangePhase.NEW, reasons.NOT_SUBMITTED, message))
+    if not lacks:
+        return None
+    phase = ChangePhase.NEW if any(each.phase is ChangePhase.NEW for each in lacks) else ChangePhase.ASSESS
+    return replace(lacks[0], phase=phase, message="; ".join(each.message for each in lacks))
+
+
+def _unfit(
+    change: ChangeRequest, count: Count, problems: Sequence[str], pattern: Verdict | None, emergency: Verdict | None
+) -> ChangeState | None:
+    """Return the state if the change has no plan, or if its environments do not accept it."""
+    spec, status, names = change.spec, change.status, ", ".join(change.spec.environments)
     if problems:
         return ChangeState(ChangePhase.ASSESS, reasons.NO_PLAN, "; ".join(problems))
     if status.plan_digest is None:
@@ -285,9 +301,6 @@ def _incomplete(  # noqa: PLR0913
     if pattern is None and not count.needs:
         message = f"{names} requires no approved change, so this one is not needed: cancel it"
         return ChangeState(ChangePhase.ASSESS, reasons.NO_APPROVAL_RULE, message)
-    if statements:
-        message = "; ".join(each.message for _, each in statements)
-        return ChangeState(ChangePhase.ASSESS, statements[0][0], message, count.until)
     return None
 
 

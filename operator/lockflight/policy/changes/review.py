@@ -15,7 +15,8 @@ NOT_ASSESSED: Final = "Not assessed before the change because of the incident; t
 
 def is_left_to_review(change: ChangeRequest) -> bool:
     """Whether the requester has left the impact on security to the review."""
-    return change.spec.impact is not None and change.spec.impact.security == NOT_ASSESSED
+    impact = change.spec.impact
+    return impact is not None and (impact.is_left_to_review or impact.security == NOT_ASSESSED)
 
 
 def assessing_review(change: ChangeRequest) -> Review | None:

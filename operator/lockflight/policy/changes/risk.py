@@ -8,8 +8,15 @@ from operator import itemgetter
 from typing import Any, Final
 
 from lockflight.api.change_records import Activity
-from lockflight.api.changerequest import ChangePhase, ChangePlan, ChangeRequest, ChangeRequestStatus, DeclaredRisk
-from lockflight.api.common import Meta, RiskLevel, Tier, format_duration, parse_duration
+from lockflight.api.changerequest import (
+    LEFT_TO_REVIEW,
+    ChangePhase,
+    ChangePlan,
+    ChangeRequest,
+    ChangeRequestStatus,
+    DeclaredRisk,
+)
+from lockflight.api.common import ChangeType, Meta, RiskLevel, Tier, format_duration, parse_duration
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import EarlierPassage, Passage, Release, ReleaseSpec
 from lockflight.api.release_record import RecordedPromotion
@@ -420,5 +427,11 @@ def activity_in_progress(change: ChangeRequest, now: datetime) -> bool:
 
 def security_impact_advice(change: ChangeRequest) -> str:
     """How to state the impact on security of a change that has none."""
-    meta, patch = change.metadata, '{"spec":{"impact":{"security":"none"}}}'
-    return f"describe it, or write none: kubectl -n {meta.namespace} patch lfchg {meta.name} --type=merge -p '{patch}'"
+    meta, patch = change.metadata, '{"spec":{"impact":{"security":"IMPACT"}}}'
+    if change.spec.type is ChangeType.EMERGENCY:
+        how = f"describe it, write none, or write {LEFT_TO_REVIEW} so that the review states it"
+    elif change.spec.impact is not None and change.spec.impact.is_left_to_review:
+        how = "only an emergency may leave it to the review, so describe it, or write none"
+    else:
+        how = "describe it, or write none"
+    return f"{how}: kubectl -n {meta.namespace} patch lfchg {meta.name} --type=merge -p '{patch}'"

@@ -100,15 +100,30 @@ async def write_change(deps: Deps, change: ChangeRequest, decision: ChangeDecisi
     if written is None:
         return deps.clock.now() + AFTER_USE
     await trail.seal_change(deps, written)
-    before, after = (find(each.conditions, reasons.APPROVED) for each in (change.status, status))
-    if after is not None and (before is None or before.status != after.status):
-        ended = decision.status.phase is not None and decision.status.phase.ended
-        deps.events.emit(change, Severity.WARNING if ended else Severity.NORMAL, after.reason, after.message)
+    _report_progress(deps, change, status)
     # No event reports that a registry or the archive is back, or that a missing Secret was created.
     lacks_history = status.history is not None and status.history.incomplete is not None
     plan_again = (decision.lacks_plan or lacks_history) and not change_is_finished(written)
     times = (decision.retry_at, deps.clock.now() + deps.options.plan_retry if plan_again else None)
     return min(filter(None, times), default=None)
+
+
+def _report_progress(deps: Deps, change: ChangeRequest, status: ChangeRequestStatus) -> None:
+    """Emit an event if the change now waits for something else. A message that is only worded anew causes none."""
+    approved = find(status.conditions, reasons.APPROVED)
+    if approved is None or _progress(status) == _progress(change.status):
+        return
+    has_failed = status.phase is not None and status.phase.ended and status.phase is not ChangePhase.CLOSED
+    # The condition does not know of a schedule or a rollback plan that is complete, but impossible.
+    edits = (each.message for each in status.missing_statements or () if each.field.startswith("spec."))
+    message = "; ".join((*(each for each in edits if each not in approved.message), approved.message))
+    deps.events.emit(change, Severity.WARNING if has_failed else Severity.NORMAL, approved.reason, message)
+
+
+def _progress(status: ChangeRequestStatus) -> object:
+    approved = find(status.conditions, reasons.APPROVED)
+    lacking = [each.field for each in status.missing_statements or ()]
+    return approved and (approved.status, approved.reason, lacking, status.missing_approvals or ())
 
 
 async def write_unless_used(deps: Deps, change: ChangeRequest, status: ChangeRequestStatus) -> ChangeRequest | None:

@@ -7,7 +7,8 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Final
 
-from lockflight.api.common import Condition, merge
+from lockflight.api import reasons
+from lockflight.api.common import Condition, find, merge
 from lockflight.api.configuration import (
     CHECK_CONFIGURATION_ANNOTATION,
     MAX_REQUEST,
@@ -39,6 +40,7 @@ from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import Footprint, PlanProblem, short_digest
 from lockflight.policy.terms.status_text import join_names
 from lockflight.ports.errors import PortError
+from lockflight.ports.operator import Severity
 from lockflight.workflow.gather import live_objects
 from lockflight.workflow.gather.definitions import running_with_definitions
 from lockflight.workflow.plans.planning import plan_for
@@ -150,7 +152,20 @@ async def refresh_configuration_pending(
     pending = pending_condition(statuses, environment.metadata.generation, deps.clock.now())
     conditions = merge(environment.status.conditions, [pending])
     status = environment.status.with_fields(configuration=statuses, returning_values=returning, conditions=conditions)
-    return await write_status(deps, environment, status, guarded=True)
+    written = await write_status(deps, environment, status, guarded=True)
+    report_pending_values(deps, environment, written)
+    return written
+
+
+def report_pending_values(deps: Deps, before: Environment, after: Environment) -> None:
+    """Emit an event when values begin to wait for a promotion, and when none waits anymore."""
+    old, new = (
+        {(row.application, row.message) for row in each.status.configuration if row.state is ConfigurationState.PENDING}
+        for each in (before, after)
+    )
+    pending = find(after.status.conditions, reasons.CONFIGURATION_PENDING)
+    if pending is not None and (new - old or (old and pending.status == "False")):
+        deps.events.emit(after, Severity.NORMAL, pending.reason, pending.message or "no values wait for a promotion")
 
 
 def _has_unknown(statuses: Statuses) -> bool:

@@ -587,6 +587,8 @@ async def _complete(run: Run, s: Snapshot, release: Release, effective: Effectiv
         is_adopted = release.spec.adopts and run.promotion.spec.action is Action.DEPLOY
         how = f"was adopted in {where}" if is_adopted else f"was deployed to {where}"
         result = f"{release.metadata.name} {how} {'as it ran' if release.spec.adopts else f'and {verified}'}"
+        if run.promotion.spec.action is Action.ROLLBACK:
+            result = f"as a rollback, {result}"
         if status.returning_values is not None:
             result += f", with its earlier values of {status.returning_values}"
         message = "; ".join(filter(None, (result, kept, describe_kept_fields(status))))

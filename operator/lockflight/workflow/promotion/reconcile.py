@@ -394,11 +394,13 @@ async def _write_intent(
     verb, where = ("removing", "from") if removes else ("adopting", "in") if snapshot.adopts else ("applying", "to")
     if promotion.spec.hands_over:
         verb, where = "handing over", "in"
+    elif promotion.spec.action is Action.ROLLBACK:
+        verb, where = "rolling back to", "in"
     status = enter_phase(
         status_with_gates(promotion.status, snapshot, verdicts, now),
         Phase.DEPLOYING,
         now,
-        f"all gates are open; {verb}",
+        f"all gates are open; {verb.removesuffix(' to')}",
     )
     message = f"{verb} {promotion.spec.release_ref.name} {where} {plan.namespace}"
     generation = promotion.metadata.generation

@@ -50,7 +50,7 @@ def raising(error):
     ("given", "reason", "words"),
     [
         ({}, reasons.DEPLOYING, "applying payments-1.1.0 to"),
-        ({"spec": ROLLBACK}, reasons.DEPLOYING, "applying payments-1.0.0 to"),
+        ({"spec": ROLLBACK}, reasons.DEPLOYING, "rolling back to payments-1.0.0 in"),
         ({"spec": {"action": "Remove"}}, reasons.REMOVING, "removing payments-1.0.0 from"),
         ({"spec": {"action": "Remove", "removal": {"keepRunning": True}}}, reasons.REMOVING, "handing over"),
     ],
