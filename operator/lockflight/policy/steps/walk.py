@@ -43,6 +43,7 @@ from lockflight.policy.terms.internal_errors import internal_error_of
 from lockflight.policy.terms.persons import Persons
 from lockflight.policy.terms.rights import SIGN_OFF
 from lockflight.policy.terms.steps import step, under_way
+from lockflight.policy.upstream import updated_passages
 
 Subject = Release | Promotion | ChangeRequest
 
@@ -180,6 +181,9 @@ class _Walk:
         if release.status.digest is None:
             yield _resolving(release, unused)
             return
+        if _is_unrecorded(follower, destination, self._now):
+            yield _catching_up(release, destination)
+            return
         if any(each.spec.removes for each in unused) or not (unused or _may_be_wanted(follower, self._now)):
             return
         inputs = self._objects.planned(release, destination)
@@ -212,6 +216,8 @@ class _Walk:
         for each in follower.promotions:
             if each.spec.environment_ref.name == name and each.spec.action is Action.DEPLOY and not has_ended(each):
                 return self.promotion(each)
+        if _is_unrecorded(follower, name, self._now):
+            return (_catching_up(release, name),)
         if (inputs := inputs or self._objects.planned(release, name)) is None:
             return ()
         steps = steps_to_enter(inputs, follower, _unused(follower, destination), destination, self._now)
@@ -305,6 +311,9 @@ class _Walk:
     ) -> Sequence[NextStep]:
         blocker = self._objects.find(name)
         if name.kind == "Environment" and gate.name in (reasons.ORDER, reasons.SOAK) and release is not None:
+            is_answered = gate.name == reasons.SOAK or gate.reason == reasons.UPSTREAM_NOT_PASSED
+            if is_answered and _runs_signed_off(release, name.name):
+                return [_catching_up(release, name.name)]
             follower = self._objects.follower(release)
             destination = next(iter(_destinations(follower)), promotion.spec.environment_ref.name)
             return self._pass(follower, name.name, destination)
@@ -384,7 +393,9 @@ class _Walk:
             return ()
         follower, why = self._objects.follower(release), f"change {change.metadata.name} owes {debt_title(debt)}"
         steps: Sequence[NextStep] = ()
-        if debt.upstream is not None:
+        if debt.upstream is not None and _runs_signed_off(release, debt.upstream):
+            steps = [_catching_up(release, debt.upstream)]
+        elif debt.upstream is not None:
             inputs = self._objects.planned(release, debt.upstream)
             first = next(iter(environments_ahead(inputs, self._now)), debt.upstream) if inputs else debt.upstream
             steps = self._pass(follower, first, debt.environment)
@@ -517,6 +528,32 @@ def _asked_to_sign_off(
         return asked_to_sign_off(promotion, effective, release, persons)
     missing = [(each.role, each.count) for each in promotion.status.missing_sign_offs or ()] or [("ROLE", 1)]
     return [DecisionRequest(role, SIGN_OFF, count, {}, frozenset()) for role, count in missing]
+
+
+def _is_unrecorded(follower: Follower, environment: str, now: datetime) -> bool:
+    """Whether a promotion has just succeeded there, which the release or its change does not show yet.
+
+    Each status is written by itself. In the moment between, it would seem that the release had to be promoted again.
+    """
+    release, effective = follower.release, follower.environments.get(environment)
+    there = [each for each in follower.promotions if each.spec.environment_ref.name == environment]
+    succeeded = {each.metadata.uid for each in there if each.status.phase is Phase.SUCCEEDED}
+    if effective is None or not succeeded:
+        return False
+    uses = (use for change in _unused(follower, environment) for use in change.status.used_by)
+    if any(use.promotion_uid in succeeded and not use.finished for use in uses):
+        return True
+    stored = [each for each in release.status.environments if each.name == environment]
+    current = updated_passages(stored, release, there, {environment: effective.environment}, now)
+    return not {each.signed_off_at for each in current} <= {None, *(each.signed_off_at for each in stored)}
+
+
+def _runs_signed_off(release: Release, environment: str) -> bool:
+    return any(each.name == environment and each.signed and each.running_since for each in release.status.environments)
+
+
+def _catching_up(release: Release, environment: str) -> NextStep:
+    return under_way(f"the operator to record that {release.metadata.name} has passed {environment}", release)
 
 
 def _postponed(found: NextStep) -> NextStep:
