@@ -1561,7 +1561,8 @@ spec:
                 maxLength: 256
                 type: string
               nextSteps:
-                description: Who has to do what, and how, so that it goes on. The first step is the one to take now.
+                description: Who has to do what, and how, so that it goes on. The first step is the one to take now. Where
+                  a message names a lockflight command, the step's field kubectl does the same.
                 items:
                   description: One thing that has to happen.
                   properties:

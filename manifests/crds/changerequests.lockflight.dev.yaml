@@ -1291,7 +1291,7 @@ spec:
                       maxLength: 32
                       type: string
                     howToSettle:
-                      description: 'While it is open: the next step.'
+                      description: 'While it is open: the next step. For kubectl, status.nextSteps has the command.'
                       maxLength: 1024
                       type: string
                     images:
@@ -1334,6 +1334,11 @@ spec:
                     skipped:
                       description: Message of the gate when it was bypassed.
                       maxLength: 1024
+                      type: string
+                    soakedAt:
+                      description: 'For Soak, while the release is soaking: when that settles it.'
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                       type: string
                     upstream:
                       description: 'For SignOffs and Order: the environment that was skipped.'
@@ -1828,7 +1833,8 @@ spec:
                 type: object
                 x-kubernetes-map-type: atomic
               nextSteps:
-                description: Who has to do what, and how, so that it goes on. The first step is the one to take now.
+                description: Who has to do what, and how, so that it goes on. The first step is the one to take now. Where
+                  a message names a lockflight command, the step's field kubectl does the same.
                 items:
                   description: One thing that has to happen.
                   properties:

@@ -57,7 +57,7 @@ from lockflight.api.environment_rules import AcceptedDrift, Debt, DriftRevertReq
 from lockflight.api.failures import MAX_KNOWN_FAILURES, MAX_REPLACED_FAILURES, EarlierEvents, ReplacedFailure
 from lockflight.api.fixes import FixName, UndoneFixes
 from lockflight.api.history import ChangeHistory, ChangeTrain
-from lockflight.api.next_steps import NextSteps
+from lockflight.api.next_steps import NEXT_STEPS, NextSteps
 from lockflight.api.obstacles import MAX_OBSTACLES, ClosedGate
 from lockflight.api.removals import RemovalOptions, Removals, WithRemovalOptions
 from lockflight.api.replacing import MAX_REPLACED, ImmutableChange
@@ -759,9 +759,7 @@ class ChangeRequestStatus(Schema):
     route: RouteStatus | None = None
     history: ChangeHistory | None = None
     train: ChangeTrain | None = None
-    next_steps: NextSteps | None = Field(
-        None, description="Who has to do what, and how, so that it goes on. The first step is the one to take now."
-    )
+    next_steps: NextSteps | None = Field(None, description=NEXT_STEPS)
 
 
 class ChangeRequest(Restorable):

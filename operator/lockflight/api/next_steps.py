@@ -9,6 +9,11 @@ from lockflight.api.common import Meta, ObjectName, Schema, Time
 
 MAX_STEPS: Final = 8
 MAX_BARRED: Final = 16
+NEXT_STEPS: Final = (
+    "Who has to do what, and how, so that it goes on. The first step is the one to take now. Where a message names a "
+    "lockflight command, the step's field kubectl does the same."
+)
+"""The description of the list in each status."""
 
 REQUESTER: Final = "requester"
 """Whoever raises or has raised the change."""

@@ -44,7 +44,7 @@ from lockflight.api.deployer import ToolStatus
 from lockflight.api.failure_log import FailureLog
 from lockflight.api.failures import EarlierFailure
 from lockflight.api.neighbors import Neighbors
-from lockflight.api.next_steps import MAX_STEPS, NextSteps, StepObject
+from lockflight.api.next_steps import MAX_STEPS, NEXT_STEPS, NextSteps, StepObject
 from lockflight.api.removals import (
     MAX_GENERATED,
     MAX_HARMLESS,
@@ -527,9 +527,7 @@ class PromotionStatus(Schema):
     phase: Phase | None = None
     gates: Annotated[tuple[GateStatus, ...], Field(max_length=32)] = ()
     forecast: Forecast | None = None
-    next_steps: NextSteps | None = Field(
-        None, description="Who has to do what, and how, so that it goes on. The first step is the one to take now."
-    )
+    next_steps: NextSteps | None = Field(None, description=NEXT_STEPS)
     plan: PlanStatus | None = None
     covers: Coverage | None = Field(
         None,

@@ -45,7 +45,7 @@ from lockflight.api.failures import MAX_EARLIER_FAILURES, EvidenceFailure
 from lockflight.api.health import Interruptions
 from lockflight.api.neighbors import Beside as Beside  # Released versions defined both here.
 from lockflight.api.neighbors import Neighbors as Neighbors
-from lockflight.api.next_steps import NextSteps
+from lockflight.api.next_steps import NEXT_STEPS, NextSteps
 from lockflight.api.removals import MAX_DELETE_DATA, DataObjectName
 from lockflight.api.replacing import MAX_REPLACED, NEVER_REPLACED, KindAndName
 from lockflight.api.restored import Restorable
@@ -694,9 +694,7 @@ class ReleaseStatus(Schema):
 
     observed_generation: int = Field(0, description="Generation of the spec that this status describes.")
     conditions: Conditions = ()
-    next_steps: NextSteps | None = Field(
-        None, description="Who has to do what, and how, so that it goes on. The first step is the one to take now."
-    )
+    next_steps: NextSteps | None = Field(None, description=NEXT_STEPS)
     digest: Digest | None = Field(
         None, description="Digest of the release's components (name, chart, values) and environments."
     )

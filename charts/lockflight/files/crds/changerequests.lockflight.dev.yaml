@@ -1400,7 +1400,8 @@ spec:
                       maxLength: 32
                       type: string
                     howToSettle:
-                      description: 'While it is open: the next step.'
+                      description: 'While it is open: the next step. For kubectl,
+                        status.nextSteps has the command.'
                       maxLength: 1024
                       type: string
                     images:
@@ -1447,6 +1448,12 @@ spec:
                     skipped:
                       description: Message of the gate when it was bypassed.
                       maxLength: 1024
+                      type: string
+                    soakedAt:
+                      description: 'For Soak, while the release is soaking: when that
+                        settles it.'
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                       type: string
                     upstream:
                       description: 'For SignOffs and Order: the environment that was
@@ -1977,7 +1984,8 @@ spec:
                 x-kubernetes-map-type: atomic
               nextSteps:
                 description: Who has to do what, and how, so that it goes on. The
-                  first step is the one to take now.
+                  first step is the one to take now. Where a message names a lockflight
+                  command, the step's field kubectl does the same.
                 items:
                   description: One thing that has to happen.
                   properties:

@@ -5,7 +5,8 @@ is in its message, and the remedy has none.
 """
 
 from collections.abc import Mapping
-from typing import Final, NamedTuple
+from dataclasses import dataclass
+from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.next_steps import DELIVERY_TEAM, PLATFORM_TEAM, REQUESTER, NextStep, StepAction, StepObject
@@ -19,16 +20,28 @@ from lockflight.policy.terms.commands import (
     remove_command,
 )
 from lockflight.policy.terms.gate_traits import for_each_gate
-from lockflight.policy.terms.steps import patch_spec, step
+from lockflight.policy.terms.steps import (
+    AS_NORMAL_CHANGE,
+    ASSESSMENT,
+    SCHEDULE,
+    SECURITY_IMPACT,
+    create_change,
+    create_object,
+    patch_spec,
+    step,
+)
 
 
-class _Remedy(NamedTuple):
+@dataclass(frozen=True, eq=False)
+class _Remedy:
     """``what`` and ``command`` have places for the names that ``remedy`` fills in."""
 
     action: StepAction
     who: str | None
     what: str
     command: str | None = None
+    spec: Mapping[str, object] | None = None
+    """What to set in the step's object, for those who have only kubectl."""
 
 
 def _platform(what: str, command: str | None = None) -> _Remedy:
@@ -44,9 +57,9 @@ def _new_version(first: str, options: str = "") -> _Remedy:
     return _Remedy(StepAction.END, DELIVERY_TEAM, what, " ".join(filter(None, ("{create_release}", options))))
 
 
-def _edit(what: str, options: str | None = None) -> _Remedy:
+def _edit(what: str, options: str | None = None, spec: Mapping[str, object] | None = None) -> _Remedy:
     command = _EDIT if options is None else " ".join((_EDIT_CHANGE, options))
-    return _Remedy(StepAction.EDIT_CHANGE, REQUESTER, f"{what} in change {{change}}", command)
+    return _Remedy(StepAction.EDIT_CHANGE, REQUESTER, f"{what} in change {{change}}", command, spec)
 
 
 def _wait(what: str) -> _Remedy:
@@ -69,7 +82,6 @@ _RAISE: Final = _Remedy(
 _AGAIN: Final = _Remedy(StepAction.PROMOTE, DELIVERY_TEAM, "ask for it again", "{again}")
 _AS_IT_SAYS: Final = _team("do what gate {gate} of {name} says")
 _READ_AGAIN: Final = _under_way("the operator to read the target again; if this stays, tell the platform team")
-_NEW_START: Final = "--schedule-start START"
 _APPROVE: Final = _Remedy(
     StepAction.APPROVE,
     "{role}",
@@ -102,7 +114,7 @@ _REASONS_BY_REMEDY: Final[Mapping[_Remedy, tuple[str, ...]]] = {
         "confirm the condition of change {change}, once it is met",
         "lockflight -n {change_namespace} confirm {change} --role {role}",
     ): (reasons.CONDITION_UNMET,),
-    _Remedy(StepAction.END, DELIVERY_TEAM, "create what is missing, or abort {name}", _ABORT): (
+    _Remedy(StepAction.END, DELIVERY_TEAM, "create what is missing, or abort {name}", _ABORT, {"abort": True}): (
         reasons.RELEASE_MISSING,
         reasons.ENVIRONMENT_MISSING,
         reasons.CHANGE_MISSING,
@@ -120,9 +132,9 @@ _REASONS_BY_REMEDY: Final[Mapping[_Remedy, tuple[str, ...]]] = {
     _Remedy(StepAction.UNHOLD, "release manager", "end the hold of the train, once its cause is settled", "{lift}"): (
         reasons.TRAIN_HELD,
     ),
-    _Remedy(StepAction.PROMOTE, DELIVERY_TEAM, "confirm that {release} enters {environment}", "{again}"): (
-        reasons.WOULD_DISPLACE,
-    ),
+    _Remedy(
+        StepAction.PROMOTE, DELIVERY_TEAM, "confirm that {release} enters {environment}", "{again}", {"confirmed": True}
+    ): (reasons.WOULD_DISPLACE,),
     _wait("the next train of {release}, which was dropped from its own"): (reasons.DROPPED_FROM_TRAIN,),
     _wait("the lead time of change {change}"): (reasons.LEAD_TIME_NOT_MET,),
     _wait("the schedule of change {change}"): (reasons.SCHEDULE_NOT_STARTED,),
@@ -225,9 +237,11 @@ _REASONS_BY_REMEDY: Final[Mapping[_Remedy, tuple[str, ...]]] = {
     _new_version("name a train that exists", "--train NAME"): (reasons.TRAIN_UNKNOWN,),
     _new_version("use an OCI chart and images with digests"): (reasons.ARTIFACT_NOT_PINNED,),
     _edit("correct spec.incident"): (reasons.SEVERITY_NOT_ALLOWED, reasons.INCIDENT_IN_FUTURE),
-    _edit("set a schedule", _NEW_START): (reasons.WINDOW_MISSING,),
-    _edit("state the impact on security", "--security-impact IMPACT"): (reasons.SECURITY_IMPACT_MISSING,),
-    _edit("assess the risk", "--assessment RISK"): (reasons.ASSESSMENT_MISSING,),
+    _edit("set a schedule", "--schedule-start START", SCHEDULE): (reasons.WINDOW_MISSING,),
+    _edit("state the impact on security", "--security-impact IMPACT", SECURITY_IMPACT): (
+        reasons.SECURITY_IMPACT_MISSING,
+    ),
+    _edit("assess the risk", "--assessment RISK", ASSESSMENT): (reasons.ASSESSMENT_MISSING,),
 }
 _BY_REASON: Final = {reason: remedy for remedy, found in _REASONS_BY_REMEDY.items() for reason in found}
 
@@ -259,7 +273,7 @@ _BY_GATE: Final = for_each_gate(
             "settle the ticket of change {change}",
             "kubectl -n {stack} get lfchg -o wide",
         ),
-        reasons.STANDARD_PATTERN: _edit("ask for a normal change", "--normal --assessment RISK"),
+        reasons.STANDARD_PATTERN: _edit("ask for a normal change", "--normal --assessment RISK", AS_NORMAL_CHANGE),
         reasons.RISK: _AS_IT_SAYS,
         reasons.ROLLBACK_PLAN: _edit("correct the rollback plan"),
         reasons.REVIEW_DEBT: _Remedy(
@@ -311,26 +325,38 @@ def remedy(gate: GateStatus, promotion: Promotion) -> NextStep:
     is_on_change = found.action in (StepAction.EDIT_CHANGE, StepAction.APPROVE, StepAction.CONFIRM)
     blocker = next(iter(gate.blockers or ()), None) if found.action is StepAction.UNHOLD else None
     command = found.command.format_map(names) if found.command else None
+    target = change if is_on_change else blocker or promotion
     return step(
         found.action,
         found.who.format_map(names) if found.who else None,
         found.what.format_map(names),
-        change if is_on_change else blocker or promotion,
+        target,
         why=gate.message,
         gate=gate.name,
         reason=gate.reason,
         at=gate.retry_at if not found.action.needs_people else None,
         displaces=names["blocker"] if gate.reason == reasons.WOULD_DISPLACE else None,
         command=command,
-        kubectl=_with_kubectl(gate, promotion, found, command),
+        kubectl=patch_spec(target, found.spec) if found.spec else _with_kubectl(gate, promotion, found, command),
     )
 
 
 def _with_kubectl(gate: GateStatus, promotion: Promotion, found: _Remedy, command: str | None) -> str | None:
     if found.command == "{lift}":
         return patch_spec(_freeze(gate), {"lift": {"reason": "WHY"}})
-    if found.command == _ABORT or gate.reason == reasons.WOULD_DISPLACE:
-        return patch_spec(promotion, {"abort" if found.command == _ABORT else "confirmed": True})
+    stack, spec = promotion.metadata.namespace, promotion.spec
+    release, environment = spec.release_ref.name, spec.environment_ref.name
+    if found.command == "{again}" and gate.reason != reasons.RELEASE_NOT_DEPLOYED:
+        again = spec.dump({"release_ref", "environment_ref", "action", "removal", "current_values"})
+        return create_object("Promotion", stack, f"{release}-{environment}", again)
+    if found is _RAISE:
+        is_removal = spec.action is Action.REMOVE
+        return create_change(stack, release, environment, spec.dump({"action", "removal"}) if is_removal else {})
+    if gate.reason == reasons.AMBIGUOUS_CHANGE:
+        any_change = StepObject(kind="ChangeRequest", namespace=stack, name="CHANGE")
+        return patch_spec(any_change, {"cancel": {"reason": "WHY"}})
+    if gate.name == reasons.DRIFT and found.action is StepAction.REPAIR:
+        return f"kubectl -n {stack} get lfenv {environment} -o jsonpath='{{.status.drift}}'"
     return command if found.command is not None and found.command.startswith("kubectl") else None
 
 

@@ -78,7 +78,8 @@ def _downgrade(inputs: GateInput, highest: str, now: datetime) -> Verdict:
     ran_here = any(each.verified_at is not None for each in history.passages(release))
     advice = "create a release with a higher version"
     if ran_here and not any(version_order(each) > own for each in history.irreversible_versions()):
-        advice = f"to go back, run {promote_command(s.stack, release.metadata.name, environment)} --rollback"
+        command = promote_command(s.stack, release.metadata.name, environment)
+        advice = f"to go back, create a promotion with action: Rollback, or run {command} --rollback"
         if is_on_its_way and (step := how_to_raise(s, now) or how_to_replace(s, now)):
             advice = f"{step}; only {advice}"
     elif is_on_its_way and (ways := "; ".join(ways_past_a_higher_version(s, release, now))):

@@ -24,9 +24,18 @@ from lockflight.policy.changes.lifecycle import asked_to_accept, asked_to_approv
 from lockflight.policy.changes.outcome import actual_outcome
 from lockflight.policy.changes.readiness import why_not_ready
 from lockflight.policy.changes.review import owes_security_impact, review_command_for
-from lockflight.policy.terms.commands import schedule_command
+from lockflight.policy.terms.commands import schedule_command, step_option
 from lockflight.policy.terms.debts import SETTLED_BY_REVIEW, acceptance, debt_title, open_debts
-from lockflight.policy.terms.steps import patch_spec, step, under_way
+from lockflight.policy.terms.steps import (
+    AS_NORMAL_CHANGE,
+    ASSESSMENT,
+    SCHEDULE,
+    SECURITY_IMPACT,
+    patch_spec,
+    rollback_plan,
+    step,
+    under_way,
+)
 from lockflight.policy.terms.undone_text import accept_command, awaiting_acceptance, describe_undone, what_is_undone
 
 _NEEDS_NORMAL_CHANGE: Final = (
@@ -93,7 +102,7 @@ def _steps_to_complete(change: ChangeRequest) -> Iterator[NextStep]:
             change,
             why=message,
             command=f"lockflight -n {change.metadata.namespace} change edit {name} --normal --assessment RISK",
-            kubectl=patch_spec(change, {"type": "Normal", "standardChangeRef": None, "risk": {"assessment": "RISK"}}),
+            kubectl=patch_spec(change, AS_NORMAL_CHANGE),
         )
     elif statements:
         yield _edit(change, list(statements.values()))
@@ -128,16 +137,17 @@ def _edit(change: ChangeRequest, statements: Sequence[MissingStatement]) -> Next
     options, spec = "", dict[str, object]()
     for statement in statements:
         if statement.field == _ASSESSMENT:
-            options, spec["risk"] = f"{options} --assessment RISK", {"assessment": "RISK"}
+            option, part = "--assessment RISK", ASSESSMENT
         elif statement.field == "spec.impact.security":
-            options, spec["impact"] = f"{options} --security-impact IMPACT", {"security": "IMPACT"}
+            option, part = "--security-impact IMPACT", SECURITY_IMPACT
         elif statement.field == "spec.schedule":
-            options, spec["schedule"] = f"{options} --schedule-start START", {"start": "START", "end": "END"}
+            option, part = "--schedule-start START", SCHEDULE
         else:
-            strategy = statement.proposal or "RollForward"
-            steps = {} if strategy in ("HelmRollback", "Uninstall") else {"steps": ["HOW"]}
-            options += f" --strategy {strategy}{' --step HOW' if steps else ''}"
-            spec["rollbackPlan"] = {"strategy": strategy, **steps}
+            # Until the targets are read, the usual plan is the best guess. The change says so if it is impossible.
+            may_use_helm = change.spec.rollback_plan is None and change.spec.activity is None
+            strategy = statement.proposal or ("HelmRollback" if may_use_helm else "RollForward")
+            option, part = f"--strategy {strategy}{step_option(strategy)}", rollback_plan(strategy)
+        options, spec = f"{options} {option}", {**spec, **part}
     name = change.metadata.name
     return step(
         StepAction.EDIT_CHANGE,

@@ -34,7 +34,7 @@ from lockflight.policy.steps.changes import (
     steps_to_authorize,
 )
 from lockflight.policy.steps.deadlines import Deadlines, deadlines_of, train_to_take
-from lockflight.policy.steps.entering import end_step, raise_step, steps_to_enter, unhold_step
+from lockflight.policy.steps.entering import end_step, raise_step, steps_to_enter, unhold_step, with_end_of_hold
 from lockflight.policy.steps.order import in_order
 from lockflight.policy.steps.started import sign_off_step, steps_while_running, work_of
 from lockflight.policy.terms.companions import has_ended
@@ -167,11 +167,12 @@ class _Walk:
         # A promotion to the destination names what it needs from the others. What its route skips is not urgent.
         for each in leading:
             yield from self.promotion(each)
+        lacking = [name for name in destinations if all(each.spec.environment_ref.name != name for each in promotions)]
+        ways = [found for name in lacking for found in self._way_to(follower, name, is_moving=bool(promotions))]
+        is_ahead = bool(leading) or any(each.action is StepAction.PROMOTE and not each.later for each in ways)
         for each in sorted(promotions, key=lambda each: tiers.get(each.spec.environment_ref.name, 0)):
-            yield from (_postponed(found) if leading else found for found in self.promotion(each))
-        for name in destinations:
-            if all(each.spec.environment_ref.name != name for each in promotions):
-                yield from self._way_to(follower, name, is_moving=bool(promotions))
+            yield from (_postponed(found) if is_ahead else found for found in self.promotion(each))
+        yield from ways
         for change in follower.changes:
             yield from self.change(self._whole(change))
 
@@ -202,7 +203,10 @@ class _Walk:
             yield end_step(release, unused, f"a higher version has taken its place in {destination}")
             return
         first = next(iter(environments_ahead(inputs, self._now)), destination) if not has_been_there else destination
-        steps = () if is_moving else self._pass(follower, first, destination, inputs if first == destination else None)
+        if first == destination and (unused or not is_moving):
+            steps = self._pass(follower, first, destination, inputs)
+        else:
+            steps = () if is_moving else self._pass(follower, first, destination)
         yield from steps
         has_prospects = all(each.action not in (StepAction.END, StepAction.RAISE_CHANGE) for each in steps)
         if not unused and has_prospects and inputs.effective.spec.change_control and _is_candidate(follower):
@@ -293,6 +297,9 @@ class _Walk:
             destination = name if gate.name == reasons.CHANGE_CONTROL else next(iter(_destinations(follower)), name)
             if inputs := self._objects.planned(release, destination, promotion.spec.action):
                 general = raise_step(inputs, destination, follower.changes, self._now)
+        effective = self._objects.environments(promotion.metadata.namespace).get(name)
+        if release and effective and gate.reason in (reasons.ENVIRONMENT_HELD, reasons.APPLICATION_HELD):
+            general = with_end_of_hold(general, effective, release)
         if (
             release is not None
             and gate.reason in (reasons.EVIDENCE_MISSING, reasons.EVIDENCE_UNSIGNED)
@@ -402,7 +409,9 @@ class _Walk:
         elif debt.evidence:
             steps = list(evidence_steps(release, debt.evidence, why))
         elif debt.gate == reasons.SOAK:
-            steps = [under_way(f"the soak time that change {change.metadata.name} owes", change, debt.how_to_settle)]
+            action = StepAction.WAIT if debt.soaked_at else StepAction.UNDER_WAY
+            what = f"the soak time that change {change.metadata.name} owes"
+            steps = [self._dated(step(action, None, what, change, why=debt.how_to_settle, at=debt.soaked_at), release)]
         if any(each.action is StepAction.END for each in steps):
             return ()
         if candidate := next((each.displaces for each in steps if each.displaces), None):
@@ -538,7 +547,7 @@ def _is_unrecorded(follower: Follower, environment: str, now: datetime) -> bool:
     release, effective = follower.release, follower.environments.get(environment)
     there = [each for each in follower.promotions if each.spec.environment_ref.name == environment]
     succeeded = {each.metadata.uid for each in there if each.status.phase is Phase.SUCCEEDED}
-    if effective is None or not succeeded:
+    if effective is None or effective.environment is None or not succeeded:
         return False
     uses = (use for change in _unused(follower, environment) for use in change.status.used_by)
     if any(use.promotion_uid in succeeded and not use.finished for use in uses):

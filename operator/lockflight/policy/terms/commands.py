@@ -17,12 +17,12 @@ def create_change_command(stack: str, release: str, environment: str, strategy: 
         f"lockflight -n {stack} change new --release {release} --env {environment} --title TITLE --reason WHY "
         "--assessment RISK --security-impact IMPACT"
     )
-    return command if strategy is None else f"{command} --strategy {strategy}{_step_option(strategy)}"
+    return command if strategy is None else f"{command} --strategy {strategy}{step_option(strategy)}"
 
 
 def edit_strategy_command(namespace: str, change: str, strategy: str) -> str:
     """The command that gives a change another rollback strategy."""
-    return f"lockflight -n {namespace} change edit {change} --strategy {strategy}" + _step_option(strategy)
+    return f"lockflight -n {namespace} change edit {change} --strategy {strategy}" + step_option(strategy)
 
 
 def schedule_command(namespace: str, change: str, start: str) -> str:
@@ -30,7 +30,8 @@ def schedule_command(namespace: str, change: str, start: str) -> str:
     return f"lockflight -n {namespace} change edit {change} --schedule-start {start}"
 
 
-def _step_option(strategy: str) -> str:
+def step_option(strategy: str) -> str:
+    """The option for the steps, after a space, if people carry out this rollback strategy."""
     return "" if strategy in ("HelmRollback", "Uninstall") else " --step HOW"
 
 

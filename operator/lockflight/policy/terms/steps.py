@@ -3,13 +3,19 @@
 import json
 import shlex
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from lockflight.api.common import API_VERSION
 from lockflight.api.next_steps import NextStep, StepAction, StepObject
 
 if TYPE_CHECKING:
     from lockflight.api.kinds import Living
+
+# Parts of a change's spec that its requester fills in.
+ASSESSMENT: Final[Mapping[str, object]] = {"risk": {"assessment": "RISK"}}
+SECURITY_IMPACT: Final[Mapping[str, object]] = {"impact": {"security": "IMPACT"}}
+SCHEDULE: Final[Mapping[str, object]] = {"schedule": {"start": "START", "end": "END"}}
+AS_NORMAL_CHANGE: Final[Mapping[str, object]] = {"type": "Normal", "standardChangeRef": None, **ASSESSMENT}
 
 
 def name_of(obj: "Living | StepObject") -> StepObject:
@@ -41,6 +47,19 @@ def create_object(kind: str, namespace: str, name_prefix: str, spec: Mapping[str
     metadata = {"generateName": f"{name_prefix}-", "namespace": namespace}
     manifest = {"apiVersion": API_VERSION, "kind": kind, "metadata": metadata, "spec": spec}
     return f"echo {_quoted(manifest)} | kubectl create -f -"
+
+
+def create_change(stack: str, release: str, environment: str, more: Mapping[str, object]) -> str:
+    """The kubectl command that raises a normal change, with ``more`` in its spec."""
+    subject = {"releaseRef": {"name": release}, "environments": [environment]}
+    spec = {"type": "Normal", "title": "TITLE", "reason": "WHY", **subject, **ASSESSMENT, **SECURITY_IMPACT, **more}
+    return create_object("ChangeRequest", stack, f"{release}-{environment}", spec)
+
+
+def rollback_plan(strategy: str) -> dict[str, object]:
+    """That part of a change's spec. What people carry out needs their steps."""
+    steps = {} if strategy in ("HelmRollback", "Uninstall") else {"steps": ["HOW"]}
+    return {"rollbackPlan": {"strategy": strategy, **steps}}
 
 
 def _quoted(value: Mapping[str, object]) -> str:

@@ -70,9 +70,11 @@ async def settle_debts(
 
     def explained(debt: Debt) -> Debt:
         if debt.settled_by is not None:
-            return debt.with_fields(how_to_settle=None, lapsed=debt.key in progress.lapsed or debt.lapsed)
+            return debt.with_fields(
+                how_to_settle=None, soaked_at=None, lapsed=debt.key in progress.lapsed or debt.lapsed
+            )
         step = progress.steps.get(debt.key) or how_to_decide(debt, change, ratification, role)
-        return debt.with_fields(how_to_settle=step[:1024])
+        return debt.with_fields(how_to_settle=step[:1024], soaked_at=progress.soaked_at.get(debt.key))
 
     return tuple(map(explained, debts)), ratification, min(progress.next_checks, default=None)
 
@@ -105,6 +107,7 @@ class _Progress:
     passed: dict[Key, str] = field(default_factory=dict)
     lapsed: dict[Key, str] = field(default_factory=dict)
     steps: dict[Key, str | None] = field(default_factory=dict)
+    soaked_at: dict[Key, datetime | None] = field(default_factory=dict)
     next_checks: list[datetime] = field(default_factory=list)
 
 
@@ -149,6 +152,7 @@ async def _add_progress(
             progress.passed[debt.key] = f"{debt.gate}: {verdict.message}" if verdict.message else f"{debt.gate} is open"
         elif verdict is not None:
             progress.steps[debt.key] = how_to_make_up(debt, verdict, s)
+            progress.soaked_at[debt.key] = verdict.retry_at if verdict.reason == reasons.SOAKING else None
             progress.next_checks += filter(None, [verdict.retry_at])
 
 
