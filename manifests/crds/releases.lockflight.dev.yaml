@@ -31,7 +31,7 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Ready")].status
       name: Ready
       type: string
-    - jsonPath: .status.passed
+    - jsonPath: .status.passedSummary
       name: Passed
       type: string
     - jsonPath: .status.train
@@ -1713,6 +1713,10 @@ spec:
                   older operator wrote digest, so that its approvals stay.'
                 type: boolean
               passed:
+                description: Environments that the release has passed.
+                maxLength: 2048
+                type: string
+              passedSummary:
                 description: Environments that the release has passed, and whether it was rolled back or removed there,
                   as shown by kubectl get.
                 maxLength: 2048

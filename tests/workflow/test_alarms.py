@@ -6,6 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from lockflight.workflow.gather import steps as gathering
+from lockflight.workflow.notifications.requests import decisions, reviews
 from tests.fakes import FakeHelm
 from tests.kubelets import Pod
 from tests.workflow.company import Company, beginning, live
@@ -84,6 +86,44 @@ async def test_only_what_nobody_was_asked_for_is_an_alarm(
     await through_the_morning(bank, await notifier(bank, news=["Failed"]))
     assert heard(bank) == titles
     assert all(b"secret plan" not in post.body for _, post in bank.notify.posts), "no gate's message is quoted"
+
+
+async def test_another_promotion_that_meets_the_same_obstacle_is_not_reported_again(tmp_path: Path) -> None:
+    bank = await live(tmp_path)
+    release = await scheduled(bank)
+    post = await notifier(bank, news=["Failed"])
+    bank.foreign_lock("production", "payments-app")
+    await through_the_morning(bank, post)
+    for line in (f"abort {release}-production", f"promote {release} --env production"):
+        await bank.run("jo", line)
+        for _ in range(2):
+            await post.later(minutes=30)
+    assert [title for title in heard(bank) if "cannot start" in title] == [BLOCKED]
+
+
+async def test_reviewers_are_reminded_of_the_debts_of_an_emergency_that_they_have_reviewed(tmp_path: Path) -> None:
+    bank = await live(tmp_path)
+    fix = await bank.build("payments", "1.0.1", type="Hotfix", basedOn={"name": "payments-1.0.0"})
+    await bank.run("jo", f"emergency deploy {fix} --env production --incident INC-1 --security-impact none --name inc")
+    await bank.run("erin", "approve inc --role ecab")
+    for person in ("carl", "cora"):
+        await bank.run(person, "approve inc --role cab")
+    await bank.run("chris", "change review inc --role cab --outcome Successful --summary fine")
+    await bank.until("2027-02-12")
+    (reminder,) = (each for each in reviews(bank.process.deps, "payments") if each.name == "inc")
+    assert "Still open: Order of uat (overdue" in reminder.details[0]
+
+
+async def test_a_fault_in_the_steps_of_one_change_silences_no_other_request(tmp_path: Path, monkeypatch) -> None:
+    bank = await live(tmp_path)
+    work_out = gathering.next_steps
+    monkeypatch.setattr(
+        gathering, "next_steps", lambda obj, *more: 1 / 0 if obj.metadata.name == "bad" else work_out(obj, *more)
+    )
+    for name, version in (("bad", "1.1.0"), ("good", "1.2.0")):
+        await bank.ask(name, await bank.build("payments", version), "HelmRollback")
+    assert (await bank.status("ChangeRequest", "bad"))["nextSteps"][0]["who"] == "platform team"
+    assert "good" in [each.name for each in decisions(bank.process.deps, "payments")]
 
 
 async def test_an_obstacle_that_is_removed_within_minutes_is_no_alarm(tmp_path: Path) -> None:

@@ -74,11 +74,11 @@ async def test_a_rollback_and_a_removal_are_told_from_a_deployment(fake: FakeWor
         ("Deploying", "rolling back to payments-1.0.0 in payments-integration"),
         ("Succeeded", "as a rollback, payments-1.0.0 was deployed to payments-integration and verified"),
     ]
-    assert (await fake.status("Release", "payments-1.1.0"))["passed"] == "integration (rolled back)"
+    assert (await fake.status("Release", "payments-1.1.0"))["passedSummary"] == "integration (rolled back)"
     assert (await fake.status("Release", "payments-1.0.0"))["passed"] == "integration"
     await fake.promote("payments-1.0.0", "integration", name="away", action="Remove")
     await fake.settle()
-    assert (await fake.status("Release", "payments-1.0.0"))["passed"] == "integration (removed)"
+    assert (await fake.status("Release", "payments-1.0.0"))["passedSummary"] == "integration (removed)"
 
 
 async def test_values_that_wait_for_a_promotion_cause_one_event(fake: FakeWorld) -> None:

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:dd81bae939074b590203d9a1ecda91f7031de44c23a2281a010ca459deb106c8 '
+      'sha256:aeedba3f4e57ad818f454549dde7dfb9da7ec62a112f49b537874527f1fbb16c '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -21,12 +21,14 @@ spec:
       - UPDATE
       resources:
       - changerequests
+      - freezewindows
       - promotions
       - releases
   matchConditions:
   - name: only-if
     expression: |-
       request.userInfo.?username.orValue('') != 'system:serviceaccount:lockflight-system:lockflight'
+      && !(request.kind.kind == 'Release' && oldObject == null)
   - name: unless-restoring
     expression: |-
       !(
@@ -46,13 +48,13 @@ spec:
   - name: stored
     expression: |-
       (
-        [['title', string(variables.before.?title.orValue(''))], ['reason', string(variables.before.?reason.orValue(''))], ['expectedOutcome', string(variables.before.?expectedOutcome.orValue(''))], ['impact.security', string(variables.before.?impact.?security.orValue(''))], ['impact.customers', string(variables.before.?impact.?customers.orValue(''))], ['risk.assessment', string(variables.before.?risk.?assessment.orValue(''))], ['hotfix.defect', string(variables.before.?hotfix.?defect.orValue(''))], ['incident.id', string(variables.before.?incident.?id.orValue(''))], ['activity.description', string(variables.before.?activity.?description.orValue(''))], ['freezeOverride.justification', string(variables.before.?freezeOverride.?justification.orValue(''))], ['hold.reason', string(variables.before.?hold.?reason.orValue(''))], ['cancel.reason', string(variables.before.?cancel.?reason.orValue(''))]]
+        [['title', string(variables.before.?title.orValue(''))], ['reason', string(variables.before.?reason.orValue(''))], ['expectedOutcome', string(variables.before.?expectedOutcome.orValue(''))], ['impact.security', string(variables.before.?impact.?security.orValue(''))], ['impact.customers', string(variables.before.?impact.?customers.orValue(''))], ['risk.assessment', string(variables.before.?risk.?assessment.orValue(''))], ['hotfix.defect', string(variables.before.?hotfix.?defect.orValue(''))], ['incident.id', string(variables.before.?incident.?id.orValue(''))], ['activity.description', string(variables.before.?activity.?description.orValue(''))], ['freezeOverride.justification', string(variables.before.?freezeOverride.?justification.orValue(''))], ['hold.reason', string(variables.before.?hold.?reason.orValue(''))], ['cancel.reason', string(variables.before.?cancel.?reason.orValue(''))], ['lift.reason', string(variables.before.?lift.?reason.orValue(''))]]
         + variables.before.?rollbackPlan.?steps.orValue([]).map(step, ['rollbackPlan.steps', string(step)])
       ).filter(e, e[1].trim() in variables.words).map(e, e[0] + ': ' + e[1].trim())
   - name: added
     expression: |-
       (
-        [['title', string(variables.spec.?title.orValue(''))], ['reason', string(variables.spec.?reason.orValue(''))], ['expectedOutcome', string(variables.spec.?expectedOutcome.orValue(''))], ['impact.security', string(variables.spec.?impact.?security.orValue(''))], ['impact.customers', string(variables.spec.?impact.?customers.orValue(''))], ['risk.assessment', string(variables.spec.?risk.?assessment.orValue(''))], ['hotfix.defect', string(variables.spec.?hotfix.?defect.orValue(''))], ['incident.id', string(variables.spec.?incident.?id.orValue(''))], ['activity.description', string(variables.spec.?activity.?description.orValue(''))], ['freezeOverride.justification', string(variables.spec.?freezeOverride.?justification.orValue(''))], ['hold.reason', string(variables.spec.?hold.?reason.orValue(''))], ['cancel.reason', string(variables.spec.?cancel.?reason.orValue(''))]]
+        [['title', string(variables.spec.?title.orValue(''))], ['reason', string(variables.spec.?reason.orValue(''))], ['expectedOutcome', string(variables.spec.?expectedOutcome.orValue(''))], ['impact.security', string(variables.spec.?impact.?security.orValue(''))], ['impact.customers', string(variables.spec.?impact.?customers.orValue(''))], ['risk.assessment', string(variables.spec.?risk.?assessment.orValue(''))], ['hotfix.defect', string(variables.spec.?hotfix.?defect.orValue(''))], ['incident.id', string(variables.spec.?incident.?id.orValue(''))], ['activity.description', string(variables.spec.?activity.?description.orValue(''))], ['freezeOverride.justification', string(variables.spec.?freezeOverride.?justification.orValue(''))], ['hold.reason', string(variables.spec.?hold.?reason.orValue(''))], ['cancel.reason', string(variables.spec.?cancel.?reason.orValue(''))], ['lift.reason', string(variables.spec.?lift.?reason.orValue(''))]]
         + variables.spec.?rollbackPlan.?steps.orValue([]).map(step, ['rollbackPlan.steps', string(step)])
       ).filter(e, e[1].trim() in variables.words).map(e, e[0] + ': ' + e[1].trim()).filter(e, !(e in variables.stored))
   validations:

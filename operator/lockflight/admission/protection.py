@@ -268,6 +268,7 @@ def _changes() -> list[dict[str, Any]]:
 _STATEMENTS = (
     "title", "reason", "expectedOutcome", "impact.security", "impact.customers", "risk.assessment", "hotfix.defect",
     "incident.id", "activity.description", "freezeOverride.justification", "hold.reason", "cancel.reason",
+    "lift.reason",
 )  # fmt: skip
 
 
@@ -281,14 +282,17 @@ def _placeholders_in(spec: str) -> str:
 
 
 def _placeholders() -> list[dict[str, Any]]:
-    """One that is stored already may stay, so that its object can still be edited."""
+    """One that is stored already may stay, so that its object can still be edited.
+
+    A new release is not checked, because it may come from the archive, or repeat the texts of its base.
+    """
     return validating(
         "placeholders",
         "A word in capitals from a printed command has to be replaced.",
         Match(
-            ["changerequests", "promotions", "releases"],
+            ["changerequests", "freezewindows", "promotions", "releases"],
             ["CREATE", "UPDATE"],
-            condition=f"{_USER} != {literal(OPERATOR)}",
+            condition=f"{_USER} != {literal(OPERATOR)} && !(request.kind.kind == 'Release' && oldObject == null)",
         ),
         {
             "words": f"[{', '.join(map(literal, PLACEHOLDERS))}]",

@@ -89,7 +89,7 @@ RELEASE = _kind(
         Column("Application", ".spec.application"),
         Column("Version", ".spec.version"),
         Column("Ready", _ready("Ready", "status")),
-        Column("Passed", ".status.passed"),
+        Column("Passed", ".status.passedSummary"),
         Column("Train", ".status.train"),
         Column("Type", ".spec.type", priority=1),
         Column("BackMerged", _ready("BackMerged", "reason"), priority=1),

@@ -742,6 +742,9 @@ class ReleaseStatus(Schema):
         ),
     ] = ()
     passed: Annotated[str, Field(max_length=2048)] | None = Field(
+        None, description="Environments that the release has passed."
+    )
+    passed_summary: Annotated[str, Field(max_length=2048)] | None = Field(
         None,
         description="Environments that the release has passed, and whether it was rolled back or removed there, as "
         "shown by kubectl get.",

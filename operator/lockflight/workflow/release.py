@@ -261,7 +261,8 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
         route, status = routed.status.route, status.with_fields(late_for=routed.status.late_for)
     status = status.with_fields(
         environments=rows,
-        passed=", ".join(_name_with_fate(row, promotions) for row in rows if row.signed) or None,
+        passed=", ".join(row.name for row in rows if row.signed) or None,
+        passed_summary=", ".join(_name_with_fate(row, promotions) for row in rows if row.signed) or None,
         route=route,
         trains=trains,
         train=", ".join(dict.fromkeys(row.name for row in trains)) or None,

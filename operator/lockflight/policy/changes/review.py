@@ -5,6 +5,7 @@ from typing import Final
 
 from lockflight.api.change_records import Review
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import ChangeType
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.commands import review_command
@@ -15,8 +16,8 @@ NOT_ASSESSED: Final = "Not assessed before the change because of the incident; t
 
 def is_left_to_review(change: ChangeRequest) -> bool:
     """Whether the requester has left the impact on security to the review."""
-    impact = change.spec.impact
-    return impact is not None and (impact.is_left_to_review or impact.security == NOT_ASSESSED)
+    impact, is_emergency = change.spec.impact, change.spec.type is ChangeType.EMERGENCY
+    return impact is not None and ((is_emergency and impact.is_left_to_review) or impact.security == NOT_ASSESSED)
 
 
 def assessing_review(change: ChangeRequest) -> Review | None:

@@ -12,7 +12,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.health import HealthState, TargetHealth
 from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.notifier import News
-from lockflight.api.promotion import Promotion
+from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.environments.health_text import describe_health
 from lockflight.policy.notifications.message import Item, item_id, plain
@@ -46,8 +46,11 @@ def cannot_start_alarms(
         return
     is_promotion = isinstance(subject, Promotion)
     work = work_of(subject) if isinstance(subject, Promotion) else f"change {meta.name} of {name}"
+    # Another promotion of the same release is no news.
+    action = subject.spec.action.value if isinstance(subject, Promotion) else subject.spec.action or Action.DEPLOY.value
+    trains = (train.name for train in release.status.trains)
     yield Item(
-        id=item_id(meta.uid, "cannot start", *(train.name for train in release.status.trains)),
+        id=item_id(release.metadata.uid, target.metadata.uid, "cannot start", action, *trains),
         type="release.cannotStart",
         stack=meta.namespace,
         kind=subject.kind,

@@ -14,14 +14,16 @@ from markupsafe import Markup
 from lockflight.assets import asset
 from lockflight.web.visit import Visit
 
+_PICTURES = {".png": "image/png", ".svg": "image/svg+xml"}
+
 
 async def show(visit: Visit) -> web.Response:
-    """``/manual/{name}``: a page or a picture. It has its path in the manual, so that links between pages work."""
+    """``/manual/{name}``: a page, picture, or example. It has its path in the manual, so that links work."""
     name = visit.request.match_info["name"]
     if name not in _files():
         raise web.HTTPNotFound(text=f"The manual has no page {name}: its contents are linked at the foot of this page.")
-    if name.endswith(".png"):
-        return web.Response(body=_files()[name].read_bytes(), content_type="image/png")
+    if (path := _files()[name]).suffix != ".md":
+        return web.Response(body=path.read_bytes(), content_type=_PICTURES.get(path.suffix, "text/plain"))
     return visit.page("manual.html", title="Manual", content=_rendered(name))
 
 
@@ -29,7 +31,7 @@ async def show(visit: Visit) -> web.Response:
 def _files() -> Mapping[str, Path]:
     """All that is served, by its path in the manual. No address is ever turned into the path of a file."""
     folder = asset("docs")
-    return {each.relative_to(folder).as_posix(): each for each in folder.rglob("*") if each.suffix in (".md", ".png")}
+    return {each.relative_to(folder).as_posix(): each for each in folder.rglob("*") if each.is_file()}
 
 
 @cache

@@ -8,7 +8,7 @@ from lockflight.api.common import Meta, Ref
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.kinds import BY_NAME, AnyObject
-from lockflight.api.next_steps import MAX_BARRED, MAX_STEPS, NextStep, StepObject
+from lockflight.api.next_steps import MAX_BARRED, MAX_STEPS, PLATFORM_TEAM, NextStep, StepAction, StepObject
 from lockflight.api.promotion import Action, Promotion, PromotionSpec
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
@@ -16,7 +16,9 @@ from lockflight.policy.changes.following import Follower
 from lockflight.policy.snapshot import PLANNED_UID, EffectiveEnvironment, GateInput
 from lockflight.policy.steps.walk import Subject, next_steps
 from lockflight.policy.terms.helm_history import revisions_from_status
+from lockflight.policy.terms.internal_errors import describe_exception
 from lockflight.policy.terms.rights import AssumedRights
+from lockflight.policy.terms.steps import step
 from lockflight.workflow.gather.followers import follower_of
 from lockflight.workflow.gather.related_applications import running_targets
 from lockflight.workflow.gather.rule_lookup import calendar_of
@@ -32,7 +34,11 @@ from lockflight.workflow.runtime.keys import Index
 
 def next_steps_of(context: ReadContext, subject: Subject) -> tuple[NextStep, ...]:
     """The next steps of a release, a promotion, or a change, whose status may be newer than that in the store."""
-    return next_steps(subject, _StoredObjects(context, subject), context.now())
+    try:
+        return next_steps(subject, _StoredObjects(context, subject), context.now())
+    except Exception as error:  # noqa: BLE001 - one object's advice must not silence the others' pages and messages
+        what = f"report that Lockflight cannot work out the steps of {subject.metadata.name}"
+        return (step(StepAction.REPAIR, PLATFORM_TEAM, what, subject, why=describe_exception(error)),)
 
 
 def stored_steps(subject: Subject) -> tuple[NextStep, ...] | None:

@@ -10,7 +10,7 @@ from lockflight.api.cluster import Cluster
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.kinds import RULE_MODELS
-from lockflight.api.next_steps import NextStep
+from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
@@ -33,11 +33,13 @@ from lockflight.policy.notifications.requests import (
     change_requests,
     environments_of,
     promotion_requests,
+    review_requests,
     review_requests_among,
     rule_requests,
 )
 from lockflight.policy.promotion.canaries.requests import canary_requests
 from lockflight.policy.terms.companions import has_ended
+from lockflight.policy.terms.debts import open_debts
 from lockflight.workflow.gather.rule_lookup import calendar_of
 from lockflight.workflow.gather.snapshot import effective_environment
 from lockflight.workflow.gather.steps import next_steps_of, stored_steps
@@ -133,7 +135,15 @@ def reviews(deps: Deps, stack: str) -> Iterator[Item]:
     """The reviews that the changes of a stack still need."""
     for change in deps.store.by_index(ChangeRequest, Index.CHANGES_TO_DECIDE, stack, ""):
         if change.status.phase is ChangePhase.REVIEW:
-            yield from review_requests_among(_steps(deps, change), change, deps.clock.now())
+            steps = [each for each in _steps(deps, change) if each.action is StepAction.REVIEW]
+            if any(each.is_on(change.kind, change.metadata) for each in steps):
+                yield from review_requests_among(steps, change, deps.clock.now())
+            elif open_debts(change):
+                # It was reviewed. The reviewers are still reminded of its debts, because they can accept them.
+                environments = (deps.store.get(Environment, *key) for key in environments_of(change))
+                effective = [effective_environment(deps, each) for each in environments if each is not None]
+                release = deps.store.get(Release, stack, change.spec.release)
+                yield from review_requests(change, release, effective, deps.clock.now(), deps.options.persons)
 
 
 def held_back(deps: Deps, freeze: FreezeWindow, namespace: str) -> list[str]:
