@@ -14,7 +14,7 @@ from tests.simulation.judge.model import Finding, Model, Rules
 from tests.simulation.judge.process.facts import Facts, Settings
 from tests.simulation.memory import MemoryStage
 from tests.simulation.phases import phases_met
-from tests.simulation.process.advice import ProcessActions
+from tests.simulation.process.obeying import ProcessActions
 from tests.simulation.process.stage import ProcessStage
 from tests.simulation.reasons import Reason
 from tests.simulation.recovery import Actions
@@ -22,8 +22,8 @@ from tests.simulation.stage import RestlessError, Stage
 
 _PREPARATIONS = ("release", "change", "crash", "fail", "fail_tests", "error_rate")
 """Steps after which the operator has nothing to do that could not wait for the next one."""
-_NO_STEPS = ("set_up", "install", "up_to_date", "look", "look_back")
-_WITH_STEPS_OF_THEIR_OWN = ("wait", "wait_for", "recover", "obey", "prune", "follow_messages")
+_NO_STEPS = ("set_up", "install", "up_to_date", "look", "look_back", "aside", "wait_until")
+_WITH_STEPS_OF_THEIR_OWN = ("wait", "wait_for", "recover", "obey", "prune", "follow", "follow_plan")
 
 
 @dataclass(frozen=True)
@@ -46,6 +46,8 @@ class History:
     """A further reading at the end."""
     played_by: Callable[["History"], "Outcome"] | None = None
     """If it is not played alone."""
+    looks_back: bool = True
+    """Whether the reports and the audit trail are judged at the end."""
 
 
 @dataclass
@@ -86,14 +88,15 @@ async def play_on(stage: Stage, history: History) -> Outcome:
             if step.within:
                 stage.interruptions.append((step.within, take))
                 continue
-            if step.action in ("recover", "follow_messages"):
+            if step.action in ("recover", "follow_plan"):
                 stage.interruptions.clear()
             await take()
             for finding in model.findings:
                 outcome.found_after.setdefault(finding, position + 1)
         await actions.up_to_date()
         await actions.look()
-        await actions.look_back()
+        if history.looks_back:
+            await actions.look_back()
         if history.afterwards is not None:
             await history.afterwards(stage)
     except RestlessError as error:

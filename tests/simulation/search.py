@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from tests.simulation.history import History, Outcome, actions_for, names_of, play
 from tests.simulation.judge.model import INVARIANTS, Finding
 from tests.simulation.phases import PHASES
-from tests.simulation.process.advice import ProcessActions
+from tests.simulation.process.obeying import ProcessActions
 from tests.simulation.reasons import Reason, all_reasons
 from tests.simulation.recovery import Actions
 from tests.simulation.sorts import SHARES, Seed

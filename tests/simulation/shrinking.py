@@ -41,7 +41,7 @@ def _simpler(history: History) -> Iterator[tuple[object, History]]:
         return replace(history, steps=tuple(step for step in steps if not any(step is each for each in dropped)))
 
     for step in reversed(steps):
-        if step.action in ("release", "recover", "build", "follow_messages"):
+        if step.action in ("release", "recover", "build", "follow_plan"):
             yield ("without", repr(step)), without(step)
     for each in fields(rules):
         if getattr(rules, each.name) != each.default:

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from tests.simulation import mixed, stories, twins
 from tests.simulation.history import History
-from tests.simulation.process import pasts
+from tests.simulation.process import pasts, situations
 from tests.simulation.process import stories as process
 
 SORTS: dict[str, Callable[[int], History]] = {
@@ -14,6 +14,7 @@ SORTS: dict[str, Callable[[int], History]] = {
     "group": process.group_history_of,
     "adoption": process.adoption_history_of,
     "advice": process.advised_history_of,
+    "obedient": situations.history_of,
     "past": pasts.history_of,
     "twins": twins.history_of,
     "story": stories.history_of,
@@ -26,6 +27,7 @@ SHARES = {
     "group": 2,
     "adoption": 2,
     "advice": 2,
+    "obedient": 3,
     "past": 4,
     "twins": 3,
     "story": 3,

@@ -241,7 +241,7 @@ HISTORIES = {
     "a rollback to a fix that has displaced an irreversible release changes nothing": (
         Settings(),
         step("approve_rules"),
-        step("follow_messages"),
+        step("follow_plan"),
         step("build", release="next", flaw="irreversible"),
         step("build", release="fix", kind="patch"),
         step("change", release="fix", kind="Standard"),
@@ -257,7 +257,7 @@ HISTORIES = {
         *(step(each, release="first", environment=UAT) for each in ("wait_for", "sign_off")),
         *(step(each, release="first") for each in ("approve", "wait_for")),
         step("edit_rules", what="soak"),
-        step("follow_messages", kind="patch"),
+        step("follow_plan", kind="patch"),
     ),
     "a developer on the board approves an adoption, which has no authors": (
         Settings(),
@@ -271,7 +271,7 @@ HISTORIES = {
     "a standard change gives no route to a patch under a new name": (
         Settings(later_name="invoices"),
         step("approve_rules"),
-        step("follow_messages"),
+        step("follow_plan"),
         step("remove", release="last", environment="integration"),
         step("rename"),
         step("build", release="next"),
@@ -296,7 +296,7 @@ HISTORIES = {
         *(step(each, release="first", environment=UAT) for each in ("wait_for", "sign_off")),
         step("wait_for", release="first"),
         step("wait", hours=4 * 24),
-        step("follow_messages", kind="config"),
+        step("follow_plan", kind="config"),
     ),
 }
 
@@ -312,7 +312,7 @@ def test_the_invariants_hold(name):
 def test_the_judge_notices_a_train_that_deploys_into_an_incident():
     steps = (
         step("approve_rules"),
-        step("follow_messages"),
+        step("follow_plan"),
         step("build", release="next"),
         step("sign_off", release="next", environment=SYSTEM_TEST),
         *(step(each, release="next") for each in ("change", "approve")),

@@ -11,7 +11,7 @@ from tests.simulation.history import History, Outcome, Step, play_alone
 from tests.simulation.judge.model import PRODUCTION
 from tests.simulation.judge.process.facts import Facts, Settings
 from tests.simulation.process import pasts, stories
-from tests.simulation.process.advice import ProcessActions
+from tests.simulation.process.obeying import ProcessActions
 from tests.simulation.process.stage import ProcessStage
 from tests.simulation.process.terminal import run_as
 from tests.simulation.stage import Manifest
@@ -31,7 +31,7 @@ def history_of(seed: int) -> History:
     history, author = beginnings[seed % len(beginnings)](seed), stories.Author(seed)
     author.numbers = iter(range(1000, 2000))
     later = author.scattered([*author.plots(2), *author.rollback(back=3)], 2)
-    steps = [each for each in (*history.steps, *later) if each.action != "follow_messages"]
+    steps = [each for each in (*history.steps, *later) if each.action != "follow_plan"]
     return as_twins(replace(history, steps=tuple(_with_builds(steps, draw))))
 
 

@@ -53,7 +53,7 @@ class Team:
         self.labels: dict[str, Release] = {}
         self.new_names: dict[str, str] = {}
         """By the first name of the service."""
-        self._numbers = itertools.count(1)
+        self._numbers = itertools.count(1 + len(self.model.changes))
 
     async def up_to_date(self) -> None:
         await self.stage.settle()
@@ -168,6 +168,13 @@ class Team:
             return None
         self.stage.world.helm.fail(f"{facts.application}-app")
         return f"the next action on {facts.application} is going to fail"
+
+    async def mend(self) -> str | None:
+        """Failures that have not happened yet are called off."""
+        failures = self.stage.world.helm._failures
+        had_any = bool(failures)
+        failures.clear()
+        return "no further action is going to fail" if had_any else None
 
     async def hold_release(self, release: str, held: bool = True) -> str | None:
         facts = self._existing(release)
@@ -332,6 +339,13 @@ class Team:
         fields = {"comment": "Condition: only after the backup"} if condition and role == "cab" else {}
         return self._decide(release, by, word, role, **fields)
 
+    async def defer(self, release: str, by: str = "carl") -> str | None:
+        await self.up_to_date()
+        change, _ = self._change(release)
+        if change is None or change.type != "Normal" or change.uses or by in self.model.leavers:
+            return None
+        return self._decide(release, by, "Withdrawn", deferred=True, comment="Show us the load test.")
+
     async def deputy_approves(self, release: str) -> str | None:
         await self.up_to_date()
         change, _ = self._change(release)
@@ -365,6 +379,7 @@ class Team:
         )
         details = {"comment": ", only after the backup", "confirms": ", and confirms its condition"}
         details["acceptsLossOf"] = f", and accepts the loss of {', '.join(fields.get('acceptsLossOf', ()))}"
+        details |= {"deferred": ", as a deferral", "comment": ""} if "deferred" in fields else {}
         details["onBehalfOf"] = f" for {fields.get('onBehalfOf')}"
         return f"{by} {_VERBS[word]} {change.name}{''.join(details[each] for each in fields)}"
 

@@ -1,13 +1,14 @@
 """The generated process in memory. Whatever people write passes the judge, also from the command line."""
 
 import copy
+import itertools
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from datetime import date, datetime, timedelta
 from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any
+from typing import Any, Self
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Promotion
@@ -17,6 +18,7 @@ from tests.simulation.judge.process import checks
 from tests.simulation.judge.process.facts import BASELINE, OPERATOR, SYSTEM_TEST, Facts, Settings
 from tests.simulation.stage import Manifest
 from tests.simulation.witness import Attempt, Onlooker
+from tests.unit.cli.fakes import copied
 from tests.workflow.company import Company
 from tests.workflow.world import ROOT
 
@@ -74,6 +76,24 @@ class ProcessStage(HubStage):
         self.without_load_test: set[str] = set()
         self._new_process()
         self._listen()
+
+    def copy(self) -> Self:
+        """The same company in a world of its own. Its operator starts when the stage is settled."""
+        cluster, model = self.cluster, self.model
+        versions, moments = next(cluster._versions), next(model._moments)
+        cluster._versions, model._moments = itertools.count(versions), itertools.count(moments)
+        unchanging = (self.world.metrics, *cluster._states.values(), *self.witness.records)
+        memo: dict[int, Any] = {id(each): each for each in unchanging} | {
+            id(self.world.process): None,
+            id(cluster._objects): copied(cluster._objects),
+            id(cluster._last_parsed): {},
+            id(cluster._versions): itertools.count(versions),
+            id(model._moments): itertools.count(moments),
+        }
+        twin = copy.deepcopy(self, memo)
+        twin._new_process()
+        twin.is_running = False
+        return twin
 
     def put(self, manifest: Manifest, by: str) -> None:
         self.cluster.put(manifest)

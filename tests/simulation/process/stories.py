@@ -115,7 +115,7 @@ def advised_history_of(seed: int) -> History:
 
 def with_advice(history: History, draw: random.Random) -> History:
     steps, releases = [], []
-    for each in (each for each in history.steps if each.action != "follow_messages"):
+    for each in (each for each in history.steps if each.action != "follow_plan"):
         steps.append(each)
         releases += filter(None, [each.arguments.get("release")])
         if releases and draw.random() < (0.1 if each.action in _ORDINARY else 0.5):
@@ -156,7 +156,7 @@ class Author:
 
     def write(self, plots: int) -> Steps:
         steps = self.scattered([*self.beginning(), *self.plots(plots)], self.pick(0, 1, 2, 4) * plots)
-        return [*steps, *([step("follow_messages", kind=self.pick(*_KINDS))] if self.chance(0.3) else [])]
+        return [*steps, *([step("follow_plan", kind=self.pick(*_KINDS))] if self.chance(0.3) else [])]
 
     def plots(self, count: int) -> Steps:
         return [each for _ in range(count) for each in self.pick(*_PLOTS)(self)]

@@ -6,11 +6,15 @@ import itertools
 import shlex
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta
+from typing import Any
 
 from click.testing import Result
+from pydantic import ValidationError
 
 from lockflight.api.common import CREATOR_ANNOTATION, EDITORS_ANNOTATION
+from lockflight.api.kinds import Kind
 from lockflight.cli.client import Identity
+from lockflight.cli.commands import CliError
 from tests.simulation.process.stage import ProcessStage
 from tests.unit.cli.fakes import Clock, FakeApi, lease, run
 
@@ -80,6 +84,22 @@ class _Clock(Clock):
     async def _work(self, seconds: float) -> None:
         self._stage.world.clock.advance(timedelta(seconds=seconds))
         await self._stage.settle()
+
+
+def patch_as(stage: ProcessStage, person: str, kind: Kind, namespace: str, name: str, patch: Any) -> str:
+    """Apply a merge patch, or a JSON patch that adds to a list in the status. Returns the refusal, if there is one."""
+    api = _Api(stage, person)
+    try:
+        if isinstance(patch, dict):
+            api.merge(kind, namespace, name, patch)
+            return ""
+        for operation in (each for each in patch if each["op"] != "test"):
+            _, part, field, end = operation["path"].split("/")
+            assert (operation["op"], part, end) == ("add", "status", "-"), operation
+            api.append(kind, namespace, name, field, {**operation["value"], "by": person})
+    except (CliError, ValidationError) as error:
+        return str(error)
+    return ""
 
 
 async def run_as(stage: ProcessStage, person: str, line: str) -> Result:

@@ -68,7 +68,7 @@ class Watchers(Rulers):
     # Time
 
     async def wait(self, hours: int) -> str | None:
-        return await self._wait_until(self.stage.now() + timedelta(hours=hours))
+        return await self.wait_until(self.stage.now() + timedelta(hours=hours))
 
     async def wait_for(self, release: str, environment: str = PRODUCTION) -> str | None:
         """Until the calendar lets the release in, whatever else it lacks."""
@@ -80,9 +80,9 @@ class Watchers(Rulers):
         target = self.model.target(facts, environment)
         if not waiting and target.runs is facts and not target.left:
             return None
-        return await self._wait_until(checks.due_time(self.model, promotion, self.stage.now()))
+        return await self.wait_until(checks.due_time(self.model, promotion, self.stage.now()))
 
-    async def _wait_until(self, end: datetime) -> str | None:
+    async def wait_until(self, end: datetime) -> str | None:
         """Only its own timers wake the operator."""
         stage = self.stage
         if stage.is_interrupted or end <= stage.now():

@@ -17,6 +17,7 @@ from tests.simulation.judge.process.facts import (
     Release,
 )
 from tests.simulation.judge.process.obstacles import TIMES, Case, Obstacle
+from tests.simulation.judge.process.prospects import Prospect
 
 TOLERANCE = timedelta(minutes=5)
 """Of a forecast."""
@@ -259,10 +260,27 @@ def is_promising(facts: Facts, release: Release, now: datetime) -> bool:
     return is_open and is_settled and is_whole and is_free and fits and is_based
 
 
-def check_plan(facts: Facts, release: Release, kind: str, forecast: datetime | None, starts: list[datetime]) -> None:
+def check_plan(facts: Facts, release: Release, kind: str, forecast: datetime | None, start: datetime | None) -> None:
     """People have done at once whatever they were told. ``forecast`` is from before that."""
-    facts.expect(12, "advice that leads to production", starts, f"the advice does not get {release.name} through")
-    if starts:
-        is_right = forecast is not None and abs(starts[0] - forecast) <= 2 * TOLERANCE
-        message = f"{release.name} was planned for {forecast}, and went live at {starts[0]}"
+    facts.expect(12, "steps that lead to production", start, f"the steps do not get {release.name} through")
+    if start:
+        is_right = forecast is not None and abs(start - forecast) <= 2 * TOLERANCE
+        message = f"{release.name} was planned for {forecast}, and went live at {start}"
         facts.expect(17, f"the plan for a {kind} release", is_right, message)
+
+
+def check_prospect(
+    facts: Facts, release: Release, prospect: Prospect, start: datetime | None, *, is_late: bool
+) -> None:
+    """People have done whatever they were told: at once, or else each step at its deadline."""
+    message = f"{release.name} {f'went live at {start}' if start else 'was given up'}, but {prospect}"
+    if prospect.doubt:
+        facts.reached.add((12, "a release that may be given up"))
+    elif prospect.obstacle:
+        facts.expect(12, "a release that cannot go live", start is None, message)
+    elif start is None:
+        facts.expect(12, "steps that lead to production", False, message)
+    else:
+        latest = prospect.latest.end if is_late else prospect.latest.start
+        is_in_time = prospect.earliest - TOLERANCE <= start <= latest + 2 * TOLERANCE
+        facts.expect(17, "steps at their deadlines" if is_late else "steps without delay", is_in_time, message)

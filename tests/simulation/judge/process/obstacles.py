@@ -395,7 +395,7 @@ class Case:
     def _upstream(self) -> Iterator[Obstacle]:
         earlier = PATH[: PATH.index(self.environment)]
         for environment in earlier:
-            state = self._passage(environment)
+            state = self.passage(environment)
             is_skipped = environment == INTEGRATION and self.is_hotfix and self.release.spec.get("type") == "Hotfix"
             is_owed = self.is_emergency and (environment == UAT or state == "not signed off")
             # Only the environment right before it has to be looked at again.
@@ -409,7 +409,7 @@ class Case:
             elif state == "doubtful" or (state and not (is_skipped or is_owed or is_history)):
                 yield Obstacle(3, f"{state} upstream", f"it is {state} in {environment}")
 
-    def _passage(self, environment: str) -> str:
+    def passage(self, environment: str) -> str:
         """What is wrong with its way through that environment; empty if it has passed."""
         started = self.facts.target(self.release, environment).started
         own = [each for each in started if each.release is self.release and not each.is_removal]
@@ -590,7 +590,7 @@ class Case:
         return self.facts.calendar.not_missed(self.release.train, earliest)
 
     def _has_passed_here(self) -> bool:
-        return self.target.started[-1].phase == "Succeeded" and (self.is_production or not self._passage(UAT))
+        return self.target.started[-1].phase == "Succeeded" and (self.is_production or not self.passage(UAT))
 
     def _freezes(self) -> Iterator[Obstacle]:
         overrides = self.change.spec.get("freezeOverride", {}).get("windows", ()) if self.change else ()

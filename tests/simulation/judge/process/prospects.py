@@ -1,0 +1,230 @@
+"""Whether a release can go live, and when, if people do their part at once.
+
+They approve, sign off, and end the holds and freezes that people have set. They build no other release, edit no rule,
+and cancel nothing that belongs to another release.
+"""
+
+from collections.abc import Iterator
+from datetime import datetime, timedelta
+from typing import NamedTuple
+
+from tests.simulation.judge.model import PRODUCTION, UAT
+from tests.simulation.judge.process.approvals import Reading
+from tests.simulation.judge.process.facts import BASELINE, PATH, Change, Facts, Promotion, Release
+from tests.simulation.judge.process.obstacles import Case
+
+_FOR_GOOD = ("branch", "tag", "downgrade", "base", "hotfix not included", "lost hotfix", "never verified")
+_FOR_GOOD += ("rollback across an irreversible release",)
+"""The obstacles in production that only another release removes."""
+_SLACK = timedelta(minutes=2)
+
+
+class Slot(NamedTuple):
+    """The first time at which it can start, and the end of that train or window."""
+
+    start: datetime
+    end: datetime
+
+
+class Prospect(NamedTuple):
+    obstacle: str = ""
+    """Why it cannot go live."""
+    doubt: str = ""
+    """Why it may be given up, or may take any time."""
+    earliest: datetime | None = None
+    latest: Slot | None = None
+    """It differs from ``earliest`` only if people have a choice, such as whether to take a drop back."""
+
+    def __str__(self) -> str:
+        if self.latest is None:
+            return f"it cannot go live: {self.obstacle}" if self.obstacle else f"it is open: {self.doubt}"
+        first, last = (f"{each:%a %Y-%m-%d %H:%M} UTC" for each in (self.earliest, self.latest.start))
+        return f"it goes live at {first}" if first == last else f"it goes live between {first} and {last}"
+
+
+def is_live(facts: Facts, release: Release) -> bool:
+    target = facts.target(release, PRODUCTION)
+    return target.runs is release and any(each.release is release and each.verified_at for each in target.started[-1:])
+
+
+def open_changes(facts: Facts, release: Release, now: datetime) -> list[Change]:
+    reading = Reading(facts, now, is_strict=False)
+    return [each for each in facts.changes_for(release) if not reading.why_ended(each)]
+
+
+def under_test(facts: Facts, now: datetime) -> set[tuple[Release, str]]:
+    """The releases that somebody has asked to deploy, each with an environment in which it would lose its test."""
+    found = set()
+    for (_, environment), target in list(facts.targets.items()):
+        release = target.runs
+        if release is None or environment == PRODUCTION or not open_changes(facts, release, now):
+            continue
+        way = _Way(facts, release, now)
+        if not is_live(facts, release) and way.needs(environment) and not any(way.obstacles()):
+            found.add((release, environment))
+    return found
+
+
+def prospect_of(facts: Facts, release: Release, now: datetime) -> Prospect:
+    """Releases that belong together go when the last of them can."""
+    own = _Way(facts, release, now)
+    if obstacle := next(own.obstacles(), ""):
+        return Prospect(obstacle)
+    ways = [own, *(_Way(facts, each, now) for each in own.companions() if not is_live(facts, each))]
+    if doubt := next((why for way in ways for why in (*way.obstacles(), *way.doubts())), ""):
+        return Prospect(doubt=doubt)
+    slots = [list(way.slots()) for way in ways]
+    return Prospect(earliest=max(min(each).start for each in slots), latest=max(max(each) for each in slots))
+
+
+class _Way:
+    """What lies between one release and production."""
+
+    def __init__(self, facts: Facts, release: Release, now: datetime) -> None:
+        self.facts, self.release, self.now, self.calendar = facts, release, now, facts.calendar
+        self.reading, self.production = Reading(facts, now, is_strict=False), facts.target(release, PRODUCTION)
+        unused = (each for each in open_changes(facts, release, now) if not any(use.verified_at for use in each.uses))
+        self.change = next(unused, None)
+        self.last_change = self.change or next(reversed(facts.changes_for(release)), None)
+        runs = self.production.runs
+        self.goes_back = runs is not None and release in self.production.verified and release.order < runs.order
+
+    def _case(self, environment: str) -> Case:
+        spec = {"environmentRef": {"name": environment}} | ({"action": "Rollback"} if self.goes_back else {})
+        promotion = Promotion("", spec, self.release, self.facts.moment(), self.now)
+        return Case(self.facts, promotion, self.now, is_strict=False, is_alone=True)
+
+    def _others(self) -> list[Release]:
+        same = (each for each in self.facts.releases.values() if each.application == self.release.application)
+        return [each for each in same if each is not self.release]
+
+    def _train(self, release: Release) -> int:
+        change = next(iter(open_changes(self.facts, release, self.now)), None)
+        return self.facts.train_of(release, change, self.now)
+
+    def companions(self) -> list[Release]:
+        """One change that lists the others is enough."""
+        standing = (each for each in self.facts.changes.values() if not self.reading.why_ended(each))
+        groups = ({each.release.name, *each.spec.get("together", ())} for each in standing)
+        names = {name for group in groups if self.release.name in group for name in group}
+        return [self.facts.releases[name] for name in sorted(names - {self.release.name})]
+
+    def needs(self, environment: str) -> bool:
+        """Whether it still has to pass there, or to soak."""
+        if environment == UAT:
+            end = self._case(PRODUCTION).end_of_soak()
+            if end is None or end > self.now + _SLACK:
+                return True
+        return bool(self._case(PRODUCTION).passage(environment))
+
+    def routes(self) -> set[str]:
+        """Those that it may take. Without an open change, people may ask for the same route again, or for none."""
+        release, change, spec = self.release, self.last_change, self.last_change.spec if self.last_change else {}
+        is_emergency = spec.get("type") == "Emergency"
+        ordinary = {"Hotfix": "Hotfix", "Config": "Values"}.get(release.spec.get("type"), "Train")
+        ordinary = "Rollback" if self.goes_back else ordinary
+        if self.change is not None and ordinary == "Hotfix" and spec["type"] == "Normal" and "hotfix" not in spec:
+            return {"Hotfix", "Train"}
+        standard = Change("", {"type": "Standard"}, release, self.now)
+        fits = not self.goes_back and not any(self.reading.beyond_pattern(self.change or standard))
+        asked = "Emergency" if is_emergency else "Replacement" if "replaces" in spec else ordinary
+        if asked == "Replacement" and self.now >= self.calendar.train(change.replaced_train).until:
+            asked = ordinary
+        if self.change is not None:
+            return {"Standard" if spec["type"] == "Standard" and fits else asked}
+        return {asked, ordinary, *["Standard"] * fits}
+
+    # Whether
+
+    def obstacles(self) -> Iterator[str]:
+        if self.goes_back and self.change is None:
+            yield "a higher version runs, and nobody asks to go back"
+        for each in self._case(PRODUCTION).obstacles():
+            if each.kind in _FOR_GOOD:
+                yield each.message
+        if self.goes_back:
+            return
+        for other in self._others():
+            for change in open_changes(self.facts, other, self.now):
+                is_replaced = change.spec.get("replaces", {}).get("release") == self.release.name
+                if is_replaced and Reading(self.facts, self.now, is_strict=True).route(change) == "Replacement":
+                    yield f"{other.name} has taken its place"
+        for environment in PATH[:-1] if self.routes() == {"Train"} else ():
+            runs = self.facts.target(self.release, environment).runs
+            is_overtaken = runs is not None and runs.order > self.release.order and runs.train <= self.release.train
+            if is_overtaken and self.needs(environment):
+                yield f"{runs.name} has overtaken it in {environment}"
+
+    def doubts(self) -> Iterator[str]:
+        facts, release = self.facts, self.release
+        for setback in release.setbacks:
+            if setback.what in ("a rejected sign-off", "a failed test", "a rollback"):
+                yield f"it had {setback.what}, after which the team may build another version"
+        if release.load_test == "Failed":
+            yield "its load test has failed"
+        if "Emergency" in self.routes() and self.change is not None:
+            return
+        for other in (each for each in self._others() if each not in self.production.verified):
+            changes = open_changes(facts, other, self.now)
+            if any(each.type != "Normal" or "hotfix" in each.spec or other.base for each in changes):
+                yield f"{other.name} may reach production first"
+            elif other.order > release.order and self._train(other) <= self._train(release) and not self._is_free():
+                yield f"{other.name} is on the same train"
+            elif any(each.spec.get("replaces", {}).get("release") == release.name for each in changes):
+                yield f"{other.name} may take its place"
+
+    def _is_free(self) -> bool:
+        return not self.routes() & {"Train", "Replacement"}
+
+    # When
+
+    def slots(self) -> Iterator[Slot]:
+        """One for each choice that people have."""
+        for route in self.routes():
+            for is_patient in (False, True):
+                yield self._slot(route, is_patient=is_patient)
+
+    def _slot(self, route: str, *, is_patient: bool) -> Slot:
+        """Patient people keep to a drop and to a schedule, and let another release finish its soak."""
+        calendar, now, change = self.calendar, self.now, self.change
+        if route == "Emergency":
+            return Slot(now, now)
+        train = self.calendar.not_missed(self.release.train, now)
+        train = self.last_change.replaced_train if route == "Replacement" else train
+        takes_train = route in ("Train", "Replacement")
+        times = [now, *(change.schedule[:1] if change and is_patient else ())]
+        if route != "Rollback":
+            entry = max(now, calendar.train(train).candidate) if takes_train else now
+            times.append(self._end_of_soak(entry, is_patient=is_patient))
+        if route in ("Train", "Values") or (
+            route == "Rollback" and not self._case(PRODUCTION).returns_to_release_before
+        ):
+            times.append(calendar.end_of_lead_time(change.created if change else now))
+        ready = max(times)
+        if route == "Hotfix":
+            return Slot(ready, ready)
+        if route == "Standard":
+            slots = (Slot(*each) for each in calendar.windows(ready))
+        elif takes_train:
+            drops = (each for each in self.facts.stops if each.application == self.release.application)
+            dropped = {each.train for each in drops if is_patient and not each.is_over}
+            trains = (calendar.train(each) for each in calendar.numbers(train) if each not in dropped)
+            slots = (Slot(each.production, each.until) for each in trains)
+        else:
+            start = self._after_year_end(ready)
+            return Slot(start, start)
+        starts = (Slot(self._after_year_end(max(ready, each.start)), each.end) for each in slots)
+        return next(each for each in starts if each.start < each.end)
+
+    def _after_year_end(self, instant: datetime) -> datetime:
+        start, end = self.calendar.year_end(instant)
+        return end if start <= instant < end else instant
+
+    def _end_of_soak(self, entry: datetime, *, is_patient: bool) -> datetime:
+        """``entry`` is when the calendar lets it into UAT."""
+        if (end := self._case(PRODUCTION).end_of_soak()) is not None:
+            return end
+        there = self.facts.target(self.release, UAT).runs
+        if is_patient and there is not None and open_changes(self.facts, there, self.now):
+            entry = max(entry, _Way(self.facts, there, self.now)._case(PRODUCTION).end_of_soak() or entry)
+        return entry + timedelta(hours=int(self.facts.in_force(BASELINE)["soak"].removesuffix("h")))

@@ -1,0 +1,61 @@
+"""Everybody is told the same next step."""
+
+from collections.abc import AsyncIterator, Awaitable, Callable
+
+from tests.simulation.judge.process.facts import PATH
+from tests.simulation.people import ENDED
+from tests.simulation.process.terminal import run_as
+from tests.simulation.process.user import User, described, identity, kind_of, steps_of
+from tests.simulation.stage import Manifest
+
+_FIRST_LINES = 3
+
+
+async def _why(user: User) -> str:
+    answer = await run_as(user.stage, "jo", f"why {user.release.name}")
+    return " ".join(answer.output.splitlines()[:_FIRST_LINES])
+
+
+async def _board(user: User) -> str | None:
+    """It only lists promotions."""
+    return (await run_as(user.stage, "jo", "board")).output if _furthest_promotion(user) else None
+
+
+TEXTS: dict[str, Callable[[User], Awaitable[str | None]]] = {"why": _why, "the board": _board}
+"""What each channel shows about the release, or None if it has no place for it now. Add further channels here."""
+
+
+def _furthest_promotion(user: User) -> Manifest | None:
+    promotions = (each for each in user.own("Promotion") if user.model.promotions[each["metadata"]["name"]].is_open)
+    return max(promotions, key=lambda each: PATH.index(each["spec"]["environmentRef"]["name"]), default=None)
+
+
+def _open_changes(user: User) -> list[Manifest]:
+    return [each for each in user.own("ChangeRequest") if each["status"].get("phase") not in ENDED]
+
+
+def check_statuses(user: User) -> None:
+    """Whatever is open has a step, and the first one is the same everywhere."""
+    model, first = user.model, user.steps()[:1]
+    promotions = [each for each in user.own("Promotion") if model.promotions[each["metadata"]["name"]].is_open]
+    for each in (*promotions, *_open_changes(user)):
+        name, phase = each["metadata"]["name"], each["status"].get("phase")
+        model.expect(12, f"a step for an open {each['kind']}", steps_of(each), f"{name} is {phase}, and has no step")
+    for each in filter(None, (_furthest_promotion(user), *_open_changes(user)[-1:])):
+        for own, common in zip(steps_of(each), first, strict=False):
+            message = f"{each['metadata']['name']} says {described(own)}, and its release {described(common)}"
+            model.expect(12, f"the same step in a {each['kind']}", identity(own) == identity(common), message)
+
+
+async def check_texts(user: User) -> None:
+    for step in user.steps()[:1]:
+        async for channel, text in _texts(user):
+            is_named = " ".join(step["what"].lower().split()) in " ".join(text.lower().split())
+            message = f"the first step is {described(step)}, but {channel} says: {text}"
+            user.model.expect(12, f"{kind_of(step)} in {channel}", is_named, message)
+
+
+async def _texts(user: User) -> AsyncIterator[tuple[str, str]]:
+    for channel, read in TEXTS.items():
+        if (text := await read(user)) is not None:
+            yield channel, text

@@ -1,0 +1,115 @@
+"""Somebody who knows nothing but ``status.nextSteps``, and does what they say. Invariants 12 and 19."""
+
+import json
+import re
+import shlex
+from datetime import datetime
+
+from lockflight.api.kinds import BY_NAME
+from tests.printed import PLACEHOLDER
+from tests.simulation.judge.process.facts import BOARD, Release
+from tests.simulation.process.stage import ProcessStage
+from tests.simulation.process.terminal import patch_as, run_as
+from tests.simulation.stage import Manifest
+
+NextStep = Manifest
+_PEOPLE = {
+    # Authors and requesters come first, so that a step has to say that they are barred.
+    "cab": ("jo", "dev", *BOARD),
+    "qa": ("dev", "quinn", "quentin"),
+    "business": ("dev", "bea", "ben"),
+    "ecab": ("erin",),
+    "release-manager": ("rita",),
+    "platform team": ("petra",),
+    **dict.fromkeys(("requester", "delivery team"), ("jo",)),
+    **dict.fromkeys(("regression", "security", "performance"), ("ci",)),
+}
+_TYPED = {
+    "OUTCOME": "Successful", "RESULT": "Passed", "RISK": "small", "IMPACT": "none", "STRATEGY": "Manual",
+    "INCIDENT": "INC-2", "DEFECT": "PAY-1",
+    **dict.fromkeys(("WHY", "REASON", "SUMMARY", "TEXT", "HOW", "TITLE", "ANSWER", "COMMENT"), "so it is"),
+}  # fmt: skip
+"""Judgments and free text. A step may leave nothing else to its reader."""
+_NOBODY_ACTS = ("Wait", "UnderWay")
+
+
+def steps_of(manifest: Manifest) -> list[NextStep]:
+    return manifest.get("status", {}).get("nextSteps", [])
+
+
+def time_in(step: NextStep, field: str) -> datetime | None:
+    return datetime.fromisoformat(step[field]) if field in step else None
+
+
+def identity(step: NextStep) -> tuple[str, ...]:
+    return step["action"], step["object"]["kind"], step["object"]["name"], step["what"]
+
+
+def described(step: NextStep) -> str:
+    times = "".join(f", {field} {step[field]}" for field in ("at", "by") if field in step)
+    return f"{step['action']} {step['object']['name']} ({step['what']}{times})"
+
+
+def kind_of(step: NextStep) -> str:
+    """What findings about similar steps have in common."""
+    return " for ".join(filter(None, (step["action"], step.get("reason"))))
+
+
+class User:
+    def __init__(self, stage: ProcessStage, release: Release, *, prefers_kubectl: bool = False) -> None:
+        self.stage, self.model, self.release = stage, stage.model, release
+        self._prefers_kubectl = prefers_kubectl
+
+    def own(self, kind: str) -> list[Manifest]:
+        """The promotions or changes of the release."""
+        return [each for each in self.stage.all(kind) if each["spec"]["releaseRef"]["name"] == self.release.name]
+
+    def steps(self) -> list[NextStep]:
+        """Those of the release, or else of one of its changes or promotions."""
+        objects = (self.stage.find("Release", self.release.name), *self.own("ChangeRequest"), *self.own("Promotion"))
+        return next(filter(None, map(steps_of, objects)), [])
+
+    def due(self) -> list[NextStep]:
+        """What people can do now."""
+        now = self.stage.now()
+        steps = (each for each in self.steps() if each["action"] not in _NOBODY_ACTS and not each.get("later"))
+        return [each for each in steps if (time_in(each, "at") or now) <= now]
+
+    def next_time(self) -> datetime | None:
+        times = filter(None, (time_in(each, "at") for each in self.steps()))
+        return min((each for each in times if each > self.stage.now()), default=None)
+
+    async def do(self, step: NextStep) -> str | None:
+        """Returns who has run what, or None after a finding."""
+        kind, excluded = kind_of(step), {*step.get("barred", ()), *self.model.leavers}
+        person = next((each for each in _PEOPLE.get(step.get("who"), ()) if each not in excluded), None)
+        is_patch = self._prefers_kubectl and _is_one_patch(step.get("kubectl", ""))
+        line = step.get("kubectl" if is_patch else "command", "")
+        unknown = {*PLACEHOLDER.findall(line)} - _TYPED.keys()
+        is_possible = person is not None and line and not unknown
+        self.model.expect(19, f"{kind} can be done", is_possible, f"{step.get('who')} cannot do {step}")
+        if not is_possible:
+            return None
+        refusal = await self._run(person, line, _TYPED, is_patch=is_patch)
+        if true_outcome := re.search(r"such as --outcome (\w+)", refusal):
+            # The reader has chosen the outcome, not Lockflight.
+            refusal = await self._run(person, line, _TYPED | {"OUTCOME": true_outcome[1]}, is_patch=is_patch)
+        self.model.expect(19, f"{kind} is accepted", not refusal, f"{person} runs {line}: {refusal}")
+        await self.stage.settle()
+        return None if refusal else f"{person} runs {line}"
+
+    async def _run(self, person: str, line: str, typed: dict[str, str], *, is_patch: bool) -> str:
+        """Returns the refusal, if there is one."""
+        words = [PLACEHOLDER.sub(lambda found: typed[found[0]], each) for each in shlex.split(line)]
+        if not is_patch:
+            result = await run_as(self.stage, person, shlex.join(words))
+            return result.output if result.exit_code else ""
+        resource, name = words[words.index("patch") + 1 :][:2]
+        kind = next(each for each in BY_NAME.values() if resource in (each.short, each.plural, each.name.lower()))
+        namespace, patch = (words[words.index(option) + 1] for option in ("-n", "-p"))
+        return patch_as(self.stage, person, kind, namespace, name, json.loads(patch))
+
+
+def _is_one_patch(line: str) -> bool:
+    """The API server in memory applies nothing else."""
+    return bool(re.fullmatch(r"kubectl -n \S+ patch [^']* -p '[^']*'", line))
