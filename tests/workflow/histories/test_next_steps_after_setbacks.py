@@ -1,0 +1,112 @@
+"""After a setback, the next steps keep a release on its route, take the short way, and harm no other release."""
+
+import re
+
+import pytest
+
+from tests.workflow.company import Company, live
+from tests.workflow.fixes import NEW
+
+HOTFIX = {"type": "Hotfix", "basedOn": {"name": "payments-1.0.0"}}
+
+
+@pytest.fixture
+async def company(tmp_path):
+    return await live(tmp_path)
+
+
+async def steps(company: Company, kind: str, name: str) -> list[dict]:
+    return (await company.status(kind, name))["nextSteps"]
+
+
+async def approved(company: Company, release: str, options: str = "") -> None:
+    await company.run("jo", f"{NEW} {release} {options}")
+    for person in ("carl", "cora"):
+        await company.run(person, f"approve {release}-production --role cab")
+
+
+async def candidate(company: Company, version: str = "1.1.0", **spec: object) -> str:
+    """It has an approved change, and is signed off by QA."""
+    await company.advance(minutes=5)
+    release = await company.build("payments", version, **spec)
+    await approved(company, release)
+    await company.run("quinn", f"sign-off {release}-system-test --role qa")
+    return release
+
+
+async def accepted_candidate(company: Company) -> str:
+    """February 18. It has all that it needs for the train of the 23rd."""
+    release = await candidate(company)
+    await company.until("2027-02-16")
+    await company.run("bea", f"sign-off {release}-uat --role business")
+    await company.until("2027-02-18")
+    return release
+
+
+async def test_the_new_change_of_a_hotfix_is_for_production_and_keeps_the_route(company):
+    await accepted_candidate(company)
+    fix = await company.build("payments", "1.0.1", **HOTFIX)
+    await company.run("jo", f"{NEW} {fix} --hotfix PAY-1")
+    await company.run("jo", f"change cancel {fix}-production --reason Typo")
+    first, *_ = await steps(company, "Release", fix)
+    assert first["action"] == "RaiseChange"
+    assert "--env production" in first["command"]
+    assert "--hotfix" in first["command"]
+
+
+async def test_a_debt_does_not_end_the_test_of_the_release_that_will_settle_it(company):
+    await company.until("2027-02-12")
+    fix = await company.build("payments", "1.0.1", **HOTFIX)
+    await company.run(
+        "jo", f"emergency deploy {fix} --env production --incident INC-1 --security-impact none --name inc"
+    )
+    await company.run("erin", "approve inc --role ecab")
+    await company.advance(minutes=5)
+    await company.run("quinn", f"sign-off {fix}-system-test --role qa")
+    await candidate(company, includes=[fix])
+    await company.until("2027-02-16")
+    assert await company.running("uat") == {"app": "1.1.0"}
+    status = await company.status("ChangeRequest", "inc")
+    assert [each["action"] for each in status["nextSteps"]] == ["Ratify", "Review"]
+    assert "--accept Soak" in status["nextSteps"][-1]["command"]
+    assert not [each for each in status["debts"] if "promote" in each.get("howToSettle", "")]
+    assert f"promote {fix}" not in await company.run("jo", "why inc")
+
+
+async def test_an_overtaken_candidate_is_told_to_end(company):
+    release = await candidate(company)
+    await candidate(company, "1.1.1")
+    await company.until("2027-02-16")
+    assert await company.running("uat") == {"app": "1.1.1"}
+    (only,) = await steps(company, "Release", release)
+    assert (only["action"], "1.1.1" in only["why"]) == ("End", True)
+    await company.run("jo", only["command"])
+
+
+async def test_a_new_change_puts_the_candidate_back_when_its_late_fix_is_given_up(company):
+    release = await accepted_candidate(company)
+    fix = await company.build("payments", "1.1.1")
+    await approved(company, fix, f"--replaces {release}")
+    await company.run("jo", f"change cancel {fix}-production --reason worse")
+    first, *_ = await steps(company, "Release", release)
+    assert f"change new --release {release}" in first["command"]
+    assert f"change new --release {release}" in await company.run("jo", f"why {release}")
+
+
+async def setting(company: Company, number: int, base: str, **values: object) -> str:
+    spec = {"type": "Config", "basedOn": {"name": base}, "values": {"app": {"greeting": "1.0.0", **values}}}
+    release = await company.release(f"1.0.0+cfg.{number}", name=f"payments-cfg-{number}", **spec)
+    await company.run("jo", f"change new --release {release} --env production --standard small-config")
+    await company.run("quinn", f"sign-off {release}-system-test --role qa")
+    await company.run("bea", f"sign-off {release}-uat --role business")
+    return release
+
+
+async def test_a_setting_can_be_changed_back_without_the_board(company):
+    first = await setting(company, 1, "payments-1.0.0", replicaCount=5)
+    await company.until("2027-02-02", 11)
+    second = await setting(company, 2, first)
+    await company.until("2027-02-04", 11)
+    said = await company.run("jo", f"why {second}-production")
+    assert first in said
+    assert re.search(r"\bset\w* .{0,40}replicaCount", said), said
