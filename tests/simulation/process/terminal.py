@@ -3,16 +3,16 @@
 import asyncio
 import copy
 import itertools
+import json
 import shlex
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta
-from typing import Any
 
 from click.testing import Result
 from pydantic import ValidationError
 
 from lockflight.api.common import CREATOR_ANNOTATION, EDITORS_ANNOTATION
-from lockflight.api.kinds import Kind
+from lockflight.api.kinds import BY_NAME
 from lockflight.cli.client import Identity
 from lockflight.cli.commands import CliError
 from tests.simulation.process.stage import ProcessStage
@@ -86,20 +86,33 @@ class _Clock(Clock):
         await self._stage.settle()
 
 
-def patch_as(stage: ProcessStage, person: str, kind: Kind, namespace: str, name: str, patch: Any) -> str:
-    """Apply a merge patch, or a JSON patch that adds to a list in the status. Returns the refusal, if there is one."""
+def run_kubectl_as(stage: ProcessStage, person: str, words: list[str]) -> str:
+    """Run ``kubectl patch``, or ``echo MANIFEST | kubectl create -f -``. Returns the refusal, if there is one."""
     api = _Api(stage, person)
     try:
-        if isinstance(patch, dict):
-            api.merge(kind, namespace, name, patch)
-            return ""
-        for operation in (each for each in patch if each["op"] != "test"):
-            _, part, field, end = operation["path"].split("/")
-            assert (operation["op"], part, end) == ("add", "status", "-"), operation
-            api.append(kind, namespace, name, field, {**operation["value"], "by": person})
+        if words[0] == "echo":
+            assert words[2:] == ["|", "kubectl", "create", "-f", "-"], words
+            manifest = json.loads(words[1])
+            api.create(BY_NAME[manifest["kind"]], manifest["metadata"]["namespace"], manifest)
+        else:
+            _patch(api, words, person)
     except (CliError, ValidationError) as error:
         return str(error)
     return ""
+
+
+def _patch(api: _Api, words: list[str], person: str) -> None:
+    """A merge patch, or a JSON patch that adds to a list in the status."""
+    resource, name = words[words.index("patch") + 1 :][:2]
+    kind = next(each for each in BY_NAME.values() if resource.partition(".")[0] in (each.short, each.name.lower()))
+    namespace, text = (words[words.index(option) + 1] for option in ("-n", "-p"))
+    if isinstance(patch := json.loads(text), dict):
+        api.merge(kind, namespace, name, patch)
+        return
+    for operation in patch:
+        _, part, field, end = operation["path"].split("/")
+        assert (operation["op"], part, end) == ("add", "status", "-"), operation
+        api.append(kind, namespace, name, field, {**operation["value"], "by": person})
 
 
 async def run_as(stage: ProcessStage, person: str, line: str) -> Result:

@@ -1,15 +1,13 @@
 """Somebody who knows nothing but ``status.nextSteps``, and does what they say. Invariants 12 and 19."""
 
-import json
 import re
 import shlex
 from datetime import datetime
 
-from lockflight.api.kinds import BY_NAME
 from tests.printed import PLACEHOLDER
 from tests.simulation.judge.process.facts import BOARD, Release
 from tests.simulation.process.stage import ProcessStage
-from tests.simulation.process.terminal import patch_as, run_as
+from tests.simulation.process.terminal import run_as, run_kubectl_as
 from tests.simulation.stage import Manifest
 
 NextStep = Manifest
@@ -83,33 +81,24 @@ class User:
         """Returns who has run what, or None after a finding."""
         kind, excluded = kind_of(step), {*step.get("barred", ()), *self.model.leavers}
         person = next((each for each in _PEOPLE.get(step.get("who"), ()) if each not in excluded), None)
-        is_patch = self._prefers_kubectl and _is_one_patch(step.get("kubectl", ""))
-        line = step.get("kubectl" if is_patch else "command", "")
+        line = step.get("kubectl" if self._prefers_kubectl and "kubectl" in step else "command", "")
         unknown = {*PLACEHOLDER.findall(line)} - _TYPED.keys()
         is_possible = person is not None and line and not unknown
         self.model.expect(19, f"{kind} can be done", is_possible, f"{step.get('who')} cannot do {step}")
         if not is_possible:
             return None
-        refusal = await self._run(person, line, _TYPED, is_patch=is_patch)
+        refusal = await self._run(person, line, _TYPED)
         if true_outcome := re.search(r"such as --outcome (\w+)", refusal):
             # The reader has chosen the outcome, not Lockflight.
-            refusal = await self._run(person, line, _TYPED | {"OUTCOME": true_outcome[1]}, is_patch=is_patch)
+            refusal = await self._run(person, line, _TYPED | {"OUTCOME": true_outcome[1]})
         self.model.expect(19, f"{kind} is accepted", not refusal, f"{person} runs {line}: {refusal}")
         await self.stage.settle()
         return None if refusal else f"{person} runs {line}"
 
-    async def _run(self, person: str, line: str, typed: dict[str, str], *, is_patch: bool) -> str:
+    async def _run(self, person: str, line: str, typed: dict[str, str]) -> str:
         """Returns the refusal, if there is one."""
         words = [PLACEHOLDER.sub(lambda found: typed[found[0]], each) for each in shlex.split(line)]
-        if not is_patch:
-            result = await run_as(self.stage, person, shlex.join(words))
-            return result.output if result.exit_code else ""
-        resource, name = words[words.index("patch") + 1 :][:2]
-        kind = next(each for each in BY_NAME.values() if resource in (each.short, each.plural, each.name.lower()))
-        namespace, patch = (words[words.index(option) + 1] for option in ("-n", "-p"))
-        return patch_as(self.stage, person, kind, namespace, name, json.loads(patch))
-
-
-def _is_one_patch(line: str) -> bool:
-    """The API server in memory applies nothing else."""
-    return bool(re.fullmatch(r"kubectl -n \S+ patch [^']* -p '[^']*'", line))
+        if words[0] != "lockflight":
+            return run_kubectl_as(self.stage, person, words)
+        result = await run_as(self.stage, person, shlex.join(words))
+        return result.output if result.exit_code else ""
