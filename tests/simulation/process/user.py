@@ -17,8 +17,8 @@ _PEOPLE = {
     "qa": ("dev", "quinn", "quentin"),
     "business": ("dev", "bea", "ben"),
     "ecab": ("erin",),
-    "release-manager": ("rita",),
-    "platform team": ("petra",),
+    **dict.fromkeys(("release-manager", "release manager"), ("rita",)),
+    **dict.fromkeys(("platform team", "owner of the freeze"), ("petra",)),
     **dict.fromkeys(("requester", "delivery team"), ("jo",)),
     **dict.fromkeys(("regression", "security", "performance"), ("ci",)),
 }
