@@ -10,6 +10,7 @@ from lockflight.api.analysis import AnalysisState
 from lockflight.api.common import RoleCount, Tier
 from lockflight.api.environment import Environment, EnvironmentSpec, Require
 from lockflight.api.evidence import EvidenceWord
+from lockflight.api.next_steps import StepObject
 from lockflight.api.promotion import Action, Phase, Promotion, SignOff
 from lockflight.api.release import Passage, Release
 from lockflight.policy.approvals.decisions import sign_offs
@@ -289,13 +290,20 @@ def check_passage(inputs: GateInput, upstream: str) -> Verdict:
     withdrawn_by = _sign_off_withdrawn_since(inputs, upstream, environment, row)
     if withdrawn_by is not None:
         message = f"the sign-off of {release} in {upstream} was withdrawn: {withdrawn_by}"
-        return waiting(reasons.UPSTREAM_RESULT_WITHDRAWN, f"{message}; {_how_to_pass_again(inputs, upstream)}")
+        return _to_pass_again(inputs, upstream, message)
+    return _check_nothing_withdrawn(inputs, upstream)
+
+
+def _check_nothing_withdrawn(inputs: GateInput, upstream: str) -> Verdict:
+    """Whether the results in ``upstream``, and in all environments before it, still stand."""
+    s = inputs.snapshot
     rows = {name: passage for name in s.upstream if (passage := find_passage(s, name)) is not None}
     withdrawn = next(withdrawn_results(inputs.release, [upstream], s.upstream, rows, persons=s.rights.persons), None)
     if withdrawn is not None:
         name, message = withdrawn
-        is_evidence = not (rows[name].withdrawn or rows[name].unhealthy)
-        step = "add the evidence again, or promote another version" if is_evidence else _how_to_pass_again(inputs, name)
+        if rows[name].withdrawn or rows[name].unhealthy:
+            return _to_pass_again(inputs, name, message)
+        step = "add the evidence again, or promote another version"
         return waiting(reasons.UPSTREAM_RESULT_WITHDRAWN, f"{message}; {step}")
     return passed()
 
@@ -310,12 +318,16 @@ def _rejection(inputs: GateInput, row: Passage) -> Verdict | None:
         return None
     if row.rejected_in == row.promotion_uid:
         return denied(reasons.UPSTREAM_SIGN_OFF_REJECTED, message)
-    return waiting(reasons.UPSTREAM_RESULT_WITHDRAWN, f"{message}: its later promotion there has to be signed off")
+    verdict = waiting(reasons.UPSTREAM_RESULT_WITHDRAWN, f"{message}: its later promotion there has to be signed off")
+    return verdict.because_of(StepObject(kind="Environment", namespace=inputs.snapshot.stack, name=row.name))
 
 
-def _how_to_pass_again(inputs: GateInput, upstream: str) -> str:
-    command = promote_command(inputs.snapshot.stack, inputs.release.metadata.name, upstream)
-    return f"promote another version, or have this one pass {upstream} again: {command}"
+def _to_pass_again(inputs: GateInput, upstream: str, problem: str) -> Verdict:
+    stack = inputs.snapshot.stack
+    command = promote_command(stack, inputs.release.metadata.name, upstream)
+    message = f"{problem}; promote another version, or have this one pass {upstream} again: {command}"
+    environment = StepObject(kind="Environment", namespace=stack, name=upstream)
+    return waiting(reasons.UPSTREAM_RESULT_WITHDRAWN, message).because_of(environment)
 
 
 def _sign_off_withdrawn_since(

@@ -82,7 +82,8 @@ def _not_passed(verdicts: Collection[Verdict], note: str, *, one_is_enough: bool
     message = "; ".join(verdict.message for verdict in closed) + note
     if final and (not one_is_enough or len(final) == len(verdicts)):
         return denied(final[0].reason, message)
-    return waiting(next(verdict for verdict in closed if verdict not in final).reason, message)
+    first = next(verdict for verdict in closed if verdict not in final)
+    return waiting(first.reason, message).because_of(*first.blockers)
 
 
 def _never_verified(inputs: GateInput) -> str:
