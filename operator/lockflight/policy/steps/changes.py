@@ -14,7 +14,7 @@ from lockflight.api.next_steps import DELIVERY_TEAM, REQUESTER, NextStep, StepAc
 from lockflight.api.release import Release
 from lockflight.policy.approvals.conditions import how_to_confirm, list_conditions
 from lockflight.policy.approvals.decisions import how_to_approve, how_to_review
-from lockflight.policy.approvals.required import barred_from_reviewing, editors_of
+from lockflight.policy.approvals.required import barred_from_reviewing, editors_of, same_person
 from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.asked import roles_asked, roles_required
 from lockflight.policy.changes.back_out import back_out_until
@@ -283,14 +283,21 @@ def rule_steps(rule: Rule, purpose: str = "") -> Iterator[NextStep]:
     """The approvals that a rule, or its edit, waits for. ``purpose`` says what that edit does."""
     meta, status = rule.metadata, rule.status
     name = f"{BY_NAME[rule.kind].short}/{meta.name}"
+    current = (
+        each
+        for each in status.approvals
+        if (each.generation, each.plan_digest) == (meta.generation, status.plan_digest)
+    )
+    last = {(same_person(each.on_behalf_of or each.by or ""), each.role): each.decision for each in current}
     for need in roles_asked(status) if status.how_to_approve else ():
+        decided = (person for (person, role), decision in last.items() if (role, decision) == (need.role, "Approved"))
         yield step(
             StepAction.APPROVE,
             need.role,
             f"approve {purpose}{rule.kind} {meta.name}",
             rule,
             count=need.count,
-            barred=tuple(editors_of(meta, "the rule")) or None,
+            barred=(*editors_of(meta, "the rule"), *decided) or None,
             command=f"lockflight -n {meta.namespace} rule approve {name} --role {need.role}",
             kubectl=how_to_approve(rule, need.role, status.plan_digest),
         )
