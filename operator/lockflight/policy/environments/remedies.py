@@ -97,12 +97,7 @@ _HOTFIX_CHANGE: Final = _Remedy(
 )
 
 _REASONS_BY_REMEDY: Final[Mapping[_Remedy, tuple[str, ...]]] = {
-    _AS_IT_SAYS: (
-        *reasons.WAITS_FOR_COMPANIONS,
-        reasons.HOTFIX_NOT_INCLUDED,
-        reasons.DOWNGRADE,
-        reasons.EVIDENCE_FAILED,
-    ),
+    _AS_IT_SAYS: (*reasons.WAITS_FOR_COMPANIONS, reasons.DOWNGRADE),
     _READ_AGAIN: (reasons.HELM_STORAGE_UNREADABLE,),
     _AGAIN: (reasons.OVERTAKEN, reasons.CLUSTER_NOT_LISTED),
     _RAISE: (reasons.NO_MATCHING_CHANGE, reasons.CHANGE_FOR_ANOTHER_ACTION, reasons.BACK_OUT_NOT_COVERED),
@@ -223,6 +218,8 @@ _REASONS_BY_REMEDY: Final[Mapping[_Remedy, tuple[str, ...]]] = {
     _team("merge its commit, or release a new version", "{create_release} --from-git"): (reasons.NOT_ON_BRANCH,),
     _team("push its tag, or release a new version", "{create_release} --from-git"): (reasons.TAG_NOT_CONFIRMED,),
     _new_version(""): (reasons.UPSTREAM_SIGN_OFF_REJECTED, reasons.BASE_MISSING),
+    _new_version("merge the hotfix", "--includes HOTFIX"): (reasons.HOTFIX_NOT_INCLUDED,),
+    _new_version("fix what has failed, unless the test was wrong"): (reasons.EVIDENCE_FAILED,),
     _new_version("find the cause"): (reasons.UNHEALTHY,),
     _new_version("correct the chart or its values"): (reasons.CANARY_UNSUPPORTED, reasons.UNSUPPORTED_BY_TOOL),
     _new_version("change the chart's values", "--values FILE"): (reasons.CLUSTER_SCOPED, reasons.GRANT_NOT_ALLOWED),
