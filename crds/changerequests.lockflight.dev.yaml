@@ -1335,11 +1335,6 @@ spec:
                       description: Message of the gate when it was bypassed.
                       maxLength: 1024
                       type: string
-                    soakedAt:
-                      description: 'For Soak, while the release is soaking: when that settles it.'
-                      format: date-time
-                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
-                      type: string
                     upstream:
                       description: 'For SignOffs and Order: the environment that was skipped.'
                       maxLength: 253

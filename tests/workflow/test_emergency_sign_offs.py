@@ -78,8 +78,8 @@ async def test_an_approved_emergency_skips_each_sign_off_and_owes_it(routes: dic
     assert (await world.status("Promotion", TO_UAT))["authorization"]["skipped"] == ["SignOffs"]
     assert await to_production(world) == "Succeeded"
     assert await owed(world) == {
-        "system-test": f"sign it off in system-test: lockflight -n payments sign-off {TO_SYSTEM_TEST} --role qa",
-        "uat": f"sign it off in uat: lockflight -n payments sign-off {TO_UAT} --role business",
+        name: f"sign off {RELEASE} in {name}: lockflight -n payments sign-off {RELEASE}-{name} --role {role}"
+        for name, role in (("system-test", "qa"), ("uat", "business"))
     }
     await sign_off(world, TO_UAT)
     assert set(await owed(world)) == {"system-test"}

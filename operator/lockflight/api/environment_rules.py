@@ -402,7 +402,6 @@ class Debt(Schema):
         None, description="The untested Release to which the change was rolled back. Default: that of the change."
     )
     lapsed: bool | None = Field(None, description="true: it was not made up for, but its release no longer ran.")
-    soaked_at: Time | None = Field(None, description="For Soak, while the release is soaking: when that settles it.")
     how_to_settle: Annotated[str, Field(max_length=1024)] | None = Field(
         None, description="While it is open: the next step. For kubectl, status.nextSteps has the command."
     )

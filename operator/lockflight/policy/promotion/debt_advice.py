@@ -2,18 +2,15 @@
 
 from collections.abc import Iterable
 
-from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment_rules import RATIFICATION, REVIEW, Debt
-from lockflight.api.promotion import Action, Outcome, Phase
+from lockflight.api.promotion import Outcome
 from lockflight.policy.changes.emergency import SETTLED_BY_REVIEW, Ratification
 from lockflight.policy.changes.lapses import Departure, same_debts
 from lockflight.policy.changes.review import review_command_for
-from lockflight.policy.snapshot import GateInput, Snapshot
-from lockflight.policy.terms.commands import promote_command
-from lockflight.policy.terms.verdicts import Verdict, format_utc
-from lockflight.policy.upstream import check_passage, find_passage, skipped_sign_offs
+from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.verdicts import Verdict
 
 
 def how_to_decide(debt: Debt, change: ChangeRequest, ratification: Ratification | None, role: str) -> str:
@@ -33,22 +30,9 @@ def how_to_decide(debt: Debt, change: ChangeRequest, ratification: Ratification 
 
 
 def how_to_make_up(debt: Debt, verdict: Verdict, s: Snapshot) -> str | None:
-    """Return how the release can still pass the skipped gate, which has that closed verdict; None if it cannot."""
+    """Return what the release lacks to pass the skipped gate, which has that closed verdict; None if it cannot."""
     if verdict.outcome is Outcome.DENIED or s.release is None or s.environment is None or s.effective is None:
         return None
-    inputs = GateInput(s, s.release, s.environment, s.effective)
-    if debt.upstream is not None:
-        return _how_to_pass(inputs, debt.upstream)
-    if verdict.reason == reasons.SOAKING and verdict.retry_at is not None:
-        return f"wait until {format_utc(verdict.retry_at)}, when it has soaked"
-    if verdict.reason == reasons.NOT_RUNNING_UPSTREAM:
-        for name in s.effective.promotes_from:
-            passage = find_passage(s, name)
-            if passage is None or passage.running_since is None:
-                return _how_to_pass(inputs, name)
-            for each in (*skipped_sign_offs(s, name), name):
-                if not check_passage(inputs, each).open:
-                    return _how_to_pass(inputs, each)
     return verdict.message
 
 
@@ -59,18 +43,3 @@ def how_successor_settles(debt: Debt, departure: Departure, changes: Iterable[Ch
             why = f"lockflight -n {change.metadata.namespace} why {change.metadata.name}"
             return f"{departure.description}, which owes the same, and settles both: {why}"
     return None
-
-
-def _how_to_pass(inputs: GateInput, name: str) -> str | None:
-    s, release, verdict = inputs.snapshot, inputs.release.metadata.name, check_passage(inputs, name)
-    if verdict.outcome is Outcome.DENIED or verdict.reason in (reasons.UPSTREAM_MISSING, reasons.UPSTREAM_RETIRED):
-        return None
-    there = (each for each in s.upstream_promotions if each.spec.environment_ref.name == name)
-    for promotion in (each for each in there if each.spec.action is Action.DEPLOY):
-        status, command = promotion.status, f"lockflight -n {s.stack}"
-        if status.phase is Phase.AWAITING_SIGN_OFF and status.missing_sign_offs:
-            role = status.missing_sign_offs[0].role
-            return f"sign it off in {name}: {command} sign-off {promotion.metadata.name} --role {role}"
-        if status.phase is None or not status.phase.final:
-            return f"see what it waits for in {name}: {command} why {promotion.metadata.name}"
-    return f"take it through {name}: {promote_command(s.stack, release, name)}"

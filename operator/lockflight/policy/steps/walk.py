@@ -23,6 +23,7 @@ from lockflight.policy.changes.replacement import replaced_by
 from lockflight.policy.changes.rest import waits_for_train
 from lockflight.policy.changes.review import reviewing_role
 from lockflight.policy.environments.remedies import causes, change_key, remedy
+from lockflight.policy.gates import soak
 from lockflight.policy.gates.evidence import evidence_steps
 from lockflight.policy.gates.way_ahead import environments_ahead
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput
@@ -81,15 +82,21 @@ class Objects(Protocol):
 def next_steps(subject: Subject, objects: Objects, now: datetime) -> tuple[NextStep, ...]:
     """What has to happen so that the subject goes on; nothing if it has ended, or nobody wants it to go further.
 
-    A change for one release has the steps of that release, because it cannot be carried out without them.
+    A change for one release has the steps of that release, because it cannot be carried out without them, nor make up
+    for what it has skipped.
     """
     walk = _Walk(objects, now)
     if isinstance(subject, Promotion):
         return in_order(walk.promotion(subject), now)
     if isinstance(subject, Release):
         return in_order(walk.release(subject), now)
-    release = walk.release_of(subject) if _unused_in(subject) else None
+    release = walk.release_of(subject) if _unused_in(subject) or open_debts(subject) else None
     return in_order((*(walk.release(release) if release else ()), *walk.change(subject)), now)
+
+
+def step_to_make_up(debt: Debt, change: ChangeRequest, objects: Objects, now: datetime) -> NextStep | None:
+    """The first of the change's next steps for this debt; None if only a reviewer can accept it."""
+    return next(iter(in_order(_Walk(objects, now).making_up(debt, change), now)), None)
 
 
 _SAID_BY_CHANGE: Final = {
@@ -323,7 +330,12 @@ class _Walk:
                 return [_catching_up(release, name.name)]
             follower = self._objects.follower(release)
             destination = next(iter(_destinations(follower)), promotion.spec.environment_ref.name)
-            return self._pass(follower, name.name, destination)
+            passing = self._pass(follower, name.name, destination)
+            is_withdrawn = gate.reason == reasons.UPSTREAM_RESULT_WITHDRAWN
+            return [
+                each.with_fields(why=gate.message) if is_withdrawn and each.action is StepAction.PROMOTE else each
+                for each in passing
+            ]
         steps: Iterable[NextStep] = ()
         if isinstance(blocker, Release) and gate.name == reasons.HOLD:
             steps = [unhold_step(blocker)]
@@ -331,6 +343,10 @@ class _Walk:
             steps = self.release(blocker)
         elif isinstance(blocker, Promotion):
             steps = self.promotion(blocker)
+        elif isinstance(blocker, ChangeRequest) and gate.name == reasons.REVIEW_DEBT:
+            # The tests that are owed stop no release that has passed them itself, so the decisions come first.
+            owed = self.change(blocker)
+            steps = [each for each in owed if each.action in (StepAction.RATIFY, StepAction.REVIEW)] or owed
         elif isinstance(blocker, ChangeRequest):
             incident = self.release_of(blocker) if gate.reason == reasons.INCIDENT_GOES_FIRST else None
             steps = self.release(incident) if incident else self.change(blocker)
@@ -364,7 +380,7 @@ class _Walk:
         accepted = []
         for debt in in_working_order(open_debts(change)):
             if not is_settled_by_decisions(debt):
-                steps = self._making_up(debt, change)
+                steps = self.making_up(debt, change)
                 accepted += [] if steps else [debt]
                 yield from (
                     each.with_fields(by=min(each.by or debt.due_by, debt.due_by)) if each.action.needs_people else each
@@ -393,40 +409,55 @@ class _Walk:
                 yield from rule_steps(pattern)
                 return
 
-    def _making_up(self, debt: Debt, change: ChangeRequest) -> Sequence[NextStep]:
+    def making_up(self, debt: Debt, change: ChangeRequest) -> Sequence[NextStep]:
         """The steps that make up for a skipped gate; none if only a reviewer can accept the debt."""
         release = self._find("Release", change.metadata.namespace, debt.release or change.spec.release)
         if not isinstance(release, Release) or debt.environment is None:
             return ()
-        follower, why = self._objects.follower(release), f"change {change.metadata.name} owes {debt_title(debt)}"
+        why = f"change {change.metadata.name} owes {debt_title(debt)}"
         steps: Sequence[NextStep] = ()
         if debt.upstream is not None and _runs_signed_off(release, debt.upstream):
             steps = [_catching_up(release, debt.upstream)]
         elif debt.upstream is not None:
-            inputs = self._objects.planned(release, debt.upstream)
-            first = next(iter(environments_ahead(inputs, self._now)), debt.upstream) if inputs else debt.upstream
-            steps = self._pass(follower, first, debt.environment)
+            steps = self._passing_skipped(release, debt.upstream, debt.environment)
         elif debt.evidence:
             steps = list(evidence_steps(release, debt.evidence, why))
         elif debt.gate == reasons.SOAK:
-            action = StepAction.WAIT if debt.soaked_at else StepAction.UNDER_WAY
-            what = f"the soak time that change {change.metadata.name} owes"
-            steps = [self._dated(step(action, None, what, change, why=debt.how_to_settle, at=debt.soaked_at), release)]
+            steps = self._soaking(release, debt.environment, change)
         if any(each.action is StepAction.END for each in steps):
             return ()
         if candidate := next((each.displaces for each in steps if each.displaces), None):
             # Its test settles the debt if it contains the fix, and must not be cut short for that.
-            is_overdue = debt.due_by <= self._now
-            return (
-                ()
-                if is_overdue
-                else [under_way(f"the tests of {candidate}, which can settle what is owed", change, why)]
-            )
+            what = f"{candidate} to go live, whose tests can settle what change {change.metadata.name} owes"
+            steps = [step(StepAction.WAIT, None, what, change, why=why, at=debt.due_by)] * (self._now < debt.due_by)
         return [
-            self._dated(each.with_fields(why=why), release) if each.action.needs_people else each
+            self._dated(each.with_fields(why=why) if each.action.needs_people else each, release)
             for each in steps
             if each.action is not StepAction.RAISE_CHANGE
         ]
+
+    def _passing_skipped(self, release: Release, skipped: str, destination: str) -> Sequence[NextStep]:
+        """The steps in the first environment that the release needs in order to pass the one that it has skipped."""
+        inputs = self._objects.planned(release, skipped)
+        first = next(iter(environments_ahead(inputs, self._now)), skipped) if inputs else skipped
+        return self._pass(self._objects.follower(release), first, destination)
+
+    def _soaking(self, release: Release, destination: str, change: ChangeRequest) -> Sequence[NextStep]:
+        """The wait for a soak time that is owed, or else the steps that get the release running upstream."""
+        if (inputs := self._objects.planned(release, destination)) is None:
+            return ()
+        verdict, what = (
+            soak.evaluate(inputs.snapshot, self._now),
+            f"the soak time that change {change.metadata.name} owes",
+        )
+        if verdict.retry_at is not None:
+            return [step(StepAction.WAIT, None, what, change, why=verdict.message, at=verdict.retry_at)]
+        if verdict.reason == reasons.UNHEALTHY_UPSTREAM:
+            return ()
+        upstream = () if verdict.open else inputs.effective.promotes_from
+        missing = (name for name in upstream if not _runs_signed_off(release, name))
+        steps = [each for name in missing for each in self._passing_skipped(release, name, destination)]
+        return steps or [under_way(what, change, verdict.message)]
 
     # Deadlines
 

@@ -33,11 +33,12 @@ from lockflight.policy.source.judgment import joined_entries
 from lockflight.policy.source.origin import commit_of
 from lockflight.policy.terms.gate_traits import Settlement, debts_settled_by
 from lockflight.policy.terms.rights import Rights
-from lockflight.policy.terms.verdicts import Verdict, passed
+from lockflight.policy.terms.verdicts import Verdict, format_utc, passed
 from lockflight.policy.upstream import check_passage
 from lockflight.workflow.change.authorized import hypothetical_promotion
 from lockflight.workflow.gather import gatherer
 from lockflight.workflow.gather.artifacts import with_artifact_facts
+from lockflight.workflow.gather.steps import step_for_debt
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
 from lockflight.workflow.runtime.status import write_status
@@ -70,11 +71,9 @@ async def settle_debts(
 
     def explained(debt: Debt) -> Debt:
         if debt.settled_by is not None:
-            return debt.with_fields(
-                how_to_settle=None, soaked_at=None, lapsed=debt.key in progress.lapsed or debt.lapsed
-            )
+            return debt.with_fields(how_to_settle=None, lapsed=debt.key in progress.lapsed or debt.lapsed)
         step = progress.steps.get(debt.key) or how_to_decide(debt, change, ratification, role)
-        return debt.with_fields(how_to_settle=step[:1024], soaked_at=progress.soaked_at.get(debt.key))
+        return debt.with_fields(how_to_settle=step[:1024])
 
     return tuple(map(explained, debts)), ratification, min(progress.next_checks, default=None)
 
@@ -107,7 +106,6 @@ class _Progress:
     passed: dict[Key, str] = field(default_factory=dict)
     lapsed: dict[Key, str] = field(default_factory=dict)
     steps: dict[Key, str | None] = field(default_factory=dict)
-    soaked_at: dict[Key, datetime | None] = field(default_factory=dict)
     next_checks: list[datetime] = field(default_factory=list)
 
 
@@ -151,9 +149,19 @@ async def _add_progress(
         elif verdict is not None and verdict.open:
             progress.passed[debt.key] = f"{debt.gate}: {verdict.message}" if verdict.message else f"{debt.gate} is open"
         elif verdict is not None:
-            progress.steps[debt.key] = how_to_make_up(debt, verdict, s)
-            progress.soaked_at[debt.key] = verdict.retry_at if verdict.reason == reasons.SOAKING else None
+            progress.steps[debt.key] = _how_to_make_up(deps, change, debt, verdict, s)
             progress.next_checks += filter(None, [verdict.retry_at])
+
+
+def _how_to_make_up(deps: Deps, change: ChangeRequest, debt: Debt, verdict: Verdict, s: Snapshot) -> str | None:
+    """What takes the release through an environment may affect other releases, so that is left to the next steps."""
+    if debt.upstream is None and debt.gate != Bypass.SOAK:
+        return how_to_make_up(debt, verdict, s)
+    if (found := step_for_debt(deps, change, debt)) is None:
+        return None
+    if found.action.needs_people:
+        return f"{found.what}: {found.command}" if found.command else found.what
+    return f"wait {f'until {format_utc(found.at)} ' if found.at else ''}for {found.what}"
 
 
 async def _read_successor(deps: Deps, release: str, s: Snapshot) -> Promotion | None:

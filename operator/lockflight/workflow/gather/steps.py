@@ -6,6 +6,7 @@ from dataclasses import replace
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Meta, Ref
 from lockflight.api.environment import Environment
+from lockflight.api.environment_rules import Debt
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.kinds import BY_NAME, AnyObject
 from lockflight.api.next_steps import MAX_BARRED, MAX_STEPS, PLATFORM_TEAM, NextStep, StepAction, StepObject
@@ -14,7 +15,7 @@ from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.changes.following import Follower
 from lockflight.policy.snapshot import PLANNED_UID, EffectiveEnvironment, GateInput
-from lockflight.policy.steps.walk import Subject, next_steps
+from lockflight.policy.steps.walk import Subject, next_steps, step_to_make_up
 from lockflight.policy.terms.helm_history import revisions_from_status
 from lockflight.policy.terms.internal_errors import describe_exception
 from lockflight.policy.terms.rights import AssumedRights
@@ -51,6 +52,11 @@ def stored_steps(subject: Subject) -> tuple[NextStep, ...] | None:
         isinstance(subject, ChangeRequest) and subject.status.approvals[len(subject.status.observed) :]
     )
     return None if is_cut or has_unseen_decision else steps
+
+
+def step_for_debt(context: ReadContext, change: ChangeRequest, debt: Debt) -> NextStep | None:
+    """The next step that makes up for a debt of the change; None if only a reviewer can accept it."""
+    return step_to_make_up(debt, change, _StoredObjects(context, change), context.now())
 
 
 class _StoredObjects:
