@@ -43,7 +43,9 @@ class ProcessActions(Steerers):
         await self.up_to_date()
         if (facts := self._existing(release)) is None:
             return None
-        journey = _Journey(self, User(self.stage, facts, prefers_kubectl=kubectl), manner, seed)
+        user = User(self.stage, facts, prefers_kubectl=kubectl)
+        user.companions = prospects.companions_of(self.model, facts, self.stage.now())
+        journey = _Journey(self, user, manner, seed)
         if prospects.is_live(self.model, facts):
             await journey.close_changes()
             return f"a {manner} user follows the steps of {facts.name}, which is live"
@@ -173,11 +175,11 @@ class _Journey:
         is_doubted = self._manner == "doubting" and step["action"] not in ("SignOff", "RaiseChange")
         if is_doubted and self._doubted is None and self._draw.random() < (0.2 if step["action"] == "Approve" else 0.7):
             self._doubted = step, self._stage.copy()
-        before = user.steps()
+        before = user.due()
         if not await self._actions.aside(user.do(step)):
             return False
         message = f"after {described(step)}, the steps are the same"
-        self._model.expect(19, f"{kind_of(step)} has an effect", user.steps() != before, message)
+        self._model.expect(19, f"{kind_of(step)} has an effect", user.due() != before, message)
         return True
 
     async def _wait(self) -> bool:
@@ -198,6 +200,7 @@ class _Journey:
             return
         (omitted, stage), end = self._doubted, start + checks.TOLERANCE
         actions, user = ProcessActions(stage), User(stage, stage.model.releases[self._release.name])
+        user.companions = [stage.model.releases[each.name] for each in self._user.companions]
         await stage.settle()
         for _ in range(_MAX_TURNS):
             step = next((each for each in user.due() if identity(each) != identity(omitted)), None)

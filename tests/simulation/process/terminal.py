@@ -94,8 +94,10 @@ def run_kubectl_as(stage: ProcessStage, person: str, words: list[str]) -> str:
             assert words[2:] == ["|", "kubectl", "create", "-f", "-"], words
             manifest = json.loads(words[1])
             api.create(BY_NAME[manifest["kind"]], manifest["metadata"]["namespace"], manifest)
-        else:
+        elif "patch" in words:
             _patch(api, words, person)
+        else:
+            return "it does not say which field to set"
     except (CliError, ValidationError) as error:
         return str(error)
     return ""

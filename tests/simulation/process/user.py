@@ -6,6 +6,7 @@ from datetime import datetime
 
 from tests.printed import PLACEHOLDER
 from tests.simulation.judge.process.facts import BOARD, Release
+from tests.simulation.judge.process.prospects import is_live
 from tests.simulation.process.stage import ProcessStage
 from tests.simulation.process.terminal import run_as, run_kubectl_as
 from tests.simulation.stage import Manifest
@@ -57,6 +58,8 @@ class User:
     def __init__(self, stage: ProcessStage, release: Release, *, prefers_kubectl: bool = False) -> None:
         self.stage, self.model, self.release = stage, stage.model, release
         self._prefers_kubectl = prefers_kubectl
+        self.companions: list[Release] = []
+        """The releases that it belongs together with, whose teams are just as obedient."""
 
     def own(self, kind: str) -> list[Manifest]:
         """The promotions or changes of the release."""
@@ -67,14 +70,20 @@ class User:
         objects = (self.stage.find("Release", self.release.name), *self.own("ChangeRequest"), *self.own("Promotion"))
         return next(filter(None, map(steps_of, objects)), [])
 
+    def _steps_of_group(self) -> list[NextStep]:
+        others = (each for each in self.companions if not is_live(self.model, each))
+        return [*self.steps(), *(each for other in others for each in User(self.stage, other).steps())]
+
     def due(self) -> list[NextStep]:
         """What people can do now."""
         now = self.stage.now()
-        steps = (each for each in self.steps() if each["action"] not in _NOBODY_ACTS and not each.get("later"))
+        steps = (
+            each for each in self._steps_of_group() if each["action"] not in _NOBODY_ACTS and not each.get("later")
+        )
         return [each for each in steps if (time_in(each, "at") or now) <= now]
 
     def next_time(self) -> datetime | None:
-        times = filter(None, (time_in(each, "at") for each in self.steps()))
+        times = filter(None, (time_in(each, "at") for each in self._steps_of_group()))
         return min((each for each in times if each > self.stage.now()), default=None)
 
     async def do(self, step: NextStep) -> str | None:

@@ -65,12 +65,20 @@ def under_test(facts: Facts, now: datetime) -> set[tuple[Release, str]]:
     return found
 
 
+def companions_of(facts: Facts, release: Release, now: datetime) -> list[Release]:
+    """One change that lists the others is enough."""
+    standing = (each for each in facts.changes.values() if each in open_changes(facts, each.release, now))
+    groups = ({each.release.name, *each.spec.get("together", ())} for each in standing)
+    names = {name for group in groups if release.name in group for name in group}
+    return [facts.releases[name] for name in sorted(names - {release.name})]
+
+
 def prospect_of(facts: Facts, release: Release, now: datetime) -> Prospect:
     """Releases that belong together go when the last of them can."""
     own = _Way(facts, release, now)
     if obstacle := next(own.obstacles(), ""):
         return Prospect(obstacle)
-    ways = [own, *(_Way(facts, each, now) for each in own.companions() if not is_live(facts, each))]
+    ways = [own, *(_Way(facts, each, now) for each in companions_of(facts, release, now) if not is_live(facts, each))]
     if doubt := next((why for way in ways for why in (*way.obstacles(), *way.doubts())), ""):
         return Prospect(doubt=doubt)
     slots = [list(way.slots()) for way in ways]
@@ -101,13 +109,6 @@ class _Way:
     def _train(self, release: Release) -> int:
         change = next(iter(open_changes(self.facts, release, self.now)), None)
         return self.facts.train_of(release, change, self.now)
-
-    def companions(self) -> list[Release]:
-        """One change that lists the others is enough."""
-        standing = (each for each in self.facts.changes.values() if not self.reading.why_ended(each))
-        groups = ({each.release.name, *each.spec.get("together", ())} for each in standing)
-        names = {name for group in groups if self.release.name in group for name in group}
-        return [self.facts.releases[name] for name in sorted(names - {self.release.name})]
 
     def needs(self, environment: str) -> bool:
         """Whether it still has to pass there, or to soak."""
