@@ -1,0 +1,79 @@
+"""Whoever does the next steps gets a release into production when the judge says, and wrong steps are noticed."""
+
+from dataclasses import replace
+from datetime import timedelta
+from unittest.mock import patch
+
+import pytest
+
+from lockflight.api.next_steps import StepAction
+from lockflight.policy.steps import walk
+from lockflight.policy.steps.changes import rule_steps
+from lockflight.policy.steps.deadlines import deadlines_of
+from tests.simulation.history import Outcome, Step, play
+from tests.simulation.judge.model import UAT
+from tests.simulation.judge.process.facts import SYSTEM_TEST, Settings
+from tests.simulation.process.situations import after_first_train
+from tests.simulation.process.stories import step
+
+
+def on_next(*actions: str, **arguments: object) -> tuple[Step, ...]:
+    return tuple(step(each, release="next", **arguments) for each in actions)
+
+
+IN_UAT = (
+    *on_next("build", "change"),
+    *on_next("sign_off", environment=SYSTEM_TEST),
+    *on_next("wait_for", environment=UAT),
+)
+EMERGENCY = (
+    step("build", release="fix", kind="hotfix"),
+    step("change", release="fix", kind="Emergency"),
+    *(step(each, release="fix") for each in ("approve", "promote")),
+)
+HISTORIES = {
+    "a withdrawn sign-off, a deferral, and a freeze": (
+        *IN_UAT,
+        *on_next("sign_off", environment=SYSTEM_TEST, word="Withdrawn"),
+        *on_next("defer"),
+        step("freeze"),
+        *on_next("follow", kubectl=True),
+    ),
+    "the overdue debts of an emergency, with each step at its deadline": (
+        *EMERGENCY,
+        *on_next("build"),
+        *on_next("follow", manner="late"),
+    ),
+    "an emergency makes up for all that it has skipped": (*EMERGENCY, step("follow", release="fix")),
+}
+
+
+def followed(*steps: Step) -> Outcome:
+    return play(after_first_train(Settings(), *steps))
+
+
+@pytest.mark.parametrize("name", HISTORIES)
+def test_the_steps_lead_to_production_and_to_a_closed_change(name):
+    outcome = followed(*HISTORIES[name])
+    assert not outcome.findings, "\n".join(map(str, (*outcome.story, *outcome.findings)))
+    assert len(outcome.taken) == len(HISTORIES[name])
+    assert (12, "steps that close a change") in outcome.reached
+
+
+def test_a_deadline_that_loses_the_train_is_noticed():
+    def too_late(*arguments):
+        deadlines = deadlines_of(*arguments)
+        return replace(deadlines, change=deadlines.start and deadlines.start - timedelta(hours=1))
+
+    with patch.object(walk, "deadlines_of", too_late):
+        outcome = followed(*on_next("build"), *on_next("follow", manner="late"))
+    assert [each.kind for each in outcome.findings] == ["steps at their deadlines"], outcome.story
+
+
+def test_a_step_that_asks_those_who_are_barred_is_noticed():
+    def without_barred(*arguments):
+        return (each.with_fields(barred=None) for each in rule_steps(*arguments))
+
+    with patch.object(walk, "rule_steps", without_barred):
+        outcome = followed(step("freeze"), step("lift"), *EMERGENCY, step("follow", release="fix"))
+    assert [each.kind for each in outcome.findings] == [f"{StepAction.APPROVE} for FreezeActive has an effect"]
