@@ -14,7 +14,7 @@ from tests.simulation.process.steering import Steerers
 from tests.simulation.process.terminal import run_as
 from tests.simulation.process.user import NextStep, User, described, identity, kind_of, time_in
 
-_MAX_TURNS = 40
+_MAX_TURNS = 32
 _MOMENT = timedelta(minutes=1)
 """How long people wait for what is under way."""
 _MAX_MOMENTS = 3

@@ -369,6 +369,9 @@ class Facts(Verdicts):
                 self._decided(self.changes[name], word)
             case "ChangeRequest", "review":
                 self.changes[name].is_reviewed = True
+            case "ChangeRequest", "submissions":
+                # An answer to a deferral voids nothing.
+                pass
             case "Promotion", "signOffs":
                 self.promotions[name].sign_offs.append(word)
                 if word.decision == "Rejected":
