@@ -238,6 +238,9 @@ _REASONS_BY_REMEDY: Final[Mapping[_Remedy, tuple[str, ...]]] = {
     _edit("state the impact on security", "--security-impact IMPACT", SECURITY_IMPACT): (
         reasons.SECURITY_IMPACT_MISSING,
     ),
+    _edit("describe the steps of the rollback", "--step HOW", {"rollbackPlan": {"steps": ["HOW"]}}): (
+        reasons.STEPS_MISSING,
+    ),
     _edit("assess the risk", "--assessment RISK", ASSESSMENT): (reasons.ASSESSMENT_MISSING,),
 }
 _BY_REASON: Final = {reason: remedy for remedy, found in _REASONS_BY_REMEDY.items() for reason in found}
@@ -321,6 +324,7 @@ def remedy(gate: GateStatus, promotion: Promotion) -> NextStep:
     change = StepObject(kind="ChangeRequest", namespace=names["change_namespace"], name=names["change"])
     is_on_change = found.action in (StepAction.EDIT_CHANGE, StepAction.APPROVE, StepAction.CONFIRM)
     blocker = next(iter(gate.blockers or ()), None) if found.action is StepAction.UNHOLD else None
+    blocker = _freeze(gate) if found.command == "{lift}" else blocker
     command = found.command.format_map(names) if found.command else None
     target = change if is_on_change else blocker or promotion
     return step(
