@@ -37,7 +37,7 @@ class Deadlines:
     acceptance: datetime | None = None
     """For passing UAT, which the board wants to see."""
     tests: datetime | None = None
-    """For passing the environments before UAT."""
+    """For passing the environments before UAT, and for entering it."""
 
     def to_pass(self, tier: Tier) -> datetime | None:
         """For the results and sign-offs in an environment of this tier."""

@@ -10,15 +10,19 @@ _MAX_WHAT, _MAX_WHY, _MAX_COMMAND, _MAX_KUBECTL, _MAX_NAME = 512, 1024, 2048, 40
 
 
 def in_order(steps: Iterable[NextStep], now: datetime) -> tuple[NextStep, ...]:
-    """Each step once: what people can do now, then the present wait, then what comes later.
+    """Each step once, with its earliest deadline: what people can do now, then the present wait, then what comes later.
 
     Within each group, causes stay before their consequences. What would be void after another step comes later.
     """
     unique: dict[object, NextStep] = {}
     for each in steps:
         key = each.action, each.who, each.what, each.object.kind, each.object.name
-        if key not in unique or (unique[key].later and not each.later):
-            unique[key] = each
+        known = unique.setdefault(key, each)
+        by = min(filter(None, (known.by, each.by)), default=None)
+        chosen = each if known.later and not each.later else known
+        unique[key] = (
+            chosen if chosen.by == by else chosen.with_fields(by=by, time_zone=known.time_zone or each.time_zone)
+        )
     edited = {(each.object.kind, each.object.name) for each in unique.values() if each.action in _VOIDS_DECISIONS}
 
     def marked(each: NextStep) -> NextStep:

@@ -244,6 +244,8 @@ class _Walk:
         steps: Sequence[NextStep] = ()
         if phase in (Phase.WAITING, Phase.ON_HOLD):
             steps = list(self._waiting(promotion, release))
+            if effective is not None and effective.spec.tier is not Tier.PRODUCTION:
+                steps = [self._dated(each, release, name, is_entry=True) for each in steps]
         elif phase is Phase.AWAITING_SIGN_OFF:
             requests = _asked_to_sign_off(promotion, effective, release, self._objects.persons)
             steps = [self._dated(sign_off_step(promotion, each, release), release, name) for each in requests]
@@ -469,19 +471,18 @@ class _Walk:
             return found
         deadlines, zone = self._deadlines_of(release)
         effective = self._objects.environments(release.metadata.namespace).get(environment or "")
-        by = None
-        if found.action in (StepAction.RATIFY, StepAction.REVIEW):
-            by = found.by
-        elif found.action is StepAction.RAISE_CHANGE:
-            by = deadlines.change
+        tier, times = effective.spec.tier if effective else None, [found.by]
+        enters = is_entry or found.action is StepAction.PROMOTE
+        if found.action is StepAction.RAISE_CHANGE:
+            times.append(deadlines.change)
         elif found.action in (StepAction.APPROVE, StepAction.EDIT_CHANGE, StepAction.SUBMIT):
-            by = deadlines.approval
-        elif effective is not None and effective.spec.tier is not Tier.PRODUCTION:
-            by = deadlines.to_pass(effective.spec.tier)
-        elif effective is None or is_entry or found.action is StepAction.PROMOTE:
-            by = deadlines.start
+            times.append(deadlines.approval)
+        if tier not in (None, Tier.PRODUCTION):
+            times.append(deadlines.tests if enters else deadlines.to_pass(tier))
+        elif (tier is None or enters) and found.action not in (StepAction.RATIFY, StepAction.REVIEW):
+            times.append(deadlines.start)
         has_deadline = found.action.needs_people and found.action is not StepAction.END
-        by = min(filter(None, (by, found.by)), default=None) if has_deadline else None
+        by = min(filter(None, times), default=None) if has_deadline else None
         return found.with_fields(by=by, time_zone=zone if by or found.at else None)
 
     def _deadlines_of(self, release: Release) -> tuple[Deadlines, str | None]:
@@ -496,8 +497,13 @@ class _Walk:
                 unused = _unused(follower, name)
                 wanted = next((each.spec.replaces.release for each in unused if each.spec.replaces), None)
                 candidate = self._find("Release", stack, wanted) if wanted else None
-                aboard = candidate if isinstance(candidate, Release) else release
-                train = train_to_take(aboard, environments[name], calendar, self._objects.freezes(stack), self._now)
+                trains = (
+                    train_to_take(each, environments[name], calendar, self._objects.freezes(stack), self._now)
+                    for each in (candidate, release)
+                    if isinstance(each, Release)
+                )
+                # A late fix whose candidate has left takes its own train.
+                train = next(filter(None, trains), None)
                 deadlines = deadlines_of(train, unused, environments[name], calendar, self._now)
             self._deadlines[key] = deadlines, calendar.spec.time_zone if calendar else None
         return self._deadlines[key]
