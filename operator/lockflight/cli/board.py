@@ -295,9 +295,9 @@ def _show_board(app: App, stack: Stack, root: str) -> None:
         click.echo()
         for each in refused:
             output.line(f"{each.environment} rejects {each.release}: {each.text}")
-    promoted = {each.promotion.spec.release_ref.name for each in stack.moving}
-    standing = (each for each in stack.releases if each.metadata.name not in promoted)
-    if waiting := {each.metadata.name: steps for each in standing if (steps := _ahead(each, app.now()))}:
+    in_table = {step.what for each in stack.moving for step in (each.promotion.status.next_steps or ())[:1]}
+    ahead = {each.metadata.name: _ahead(each, app.now()) for each in stack.releases}
+    if waiting := {name: steps for name, steps in ahead.items() if steps and steps[0].what not in in_table}:
         click.echo()
         for name, steps in waiting.items():
             output.line(answer(name, steps, app.now()))
@@ -319,5 +319,5 @@ def _show_board(app: App, stack: Stack, root: str) -> None:
 
 
 def _ahead(release: Release, now: datetime) -> list[NextStep]:
-    """What people can do now for a release without a promotion. Reviews are on the agenda of the CAB."""
+    """What people can do now for a release. Reviews are on the agenda of the CAB."""
     return [each for each in current(release.status.next_steps, now) if each.action is not StepAction.REVIEW]

@@ -2,13 +2,16 @@
 
 from collections.abc import AsyncIterator, Awaitable, Callable
 
+from tests.simulation.judge.model import PRODUCTION
 from tests.simulation.judge.process.facts import PATH
 from tests.simulation.people import ENDED
 from tests.simulation.process.terminal import run_as
-from tests.simulation.process.user import User, described, identity, kind_of, steps_of
+from tests.simulation.process.user import NextStep, User, described, identity, kind_of, steps_of
 from tests.simulation.stage import Manifest
 
 _FIRST_LINES = 3
+_ENOUGH_WORDS = 3
+"""A table may cut a step short."""
 
 
 async def _why(user: User) -> str:
@@ -34,6 +37,12 @@ def _open_changes(user: User) -> list[Manifest]:
     return [each for each in user.own("ChangeRequest") if each["status"].get("phase") not in ENDED]
 
 
+def _leads_beyond(step: NextStep, promotion: Manifest) -> bool:
+    """A promotion to a test environment does not wait for the change or the promotion for production."""
+    is_for_production = step["action"] in ("RaiseChange", "Promote") and f"--env {PRODUCTION}" in step["command"]
+    return is_for_production and promotion["spec"]["environmentRef"]["name"] != PRODUCTION
+
+
 def check_statuses(user: User) -> None:
     """Whatever is open has a step, and the first one is the same everywhere."""
     model, first = user.model, user.steps()[:1]
@@ -41,7 +50,10 @@ def check_statuses(user: User) -> None:
     for each in (*promotions, *_open_changes(user)):
         name, phase = each["metadata"]["name"], each["status"].get("phase")
         model.expect(12, f"a step for an open {each['kind']}", steps_of(each), f"{name} is {phase}, and has no step")
-    for each in filter(None, (_furthest_promotion(user), *_open_changes(user)[-1:])):
+    promotion = _furthest_promotion(user)
+    if promotion and first and _leads_beyond(first[0], promotion):
+        promotion = None
+    for each in filter(None, (promotion, *_open_changes(user)[-1:])):
         for own, common in zip(steps_of(each), first, strict=False):
             message = f"{each['metadata']['name']} says {described(own)}, and its release {described(common)}"
             model.expect(12, f"the same step in a {each['kind']}", identity(own) == identity(common), message)
@@ -50,7 +62,9 @@ def check_statuses(user: User) -> None:
 async def check_texts(user: User) -> None:
     for step in user.steps()[:1]:
         async for channel, text in _texts(user):
-            is_named = " ".join(step["what"].lower().split()) in " ".join(text.lower().split())
+            words, text_in_one_line = step["what"].split(), " ".join(text.split())
+            shortened = (" ".join([*words[:count], "…"]) for count in range(_ENOUGH_WORDS, len(words)))
+            is_named = any(each in text_in_one_line for each in (" ".join(words), *shortened))
             message = f"the first step is {described(step)}, but {channel} says: {text}"
             user.model.expect(12, f"{kind_of(step)} in {channel}", is_named, message)
 
