@@ -108,13 +108,17 @@ def judge_losses(  # noqa: PLR0913
         is_refused = loss.is_undeclared_hotfix and not (is_emergency and loss.fix.included_by)
         needs_decision = not (is_refused or is_emergency or (loss.is_rollback and not is_overtaken))
         person = accepted.get(named(loss.fix.release)) if needs_decision else None
+        waits, message = needs_decision and person is None, loss.describe(release, effective.name)
+        if waits and len(loss.values) == 1 and loss.values[0].path:
+            path = ".".join(loss.values[0].path)
+            message += f" (a new release that sets {path} to another value than before the fix needs no acceptance)"
         return UndoneFix(
             environment=named(effective.name),
             fix=named(loss.fix.release),
             route=loss.fix.route,
-            message=loss.describe(release, effective.name)[:MAX_UNDONE_TEXT],
+            message=message[:MAX_UNDONE_TEXT],
             accepted_by=person,
-            roles=(accepting_roles(effective) or None) if needs_decision and person is None else None,
+            roles=(accepting_roles(effective) or None) if waits else None,
             refused=is_refused or None,
         )
 
