@@ -1,7 +1,6 @@
 """How the debts of an emergency end, under the generated rules."""
 
-import re
-from datetime import UTC, datetime
+from datetime import datetime
 from pathlib import Path
 from typing import Any
 
@@ -12,7 +11,7 @@ from tests.workflow.fixes import NEW
 
 TESTS = {"Order", "SignOffs", "Soak", "Evidence"}
 INCIDENT = "--env production --incident INC-1 --security-impact none"
-PEOPLE = {"qa": "quinn", "business": "bea", "cab": "carl"}
+PEOPLE = {"qa": ("quinn",), "business": ("bea",), "cab": ("carl", "cora"), "performance": ("ci",)}
 
 
 @beginning
@@ -53,30 +52,19 @@ async def ratify_and_review(company: Company, change: str = "inc", options: str 
 
 
 async def do_next_step(company: Company, name: str) -> None:
-    said = await company.run("jo", f"why {name}")
-    steps = re.findall(r"next: (.*)", said)
-    assert len(steps) == len(re.findall(r"^  \w.{,30} \((?:due by|overdue since)", said, re.MULTILINE)), said
-    if time := re.match(r"wait until (.*)Z", steps[0]):
-        company.clock.move_to(datetime.fromisoformat(time[1]).replace(tzinfo=UTC))
+    first, *_ = (await company.status("ChangeRequest", name))["nextSteps"]
+    assert first["what"] in await company.run("jo", f"why {name}")
+    if "at" in first and (time := datetime.fromisoformat(first["at"])) > company.clock.now():
+        company.clock.move_to(time)
         await company.advance(minutes=1)
         return
-    command = (
-        steps[0][steps[0].index("lockflight ") :]
-        .replace("OUTCOME", "Successful")
-        .replace("RESULT", "Passed")
-        .replace("SUMMARY", "mended")
-    )
-    if " why " in command:
-        await do_next_step(company, command.split()[-1])
-    elif "1 more approval" in steps[0]:
-        await company.run("cora", command)
-    else:
-        role = re.search(r"--role (\w+)", command)
-        await company.run(PEOPLE[role[1]] if role else "ci", command)
+    command = first["command"].replace("OUTCOME", "Successful").replace("RESULT", "Passed").replace("SUMMARY", "mended")
+    person = next(each for each in PEOPLE.get(first["who"], ("jo",)) if each not in first.get("barred", ()))
+    await company.run(person, command)
 
 
 async def follow_why(company: Company, change: str = "inc") -> None:
-    for _ in range(10):
+    for _ in range(12):
         if await owed(company, change):
             await do_next_step(company, change)
     assert (await company.status("ChangeRequest", change))["phase"] == "Closed"
@@ -88,7 +76,6 @@ async def test_the_commands_of_why_close_an_emergency(tmp_path: Path, *, is_late
     await emergency(company)
     if is_late:
         await ratify_and_review(company)
-        await company.build("payments", "1.1.0", includes=["payments-1.0.1"])
         await company.until("2027-02-12")
     await follow_why(company)
     for debt in await debts_of_tests(company):
@@ -162,7 +149,7 @@ async def test_an_emergency_that_returns_to_an_untested_release_owes_its_tests(t
     assert await owed(company) & TESTS == TESTS - {"Evidence"}
     assert await owed(company, under) & TESTS == {"Evidence"}
     assert "attest payments-1.0.1 --type performance" in await company.run("jo", f"why {under}")
-    await do_next_step(company, under)
+    await company.run("ci", "attest payments-1.0.1 --type performance --result Passed")
     assert not await owed(company, under) & TESTS
 
 

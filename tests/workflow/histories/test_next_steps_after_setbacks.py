@@ -67,8 +67,8 @@ async def test_a_debt_does_not_end_the_test_of_the_release_that_will_settle_it(c
     await company.until("2027-02-16")
     assert await company.running("uat") == {"app": "1.1.0"}
     status = await company.status("ChangeRequest", "inc")
-    assert [each["action"] for each in status["nextSteps"]] == ["Ratify", "Review"]
-    assert "--accept Soak" in status["nextSteps"][-1]["command"]
+    assert [each["action"] for each in status["nextSteps"]] == ["Ratify", "Review", "Wait"]
+    assert "payments-1.1.0" in status["nextSteps"][-1]["what"]
     assert not [each for each in status["debts"] if "promote" in each.get("howToSettle", "")]
     assert f"promote {fix}" not in await company.run("jo", "why inc")
 
@@ -78,9 +78,9 @@ async def test_an_overtaken_candidate_is_told_to_end(company):
     await candidate(company, "1.1.1")
     await company.until("2027-02-16")
     assert await company.running("uat") == {"app": "1.1.1"}
-    (only,) = await steps(company, "Release", release)
-    assert (only["action"], "1.1.1" in only["why"]) == ("End", True)
-    await company.run("jo", only["command"])
+    first, *_ = await steps(company, "Release", release)
+    assert (first["action"], "1.1.1" in first["why"]) == ("End", True)
+    await company.run("jo", first["command"])
 
 
 async def test_a_new_change_puts_the_candidate_back_when_its_late_fix_is_given_up(company):

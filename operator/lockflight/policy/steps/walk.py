@@ -5,6 +5,7 @@ from datetime import datetime
 from typing import Final, Protocol
 
 from lockflight.api import reasons
+from lockflight.api.change_records import Bypass
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import Tier, find
 from lockflight.api.environment_rules import Debt
@@ -18,6 +19,7 @@ from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.changes.base_release import has_reached_production, is_behind_production
 from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.following import Follower, leading_to
+from lockflight.policy.changes.lapses import same_debts
 from lockflight.policy.changes.lifecycle import asked_to_sign_off
 from lockflight.policy.changes.replacement import replaced_by
 from lockflight.policy.changes.rest import waits_for_train
@@ -44,6 +46,7 @@ from lockflight.policy.terms.internal_errors import internal_error_of
 from lockflight.policy.terms.persons import Persons
 from lockflight.policy.terms.rights import SIGN_OFF
 from lockflight.policy.terms.steps import step, under_way
+from lockflight.policy.terms.versions import version_order
 from lockflight.policy.upstream import updated_passages
 
 Subject = Release | Promotion | ChangeRequest
@@ -377,8 +380,11 @@ class _Walk:
         phase, release = change.status.phase, self.release_of(change)
         if phase is not None and phase.ended:
             return
+        wanted, route = change.spec.replaces, release.status.route if release else None
+        candidate = wanted.release if wanted and not (route and route.replaces) else None
         for each in steps_to_authorize(change, release):
-            yield self._dated(each, release)
+            takes_place = candidate is not None and each.action in (StepAction.APPROVE, StepAction.UNHOLD)
+            yield self._dated(each.with_fields(displaces=candidate) if takes_place else each, release)
         accepted = []
         for debt in in_working_order(open_debts(change)):
             if not is_settled_by_decisions(debt):
@@ -418,8 +424,12 @@ class _Walk:
             return ()
         why = f"change {change.metadata.name} owes {debt_title(debt)}"
         steps: Sequence[NextStep] = ()
+        if (successor := self._successor(release, debt.environment)) is not None:
+            return self._owed_by(successor, debt)
         if debt.upstream is not None and _runs_signed_off(release, debt.upstream):
             steps = [_catching_up(release, debt.upstream)]
+        elif debt.upstream is not None and debt.gate == Bypass.SIGN_OFFS:
+            steps = self._pass(self._objects.follower(release), debt.upstream, debt.environment)
         elif debt.upstream is not None:
             steps = self._passing_skipped(release, debt.upstream, debt.environment)
         elif debt.evidence:
@@ -436,6 +446,26 @@ class _Walk:
             self._dated(each.with_fields(why=why) if each.action.needs_people else each, release)
             for each in steps
             if each.action is not StepAction.RAISE_CHANGE
+        ]
+
+    def _successor(self, release: Release, name: str) -> Release | None:
+        """The higher version that runs in the environment instead."""
+        stack = release.metadata.namespace
+        effective = self._objects.environments(stack).get(name)
+        targets = effective.environment.targets_of(release.spec.application) if effective else ()
+        running = (self._find("Release", stack, each.release) for each in targets)
+        releases = (each for each in running if isinstance(each, Release))
+        lowest = min(releases, key=lambda each: version_order(each.spec.version), default=release)
+        return lowest if version_order(lowest.spec.version) > version_order(release.spec.version) else None
+
+    def _owed_by(self, successor: Release, debt: Debt) -> Sequence[NextStep]:
+        """Tests are owed for what runs, so those of the successor settle the debt."""
+        return [
+            found
+            for change in self._objects.follower(successor).changes
+            for same in in_working_order(same_debts(debt, [change]))
+            if same.settled_by is None
+            for found in self.making_up(same, change)
         ]
 
     def _passing_skipped(self, release: Release, skipped: str, destination: str) -> Sequence[NextStep]:
@@ -539,8 +569,10 @@ def _destinations(follower: Follower) -> list[str]:
 def _may_be_wanted(follower: Follower, now: datetime) -> bool:
     """Without a change, nobody is asked for a build that runs nowhere anymore, or that the rules keep back."""
     release = follower.release
+    # A fix takes no train, and may have lost its change before it got anywhere.
+    is_asked_fix = release.spec.based_on is not None and bool(follower.changes)
     is_current = release.status.in_use or waits_for_train(release, follower.environments, now)
-    return is_current and not release.status.refusals
+    return (is_current or is_asked_fix) and not release.status.refusals
 
 
 def _is_candidate(follower: Follower) -> bool:
