@@ -44,6 +44,18 @@ HISTORIES = {
         *on_next("build"),
         *on_next("follow", manner="late"),
     ),
+    "a late fix, with each step at its deadline": (
+        *IN_UAT,
+        step("build", release="late", kind="late"),
+        step("change", release="late", kind="Replacement"),
+        step("follow", release="late", manner="late"),
+    ),
+    "a rejected hotfix is told no deadline of a train": (
+        step("build", release="fix", kind="hotfix"),
+        step("change", release="fix", kind="Hotfix"),
+        step("decide", release="fix", word="Rejected"),
+        step("follow", release="fix", manner="late"),
+    ),
     "an emergency makes up for all that it has skipped": (*EMERGENCY, step("follow", release="fix")),
 }
 

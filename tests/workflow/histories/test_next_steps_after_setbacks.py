@@ -80,7 +80,7 @@ async def test_an_overtaken_candidate_is_told_to_end(company):
     assert await company.running("uat") == {"app": "1.1.1"}
     first, *_ = await steps(company, "Release", release)
     assert (first["action"], "1.1.1" in first["why"]) == ("End", True)
-    await company.run("jo", first["command"])
+    await company.run("jo", first["command"].replace("WHY", "overtaken"))
 
 
 async def test_a_new_change_puts_the_candidate_back_when_its_late_fix_is_given_up(company):

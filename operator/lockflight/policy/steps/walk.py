@@ -532,8 +532,8 @@ class _Walk:
                     for each in (candidate, release)
                     if isinstance(each, Release)
                 )
-                # A late fix whose candidate has left takes its own train.
-                train = next(filter(None, trains), None)
+                # A late fix whose candidate has left takes its own train. A fix of what runs is advised to take none.
+                train = next(filter(None, trains), None) if unused or release.spec.based_on is None else None
                 deadlines = deadlines_of(train, unused, environments[name], calendar, self._now)
             self._deadlines[key] = deadlines, calendar.spec.time_zone if calendar else None
         return self._deadlines[key]

@@ -97,10 +97,14 @@ class _Way:
         runs = self.production.runs
         self.goes_back = runs is not None and release in self.production.verified and release.order < runs.order
 
-    def _case(self, environment: str) -> Case:
+    def _case(self, environment: str, *, is_strict: bool = False) -> Case:
         spec = {"environmentRef": {"name": environment}} | ({"action": "Rollback"} if self.goes_back else {})
         promotion = Promotion("", spec, self.release, self.facts.moment(), self.now)
-        return Case(self.facts, promotion, self.now, is_strict=False, is_alone=True)
+        return Case(self.facts, promotion, self.now, is_strict=is_strict, is_alone=True)
+
+    def _soaked_at(self) -> datetime | None:
+        """Only the strict reading leaves out a deployment that has failed."""
+        return self._case(PRODUCTION, is_strict=True).end_of_soak()
 
     def _others(self) -> list[Release]:
         same = (each for each in self.facts.releases.values() if each.application == self.release.application)
@@ -113,7 +117,7 @@ class _Way:
     def needs(self, environment: str) -> bool:
         """Whether it still has to pass there, or to soak."""
         if environment == UAT:
-            end = self._case(PRODUCTION).end_of_soak()
+            end = self._soaked_at()
             if end is None or end > self.now + _SLACK:
                 return True
         return bool(self._case(PRODUCTION).passage(environment))
@@ -223,9 +227,9 @@ class _Way:
 
     def _end_of_soak(self, entry: datetime, *, is_patient: bool) -> datetime:
         """``entry`` is when the calendar lets it into UAT."""
-        if (end := self._case(PRODUCTION).end_of_soak()) is not None:
+        if (end := self._soaked_at()) is not None:
             return end
         there = self.facts.target(self.release, UAT).runs
         if is_patient and there is not None and open_changes(self.facts, there, self.now):
-            entry = max(entry, _Way(self.facts, there, self.now)._case(PRODUCTION).end_of_soak() or entry)
+            entry = max(entry, _Way(self.facts, there, self.now)._soaked_at() or entry)
         return entry + timedelta(hours=int(self.facts.in_force(BASELINE)["soak"].removesuffix("h")))
