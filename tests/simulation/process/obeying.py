@@ -18,6 +18,8 @@ _MAX_TURNS = 32
 _MOMENT = timedelta(minutes=1)
 """How long people wait for what is under way."""
 _MAX_MOMENTS = 3
+_BEYOND_DOUBT = ("SignOff", "RaiseChange", "Submit")
+"""No release goes without the first two. A deferral has to be answered, although other members could still decide."""
 _FIRST_STEP = {"regular": "", "late": "Replacement", "patch": "Standard", "hotfix": "Hotfix", "config": "Normal"}
 """By kind of release: the change that says which route it takes."""
 
@@ -172,7 +174,7 @@ class _Journey:
             step = min(due, key=lambda each: time_in(each, "by") or now)
             if (deadline := time_in(step, "by") or now) > now:
                 return await self._wait_until(min(deadline, user.next_time() or deadline))
-        is_doubted = self._manner == "doubting" and step["action"] not in ("SignOff", "RaiseChange")
+        is_doubted = self._manner == "doubting" and step["action"] not in _BEYOND_DOUBT
         if is_doubted and self._doubted is None and self._draw.random() < (0.2 if step["action"] == "Approve" else 0.7):
             self._doubted = step, self._stage.copy()
         before = user.due()
