@@ -8,6 +8,7 @@ from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import Tier, find
+from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import Debt
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.in_force import as_written
@@ -451,8 +452,8 @@ class _Walk:
     def _successor(self, release: Release, name: str) -> Release | None:
         """The higher version that runs in the environment instead."""
         stack = release.metadata.namespace
-        effective = self._objects.environments(stack).get(name)
-        targets = effective.environment.targets_of(release.spec.application) if effective else ()
+        environment = self._find("Environment", stack, name)
+        targets = environment.targets_of(release.spec.application) if isinstance(environment, Environment) else ()
         running = (self._find("Release", stack, each.release) for each in targets)
         releases = (each for each in running if isinstance(each, Release))
         lowest = min(releases, key=lambda each: version_order(each.spec.version), default=release)
