@@ -12,7 +12,15 @@ from tests.simulation.process import channels
 from tests.simulation.process.stage import ProcessStage
 from tests.simulation.process.steering import Steerers
 from tests.simulation.process.terminal import run_as
-from tests.simulation.process.user import NextStep, User, described, identity, kind_of, time_in
+from tests.simulation.process.user import (
+    NextStep,
+    User,
+    asks_for_another_release,
+    described,
+    identity,
+    kind_of,
+    time_in,
+)
 
 _MAX_TURNS = 32
 _MOMENT = timedelta(minutes=1)
@@ -33,7 +41,7 @@ class ProcessActions(Steerers):
             return None
         await self.up_to_date()
         user = User(self.stage, facts)
-        steps = [each for each in user.due() if "command" in each and each["action"] != "End"]
+        steps = [each for each in user.due() if "command" in each and not asks_for_another_release(each)]
         return await user.do(steps[number % len(steps)]) if steps else None
 
     async def follow(self, release: str, manner: str = "prompt", kubectl: bool = False, seed: int = 0) -> str | None:
@@ -152,7 +160,7 @@ class _Journey:
         tested, due = prospects.under_test(model, self._stage.now()), user.due()
         if due and due[0]["action"] == "End":
             # Whether that is right is judged by what was said beforehand.
-            if "command" in due[0] and due[0]["command"].split()[3] != "release":
+            if not asks_for_another_release(due[0]):
                 await self._actions.aside(user.do(due[0]))
             return False
         goes_on = await (self._act(due) if due else self._wait())
@@ -165,11 +173,7 @@ class _Journey:
 
     async def _act(self, due: list[NextStep]) -> bool:
         user, now = self._user, self._stage.now()
-        step = (
-            self._draw.choice([each for each in due if each["action"] != "End"])
-            if self._manner == "wayward"
-            else due[0]
-        )
+        step = self._draw.choice(due) if self._manner == "wayward" else due[0]
         if self._manner == "late":
             step = min(due, key=lambda each: time_in(each, "by") or now)
             if (deadline := time_in(step, "by") or now) > now:

@@ -49,6 +49,10 @@ def described(step: NextStep) -> str:
     return f"{step['action']} {step['object']['name']} ({step['what']}{times})"
 
 
+def asks_for_another_release(step: NextStep) -> bool:
+    return "release create" in step.get("command", "")
+
+
 def kind_of(step: NextStep) -> str:
     """What findings about similar steps have in common."""
     return " for ".join(filter(None, (step["action"], step.get("reason"))))
@@ -72,7 +76,8 @@ class User:
 
     def _steps_of_group(self) -> list[NextStep]:
         others = (each for each in self.companions if not is_live(self.model, each))
-        return [*self.steps(), *(each for other in others for each in User(self.stage, other).steps())]
+        theirs = (each for other in others for each in User(self.stage, other).steps())
+        return [*self.steps(), *(each for each in theirs if each["action"] != "End")]
 
     def due(self) -> list[NextStep]:
         """What people can do now."""

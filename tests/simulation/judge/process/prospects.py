@@ -227,9 +227,11 @@ class _Way:
 
     def _end_of_soak(self, entry: datetime, *, is_patient: bool) -> datetime:
         """``entry`` is when the calendar lets it into UAT."""
-        if (end := self._soaked_at()) is not None:
+        # After a withdrawn sign-off, it is deployed there again, which ends a soak that is not over.
+        is_repeated = is_patient and self._case(PRODUCTION).passage(UAT) == "withdrawn"
+        if (end := self._soaked_at()) is not None and not (is_repeated and end > self.now - _SLACK):
             return end
         there = self.facts.target(self.release, UAT).runs
-        if is_patient and there is not None and open_changes(self.facts, there, self.now):
+        if is_patient and there not in (None, self.release) and open_changes(self.facts, there, self.now):
             entry = max(entry, _Way(self.facts, there, self.now)._soaked_at() or entry)
         return entry + timedelta(hours=int(self.facts.in_force(BASELINE)["soak"].removesuffix("h")))
