@@ -56,6 +56,11 @@ HISTORIES = {
         step("decide", release="fix", word="Rejected"),
         step("follow", release="fix", manner="late"),
     ),
+    "an approved change lacks its rollback steps, and its promotion is aborted": (
+        step("build", release="fix", kind="config"),
+        step("change", release="fix", flaw="no steps"),
+        *(step(each, release="fix") for each in ("approve", "abort", "follow")),
+    ),
     "an emergency makes up for all that it has skipped": (*EMERGENCY, step("follow", release="fix")),
 }
 

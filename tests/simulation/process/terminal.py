@@ -114,7 +114,8 @@ def _patch(api: _Api, words: list[str], person: str) -> None:
     for operation in patch:
         _, part, field, end = operation["path"].split("/")
         assert (operation["op"], part, end) == ("add", "status", "-"), operation
-        api.append(kind, namespace, name, field, {**operation["value"], "by": person})
+        stamps = {"releaseDigest": api.get(kind, namespace, name)["status"]["digest"]} if field == "evidence" else {}
+        api.append(kind, namespace, name, field, {**stamps, **operation["value"], "by": person})
 
 
 async def run_as(stage: ProcessStage, person: str, line: str) -> Result:

@@ -264,6 +264,12 @@ class _Walk:
         is_untested = any(gate.reason == reasons.UPSTREAM_NOT_PASSED and not _awaits_emergency(gate) for gate in gates)
         changes = self._changes_behind(promotion, release)
         of_changes = [each for change in changes for each in self.change(change)]
+        if len(changes) == 1 and promotion.status.change is None:
+            # Once it is approved, no gate names the change of a promotion that has found it by itself.
+            meta = changes[0].metadata
+            promotion = promotion.with_fields(
+                status=promotion.status.with_fields(change=f"{meta.namespace}/{meta.name}")
+            )
         route, waits = promotion.status.route, []
         if route is not None and route.requested and of_changes:
             # With the approval, it takes another route, so what keeps it back on this one says nothing.
