@@ -91,7 +91,7 @@ def next_steps(subject: Subject, objects: Objects, now: datetime) -> tuple[NextS
     """
     walk = _Walk(objects, now)
     if isinstance(subject, Promotion):
-        return in_order(walk.promotion(subject), now)
+        return in_order((*walk.dead_ends(subject), *walk.promotion(subject)), now)
     if isinstance(subject, Release):
         return in_order(walk.release(subject), now)
     release = walk.release_of(subject) if _unused_in(subject) or open_debts(subject) else None
@@ -148,6 +148,17 @@ class _Walk:
     def change(self, change: ChangeRequest) -> tuple[NextStep, ...]:
         """Only the steps of the change itself, and what it owes."""
         return self._once(change, self._change(change))
+
+    def dead_ends(self, promotion: Promotion) -> list[NextStep]:
+        """A promotion that only waits because of a change is in vain if production will not take its release."""
+        is_following = promotion.spec.follows is not None and promotion.status.phase is Phase.WAITING
+        if not is_following or (release := self.release_of(promotion)) is None:
+            return []
+        follower = self._objects.follower(release)
+        promoted = {each.spec.environment_ref.name for each in follower.promotions if not has_ended(each)}
+        lacking = (name for name in _destinations(follower) if name not in promoted)
+        ways = (each for name in lacking for each in self._way_to(follower, name, is_moving=True))
+        return [each for each in ways if each.action is StepAction.END]
 
     def release_of(self, obj: Promotion | ChangeRequest) -> Release | None:
         name = obj.spec.release_ref.name if obj.spec.release_ref else ""
