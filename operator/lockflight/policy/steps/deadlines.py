@@ -75,7 +75,12 @@ def deadlines_of(
     release still makes the train.
     """
     periods = [(each.spec.schedule.start, each.spec.schedule.end) for each in changes if each.spec.schedule]
-    periods += [(train.production, train.production_until)] if train else []
+    if train is not None:
+        # A schedule that ends before the train has to be replaced, so it sets no deadline.
+        periods = [
+            (train.production, train.production_until),
+            *(each for each in periods if each[1] > train.production),
+        ]
     if not periods:
         return Deadlines()
     opens, closes = max(start for start, _ in periods), min(end for _, end in periods)
