@@ -29,6 +29,7 @@ PARTS = (
     "fleet",
     "analyses",
     "pages",
+    "trains",
     "deployers",
     "age",
 )
@@ -68,11 +69,20 @@ def _measure(chosen: argparse.Namespace) -> Table:
         table.add(analyses.measure())
     if "pages" in chosen.only:
         table.add(pages.measure())
+    if "trains" in chosen.only:
+        table.add(_trains())
     if "deployers" in chosen.only and chosen.rounds:
         table.add(deployers.measure(chosen.rounds))
     if "age" in chosen.only:
         table.add(_age(chosen))
     return table
+
+
+def _trains() -> Iterable[Row]:
+    # Imported here for the same reason as age.
+    from bench import trains
+
+    return trains.measure()
 
 
 def _age(chosen: argparse.Namespace) -> Iterable[Row]:

@@ -48,8 +48,8 @@ def approve_together(kubeconfig: Path, stack: str, plans: Mapping[str, str]) -> 
 
 async def _approve_together(kubeconfig: Path, stack: str, plans: Mapping[str, str]) -> Row:
     shown = [f"{stack}/{name}/1/{plan}" for name, plan in plans.items()]
-    async with _opened(kubeconfig, "-n", stack) as (_, browser, base):
-        await _read_completely(browser, f"{base}/cab")
+    async with opened(kubeconfig, "-n", stack) as (_, browser, base):
+        await read_completely(browser, f"{base}/cab")
         began = perf_counter()
         await _approve(browser, base, shown)
         return (
@@ -68,7 +68,7 @@ async def _measure() -> list[Row]:
         kubeconfig = Path(running.enter_context(TemporaryDirectory())) / "kubeconfig"
         kubeconfig.write_text(kubeconfig_for(api.url, "alice-token"))
         started = perf_counter()
-        process, browser, base = await running.enter_async_context(_opened(kubeconfig))
+        process, browser, base = await running.enter_async_context(opened(kubeconfig))
 
         async def timed(what: str, work: Awaitable[Any], goal: str = "1 s", times: int = 1) -> Row:
             began, used = perf_counter(), cpu_of(process.pid)
@@ -79,7 +79,7 @@ async def _measure() -> list[Row]:
         first = f"{base}/"
         words = f"{perf_counter() - started:.1f} s, CPU {cpu_of(process.pid):.1f} s"
         rows = [("pages: start to first page, 10,000 releases", words, "", "", "1 s")]
-        await _read_completely(browser, agenda := f"{base}/cab")
+        await read_completely(browser, agenda := f"{base}/cab")
         rows.append(("pages: start until everything was read", f"CPU {cpu_of(process.pid):.1f} s", "", "", ""))
         rows.append(await timed("the board, first time with everything", _page(browser, first)))
         size = await _page(browser, first)
@@ -125,7 +125,7 @@ def _soon() -> dict[str, str]:
 
 
 @asynccontextmanager
-async def _opened(
+async def opened(
     kubeconfig: Path, *options: str
 ) -> AsyncIterator[tuple[asyncio.subprocess.Process, aiohttp.ClientSession, str]]:
     """``lockflight ui``, a browser that has entered, and the base of all addresses."""
@@ -157,7 +157,7 @@ async def _page(browser: aiohttp.ClientSession, address: str, times: int = 1) ->
     return len(gzip.compress(text, 6))
 
 
-async def _read_completely(browser: aiohttp.ClientSession, address: str) -> None:
+async def read_completely(browser: aiohttp.ClientSession, address: str) -> None:
     """Wait until a page is there that needs everything. Until then, it says so after a while."""
     while True:
         async with browser.get(address) as answer:
@@ -177,9 +177,9 @@ async def _approve(browser: aiohttp.ClientSession, base: str, shown: Sequence[st
 @asynccontextmanager
 async def _open_pages(browser: aiohttp.ClientSession, base: str) -> AsyncIterator[list[aiohttp.ClientResponse]]:
     """The event streams that notify open pages of changes."""
-    async with AsyncExitStack() as opened:
+    async with AsyncExitStack() as stack:
         address = f"{base}/live?stack=team007"
-        streams = [await opened.enter_async_context(browser.get(address)) for _ in range(PAGES)]
+        streams = [await stack.enter_async_context(browser.get(address)) for _ in range(PAGES)]
         for stream in streams:
             await stream.content.readline()
         yield streams

@@ -81,6 +81,8 @@ class Copier:
         times |= {"productionUntil": train.until}
         row = {"calendar": status["trains"][0]["calendar"], "name": train.name}
         status |= {"train": train.name, "trains": [row | {name: f"{time:%FT%TZ}" for name, time in times.items()}]}
+        for step in (each for each in status.get("nextSteps", ()) if "by" in each):
+            step["by"] = f"{train.candidate:%FT%TZ}"
         return objects
 
     def records(self, build: Build, stack: str, service: str) -> list[Object]:

@@ -12,7 +12,7 @@ from pathlib import Path
 from bench.age.copies import Build, Copier
 from bench.age.hub import SERVICES, STACKS, Hub
 from bench.age.originals import MERGED, Object, Originals
-from bench.age.retention import retain
+from bench.age.retention import Retained, retain
 from bench.etcd import Etcd
 from lockflight.api.auditrecord import AuditRecord, record_name
 from lockflight.api.kinds import BY_NAME
@@ -85,17 +85,24 @@ def _objects(originals: Originals, age: Age, archive: Path) -> Iterator[Object]:
         if obj["metadata"]["namespace"] == NAMESPACE and obj["spec"].get("stack") not in STACKS:
             yield obj
     for stack in STACKS:
-        yield from copier.environments(stack)
-        for service in SERVICES:
-            yield from copier.workloads(stack, service)
-            for build in builds:
-                if numbers := retained.left[build]:
-                    objects = copier.objects(build, stack, service)
-                    past = retained.past.get(build.version) if age.is_labeled else None
-                    yield from (_labeled(objects[number], past, service) for number in numbers)
+        yield from objects_of_stack(copier, builds, retained, stack, is_labeled=age.is_labeled)
         rules = [obj for obj in originals.rules if obj["spec"].get("stack") == stack]
         records = [*_records(copier, builds, stack, age), *rules]
         yield from _Chain(stack, archive, rules[0]).of(records, retained.records(stack), copier.now)
+
+
+def objects_of_stack(
+    copier: Copier, builds: Sequence[Build], retained: Retained, stack: str, *, is_labeled: bool
+) -> Iterator[Object]:
+    """All but its audit records."""
+    yield from copier.environments(stack)
+    for service in SERVICES:
+        yield from copier.workloads(stack, service)
+        for build in builds:
+            if numbers := retained.left[build]:
+                objects = copier.objects(build, stack, service)
+                past = retained.past.get(build.version) if is_labeled else None
+                yield from (_labeled(objects[number], past, service) for number in numbers)
 
 
 def _labeled(obj: Object, past: Past | None, service: str) -> Object:
