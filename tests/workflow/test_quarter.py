@@ -42,8 +42,8 @@ async def test_the_bank_example_plays_a_quarter() -> None:
     }  # fmt: skip
     (missing, *_) = found["lending"]["missing"]
     assert (missing["environment"], missing["who"], missing["now"]) == ("uat", "business", True)
-    # The business has until the schedule ends, and the board until its last meeting before that.
-    assert [row["by"] for row in found["lending"]["missing"]] == ["2027-01-07T15:00:00Z", "2027-01-05T13:00:00Z"]
+    # The business has until the board's last meeting, and the board's turn comes after that.
+    assert [row["by"] for row in found["lending"]["missing"]] == ["2027-01-05T13:00:00Z", None]
     assert found["lending"]["actBy"] == "2027-01-05T13:00:00Z"
     agenda = bank.read("cab", "agenda").stdout
     assert "Not passed: uat" in agenda

@@ -39,10 +39,12 @@ async def test_each_task_has_the_deadline_with_which_the_release_makes_its_train
     await bank.ask("chg-1", release, schedule=JANUARY)
     await bank.until("2026-12-28")
     steps = next_steps(bank)
-    assert steps["cab"] == "2027-01-05T13:00:00Z", "the board's last meeting before the train"
-    assert steps["business, client"].startswith("2027-01-06T15:00"), "a day before the schedule ends: it has to soak"
+    last_meeting = "2027-01-05T13:00:00Z"
+    assert steps == {"business": last_meeting, "client": last_meeting}, "the board wants to see the sign-offs"
+    await bank.accept(release, "business", "client")
+    assert next_steps(bank) == {"cab": last_meeting}
     text = bank.read("train", TRAIN).stdout
-    assert "On track  production: 0 of 2 approvals of chg-1" in text
+    assert "On track  production: approve change chg-1 (2 missing)" in text
     assert "Tue 2027-01-05 14:00 CET" in text
 
 
@@ -116,5 +118,7 @@ async def test_the_web_page_names_who_has_to_do_what_and_by_when() -> None:
     (calendar,) = stack.train_calendars()
     view = train_view(calendar, find_train(calendar, TRAIN, now), [stack.train_content()], now)
     (row,) = application_rows(view, view.zone)
-    assert row[3].startswith("system-test: verification pen-test (security, by Thu 2026-12-24 10:00 CET)\n")
+    first = row[3].splitlines()[0]
+    assert first.startswith("system-test: report the result of pen-test")
+    assert first.endswith("(security, by Thu 2026-12-24 10:00 CET)")
     assert row[4:] == ("security, requester", "Thu 2026-12-24 10:00 CET")

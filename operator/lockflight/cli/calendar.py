@@ -25,7 +25,7 @@ from lockflight.cli.stack_objects import calendars_of_stack, objects_in_root, re
 from lockflight.cli.train_steps import DayArgument, TrainGroup, stack_names
 from lockflight.insight.trains import train_views
 from lockflight.insight.views import calendar as month_view
-from lockflight.insight.views.train import TrainView
+from lockflight.insight.views.train import AT_RISK_MEANS, Standing, TrainView
 from lockflight.insight.views.train_dates import Event
 from lockflight.insight.views.train_meeting import Meeting, meeting_on
 from lockflight.insight.views.train_rows import APPLICATION_HEADERS, OTHER_HEADERS, application_lines, other_rows
@@ -235,8 +235,11 @@ def _show_train(view: TrainView, holders: dict[str, RoleHolders]) -> None:
     click.echo()
     if view.passengers:
         _show_meeting(meeting_on(view))
-        rows = application_lines(view, zone, lambda stack, row: holders[stack].holders(row))
-        output.show_table(output.table(APPLICATION_HEADERS, rows))
+        with_stack = len(holders) > 1
+        rows = application_lines(view, zone, lambda stack, row: holders[stack].holders(row), with_stack=with_stack)
+        output.show_table(output.table(("stack", *APPLICATION_HEADERS) if with_stack else APPLICATION_HEADERS, rows))
+        if any(each.standing is Standing.AT_RISK for each in view.passengers):
+            output.line(AT_RISK_MEANS)
     else:
         output.line("no release is on this train")
     if view.others:

@@ -17,6 +17,7 @@ from lockflight.api.promotion import Action, Promotion, PromotionSpec
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.insight.views.train import StackContent
+from lockflight.insight.views.train_tasks import whole_steps
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.approvals.decisions import questions
 from lockflight.policy.environments.targets import revisions_from_status
@@ -49,6 +50,7 @@ from lockflight.workflow.gather.snapshot import (
     in_cluster,
     releases_in_production,
 )
+from lockflight.workflow.gather.steps import next_steps_of
 from lockflight.workflow.runtime.deps import Options
 from lockflight.workflow.runtime.keys import Key
 from lockflight.workflow.runtime.store import Store
@@ -262,4 +264,5 @@ class StackObjects:
             tuple(store.list(ChangeRequest, name)),
             store.list_cached(FreezeWindow, self.options.root_namespace, name),
             tuple(store.list(Environment, name)),
+            steps_of=lambda release: whole_steps(release) or next_steps_of(self, release),
         )

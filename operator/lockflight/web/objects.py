@@ -48,6 +48,10 @@ _PROMOTION_DETAILS: Final = (
 _COMPONENT_OUTLINE: Final = ("name", "helmRelease", "revision", "state")
 """What it takes to tell what became of a release."""
 _RELEASE_DETAILS: Final = ("components", "environments", "evidence", "rollbackPlan")
+_RELEASE_OUTLINE: Final = (
+    "observedGeneration", "conditions", "nextSteps", "digest", "trains", "route", "obstacles", "earlierHold", "pruned",
+    "bulkChanges",
+)  # fmt: skip
 _FINAL_PHASES: Final = frozenset(phase.value for phase in Phase if phase.final)
 _ENDED_PHASES: Final = frozenset(phase.value for phase in ChangePhase if phase.ended)
 
@@ -284,9 +288,7 @@ def _shared(omitted: Omitted) -> Omitted:
 
 
 def _outline_of_release(status: Mapping[str, Any]) -> dict[str, Any]:
-    outline = _only(
-        status, ("conditions", "digest", "trains", "route", "obstacles", "earlierHold", "pruned", "nextSteps")
-    )
+    outline = _only(status, _RELEASE_OUTLINE)
     # Only a release that runs somewhere can be ready for the next environment. What a fix displaced is due later.
     passages = status.get("environments") or ()
     if passages and (status.get("inUse") or any(passage.get("displaced") for passage in passages)):

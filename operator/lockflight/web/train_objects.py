@@ -1,8 +1,12 @@
-"""Reads what the page of the trains needs, without the details of builds that are past. See ADRs 0334 and 0369."""
+"""Reads what the page of the trains needs: little more than the store has, unless a release needs a forecast.
+
+See ADRs 0334 and 0369.
+"""
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
@@ -15,6 +19,7 @@ from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.kinds import AnyObject
+from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.releasecalendar import ReleaseCalendar, TrainStatus
@@ -32,10 +37,12 @@ from lockflight.insight.views.train import (
 )
 from lockflight.insight.views.train_dates import milestones
 from lockflight.insight.views.train_meeting import Meeting, Row, meeting_on, rows_of
+from lockflight.insight.views.train_tasks import whole_steps
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.past_builds import last_deployments, with_origins
 from lockflight.policy.forecast.outlook import Outlook
 from lockflight.policy.terms.past_labels import PAST_LABEL, Past, needed_releases
+from lockflight.policy.terms.versions import version_order
 from lockflight.web.details import with_details
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
@@ -58,6 +65,23 @@ class _Forecasts(StackObjects):
         return super().outlook(release, environment, promotion)
 
 
+class _NeedsDetailsError(Exception):
+    """The outlines in the store are not enough for a release."""
+
+
+class _Outlines(StackObjects):
+    """Has only the rules, so it evaluates no gates."""
+
+    def outlook(self, release: Release, environment: str, promotion: Promotion | None = None) -> Outlook:
+        raise _NeedsDetailsError
+
+    @staticmethod
+    def steps_of(release: Release) -> Sequence[NextStep]:
+        if steps := whole_steps(release):
+            return steps
+        raise _NeedsDetailsError
+
+
 async def read_trains(
     visit: Visit, readable: ReadableObjects, stacks: Sequence[str], day: str | None
 ) -> tuple[list[Meeting], list[str]]:
@@ -67,12 +91,14 @@ async def read_trains(
     versions = {stack: (readable.version(stack), readable.version(root)) for stack in stacks}
     rules = {stack: _rules_and_changes(readable, (stack, root)) for stack in stacks}
     stored = {stack: (readable.all(Release, (stack,)), readable.all(Promotion, (stack,))) for stack in stacks}
+    changes = {stack: readable.all(ChangeRequest, (stack,)) for stack in stacks}
 
     def outline(stack: str) -> tuple[StackObjects, StackContent]:
         # No ordinary build is on the next train.
         releases, promotions = stored[stack] if day else _without_ordinary(*stored[stack], rules[stack])
-        objects = StackObjects(stack, root, rules[stack], now)
-        return objects, replace(objects.train_content(), releases=releases, promotions=promotions)
+        objects = _Outlines(stack, root, (each for each in rules[stack] if not isinstance(each, ChangeRequest)), now)
+        content = replace(objects.train_content(), trusts_statuses=True, steps_of=objects.steps_of)
+        return objects, replace(content, releases=releases, promotions=promotions, changes=changes[stack])
 
     async def rows_in(content: StackContent, calendar: ReleaseCalendar, train: TrainStatus) -> list[Row]:
         async with places:
@@ -107,6 +133,14 @@ async def _read_rows(
 ) -> list[Row]:
     """The releases of one stack, without their forecasts, which hold all its objects. Raises InvalidTime."""
     stack, root, now, person = outline.name, visit.site.root, visit.now, visit.person
+
+    def rows_from(objects: StackContent) -> list[Row]:
+        passengers = passengers_of(calendar, train, objects, now)
+        return [replace(each, passenger=_light(each.passenger)) for each in rows_of(passengers, train, now, visit.zone)]
+
+    if readable.has_all(Release, stack) and readable.has_all(Promotion, stack):
+        with suppress(_NeedsDetailsError):
+            return await _from_outlines(visit, readable, outline, rows_from)
     possible = await asyncio.to_thread(lambda: list(possible_passengers(calendar, train, outline, now)))
     listed = {each.release.metadata.name for places in possible for each in places}
     releases, promotions = _without_ordinary(outline.releases, outline.promotions, rules, listed)
@@ -115,9 +149,8 @@ async def _read_rows(
 
     def evaluate(objects: Sequence[AnyObject]) -> tuple[list[Row], set[str]]:
         forecasts = _Forecasts(stack, root, objects, now)
-        passengers = passengers_of(calendar, train, forecasts.train_content(), now)
-        rows = [replace(each, passenger=_light(each.passenger)) for each in rows_of(passengers, train, now, visit.zone)]
-        return rows, forecasts.evaluated | {each.release for each in passengers}
+        rows = rows_from(replace(forecasts.train_content(), trusts_statuses=True))
+        return rows, forecasts.evaluated | {each.passenger.release for each in rows}
 
     async def read() -> list[AnyObject]:
         release_names, promotion_names = await asyncio.to_thread(_needed, content, readable, current)
@@ -133,6 +166,42 @@ async def _read_rows(
         if shown <= current:
             return rows
         current |= shown
+
+
+async def _from_outlines(
+    visit: Visit, readable: ReadableObjects, outline: StackContent, rows_from: Callable[[StackContent], list[Row]]
+) -> list[Row]:
+    """The rows without any forecast. Raises _NeedsDetailsError, InvalidTime, and PortError.
+
+    The store leaves out the passages of releases that run nowhere. So those are read that get a row, and those that
+    were in production and are higher than what runs there, because they have overtaken others.
+    """
+    production = {
+        name for name, each in outline.gates.effective_environments.items() if each.spec.tier is Tier.PRODUCTION
+    }
+    targets = (row for each in outline.environments if each.metadata.name in production for row in each.status.targets)
+    running = {row.application: version_order(row.version) for row in targets}
+    releases = {each.metadata.name: each for each in outline.releases}
+    unread = {
+        name for name, each in releases.items() if readable.omitted(each).passages and not each.status.environments
+    }
+
+    def was_ahead(release: Release) -> bool:
+        if production.isdisjoint(readable.omitted(release).passages):
+            return False
+        live = running.get(release.spec.application)
+        return live is None or version_order(release.spec.version) > live
+
+    wanted = {name for name in unread if was_ahead(releases[name])}
+    while True:
+        releases |= {each.metadata.name: each for each in await visit.person.get_each(Release, outline.name, wanted)}
+        unread -= wanted
+        content = replace(
+            outline, releases=[*releases.values()], passages_of=lambda each: readable.omitted(each).passages
+        )
+        rows = await asyncio.to_thread(rows_from, content)
+        if not (wanted := unread & {each.passenger.release for each in rows}):
+            return rows
 
 
 def _light(passenger: Passenger) -> Passenger:

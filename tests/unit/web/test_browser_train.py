@@ -5,6 +5,7 @@ from collections import Counter
 from pathlib import Path
 from zoneinfo import ZoneInfo
 
+import pytest
 from playwright.sync_api import Browser, Locator, Page, expect
 
 from lockflight.web.local import Access, run
@@ -26,9 +27,10 @@ RIGHTS = {
     "bea": {"sign-off approvalroles/business"},
     "carl": _BOARD,
     "cora": _BOARD,
+    "rita": {"review approvalroles/release-manager"},
 }
 PATIENCE = 600_000
-"""Milliseconds. The page of the train makes a forecast for each release."""
+"""Milliseconds. A busy machine takes long for 40 services."""
 
 
 class Office:
@@ -40,7 +42,7 @@ class Office:
         self._fleet, self._chromium, self._background, self._folder = fleet, chromium, background, folder
         background.open(self.api.serving())
 
-    def open(self, who: str, path: str) -> Page:
+    def open(self, who: str, path: str, *, is_live: bool = False) -> Page:
         """New pages have read all that the operator has done."""
         for context in self._chromium.contexts:
             context.close()
@@ -50,7 +52,9 @@ class Office:
         pages = run(Access(kubeconfig=str(kubeconfig)), namespaces=[], root=ROOT, port=0, opened=address.set_result,
                     zone=ZoneInfo("Europe/Berlin"), now=self._fleet.clock.now)  # fmt: skip
         entrance = self._background.begin(pages, address)
-        page = self._chromium.new_context(java_script_enabled=False, viewport={"width": 1366, "height": 800}).new_page()
+        page = self._chromium.new_context(
+            java_script_enabled=is_live, viewport={"width": 1366, "height": 800}
+        ).new_page()
         page.set_default_timeout(PATIENCE)
         page.goto(entrance)
         page.goto(page.url.rstrip("/") + path)
@@ -109,6 +113,69 @@ def test_the_page_shows_who_has_held_the_train_and_dropped_a_service(tmp_path: P
 
         office.step("jo", "unhold", "Resume", 2)
         assert "on hold" not in office.open("quinn", "/trains").inner_text("main")
+
+
+@pytest.mark.parametrize("services", [{"shop": ["api"], "cards": ["issuer"]}, SERVICES], ids=["two", "forty"])
+def test_a_train_whose_uat_ends_just_before_the_meeting_runs_by_main_buttons_alone(services, tmp_path: Path) -> None:
+    fleet = Fleet(tmp_path, services)
+    with browser() as chromium, Background() as background:
+        office = Office(fleet, chromium, background, tmp_path)
+        work = office.api.work
+
+        def turns(*people: str, path: str = "/trains") -> dict[str, list[str]]:
+            """Each of them follows the main buttons from Trains to a result. Returns what they have pressed."""
+            return {who: pressed for who in people if (pressed := follow_main_buttons(office, who, path))}
+
+        work()
+        work(fleet.approve_rules())
+        work(fleet.build_all("1.0.0"))
+        assert turns("carl", "bea", "quinn", "jo") == {"quinn": ["Sign off"] * 2, "jo": ["Raise changes"] * 2}
+        work(fleet.until("2027-01-19"))
+        work(fleet.until("2027-01-21", 13))
+        count = sum(map(len, services.values()))
+        approving = ["Open the CAB's agenda", "Review and approve", f"Approve {count}"]
+        assert turns("carl", "quinn", "jo", "bea") == {"bea": ["Sign off"] * 2}
+        work(fleet.until("2027-01-21", 14))
+        assert turns("bea", "carl", "cora") == {"carl": approving, "cora": approving}
+        page = office.open("carl", "/trains")
+        expect(page.locator(".hero h3")).to_have_text(f"{count} of {count} releases are ready")
+        expect(page.locator("main .primary")).to_have_count(0)
+
+        work(fleet.until("2027-01-26"))
+        assert fleet.in_production() == {name: "1.0.0" for names in services.values() for name in names}
+        work(fleet.until("2027-01-29"))
+        assert turns("jo", "rita", path="/trains?day=2027.01") == {"rita": ["Review"] * 2}
+    changes = Counter(raw["status"]["phase"] for raw in fleet.cluster.all_raw() if raw["kind"] == "ChangeRequest")
+    assert changes == {"Closed": count}
+
+
+def follow_main_buttons(office: Office, who: str, path: str) -> list[str]:
+    page, pressed = office.open(who, path), []
+    while (button := page.locator("main .primary")).count():
+        for field in page.locator("main textarea[required]").all():
+            field.fill("Nothing unusual.")
+        pressed.append(button.inner_text())
+        assert len(pressed) <= 3, pressed
+        button.click()
+        page.wait_for_load_state()
+    office.api.work()
+    return pressed
+
+
+def test_an_open_page_keeps_its_rows_when_they_change_places(tmp_path: Path) -> None:
+    fleet = Fleet(tmp_path, {"shop": ["api", "web"]})
+    with browser() as chromium, Background() as background:
+        office = Office(fleet, chromium, background, tmp_path)
+        work = office.api.work
+        work()
+        work(fleet.approve_rules())
+        work(fleet.build("api", "1.0.0"))
+        rows = office.open("quinn", "/trains", is_live=True).locator(".passengers tbody tr")
+        expect(rows).to_contain_text(["api"])
+        work(fleet.build("web", "1.0.0"))
+        expect(rows).to_contain_text(["api", "web"], timeout=PATIENCE)
+        work(fleet.run("jo", "train hold web --reason 'Ask legal'"))
+        expect(rows).to_contain_text(["Ask legal", "api"], timeout=PATIENCE)
 
 
 def steer(services, folder: Path) -> None:

@@ -48,7 +48,8 @@ async def test_a_group_waits_for_the_board_and_not_for_its_team(tmp_path: Path) 
     rows = await passengers(fleet)
     assert {task["who"] for row in rows.values() for task in row["missing"]} == {"cab"}
     assert [row.get("heldUpBy") for row in rows.values()] == ["web-1.1.0", "web-1.1.0", None]
-    async with pages(fleet, tmp_path) as (browser, _):
+    async with pages(fleet, tmp_path) as (browser, api):
+        api.people["jo-token"] = FakeUser("cora", rights=READ | {"approve approvalroles/cab"})
         markup = await text(browser, "/trains?stack=shop")
     page = words(markup)
     assert "delivery team" not in page
@@ -83,8 +84,8 @@ async def test_rows_are_reused_until_an_object_changes_and_only_with_the_same_ri
         api.people["ann-token"] = FakeUser("ann", rights=READ - {"list releases"})
         assert (await browser.get("/trains", headers={"Authorization": "Bearer ann-token"})).status == 403
 
-        release = api.get("Release", "payments", CANDIDATE)
-        api.put(held := {**release, "spec": {**release["spec"], "hold": {"reason": "Ask legal"}}})
+        await company.run("jo", f"hold {CANDIDATE} --reason 'Ask legal'")
+        api.put(held := company.cluster.raw("Release", "payments", CANDIDATE))
         browser.server.app[SITE].objects.put(BY_NAME["Release"], held)
         assert "Release on hold in uat: Ask legal" in await text(browser, "/trains")
 

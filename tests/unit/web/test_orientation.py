@@ -128,9 +128,9 @@ async def test_trains_shows_all_stacks_with_one_cause_and_a_link_each(api: KubeA
     page = await (await (await opened("jo")).get(f"{BASE}/trains")).text()
     assert re.findall(rf'<td class="why"><a href="{BASE}([^"]+)">([^<]+)</a>', page) == [
         ("/pipelines/lending/loans?release=loans-1.1.0", "Frozen until Dec 10"),
-        ("/promotions/payments/payments-2.4.1-uat", "Needs sign-off in uat"),
+        ("/promotions/payments/payments-2.4.1-production", "Needs CAB approval"),
     ]
-    assert "missed" not in page.lower()
+    assert "missed" not in page.partition('<section class="train">')[2].lower()
 
 
 def seal(api: KubeApi, *entries: tuple[float, AuditAction, dict[str, object]]) -> None:

@@ -185,7 +185,7 @@ async def test_nobody_is_asked_for_a_schedule_that_ends_before_the_train(tmp_pat
     await company.ask("chg-2", await company.tested("1.1.0"), "HelmRollback", schedule=schedule)
     assert not await is_asked(company)
     deadlines = {task["by"] for task in passenger(company)["missing"] if task["who"] == "requester"}
-    assert deadlines == {"2027-02-16T11:00:00Z"}, "for the last meeting before the train"
+    assert deadlines == {"2027-02-18T13:00:00Z"}, "for the last meeting before the train"
 
 
 async def test_the_last_moment_that_train_names_is_in_time(tmp_path: Path) -> None:
@@ -194,8 +194,8 @@ async def test_the_last_moment_that_train_names_is_in_time(tmp_path: Path) -> No
     await company.until("2027-02-18", 16)
     row = passenger(company)
     assert row["standing"] == "At risk", "the CAB does not meet again"
-    assert row["actBy"] == "2027-02-22T07:59:00Z"
-    await company.until("2027-02-22", 8)
+    assert row["actBy"] == "2027-02-22T06:59:00Z"
+    await company.until("2027-02-22", 7)
     await company.advance(minutes=59)
     await company.approved("chg-2", release, "HelmRollback")
     await company.advance(days=3)
@@ -210,7 +210,8 @@ async def test_train_shows_an_approval_that_no_longer_counts(tmp_path: Path) -> 
     company.decide("ChangeRequest", "payments", "chg-2", "lea")
     await company.until("2027-02-22")
     row = passenger(company)
-    assert (row["standing"], [task["what"] for task in row["missing"]]) == ("At risk", ["1 of 2 approvals of chg-2"])
+    missing = [(task["what"], task["step"]["count"]) for task in row["missing"]]
+    assert (row["standing"], missing) == ("At risk", [("approve change chg-2", 1)])
 
 
 @pytest.mark.parametrize(

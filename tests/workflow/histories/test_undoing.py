@@ -83,7 +83,7 @@ async def test_everybody_learns_at_once_that_the_train_would_undo_a_patch_and_it
     loss = f"{CANDIDATE} would undo standard patch payments-1.0.1 in production, because it was built before it"
     command = f"lockflight -n payments approve {CHANGE} --accept-loss payments-1.0.1"
 
-    assert "accept the loss of payments-1.0.1" in await company.run("rita", "train -o json")
+    assert command in await company.run("rita", "train -o json")
     assert loss in await company.run("carl", "cab agenda")
     assert command in await company.run("jo", f"why {PROMOTION}", exit_code=None)
     assert [loss in each and command in each for each in await obstacles(company, CANDIDATE)] == [True]

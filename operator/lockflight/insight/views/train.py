@@ -1,7 +1,7 @@
 """A release train: whether each application is ready for it, what is missing, who has to act, and by when."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Sized
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, date, datetime, timedelta
@@ -17,6 +17,7 @@ from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType, Tier, find
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus
 from lockflight.api.reasons import CADENCE, CANDIDATE_REPLACED, SUCCEEDED, VERSION
 from lockflight.api.release import Boarded, Release, ReleaseType
@@ -24,6 +25,7 @@ from lockflight.api.releasecalendar import FrozenTrain, ReleaseCalendar, TrainSt
 from lockflight.insight.views.headline import Headline, Tone
 from lockflight.insight.views.rule import describe_versions
 from lockflight.insight.views.train_dates import Milestone, milestones
+from lockflight.insight.views.train_doubts import is_in_doubt, may_undo_fixes
 from lockflight.insight.views.train_progress import (
     Progress,
     Stage,
@@ -32,7 +34,7 @@ from lockflight.insight.views.train_progress import (
     state_of_change,
     state_of_promotion,
 )
-from lockflight.insight.views.train_tasks import Task, TrainTasks, most_urgent
+from lockflight.insight.views.train_tasks import Task, Way, most_urgent
 from lockflight.policy.calendar.aboard import (
     Place,
     describe_stop,
@@ -54,7 +56,7 @@ from lockflight.policy.environments.fates import Fate, Fates, State
 from lockflight.policy.forecast.forecast import Delay
 from lockflight.policy.forecast.outlook import Stack
 from lockflight.policy.forecast.path import PathStage, ReleasePath, forecast_path
-from lockflight.policy.terms.companions import group_of
+from lockflight.policy.terms.companions import group_of, has_ended
 from lockflight.policy.terms.undone_text import describe_undone
 from lockflight.policy.terms.versions import version_order
 
@@ -98,6 +100,8 @@ _TONES: Final = {
     Standing.ROLLED_BACK: Tone.ROLLBACK,
 }
 
+AT_RISK_MEANS: Final = "At risk: it may miss this train, because a step is late, or something has stopped it."
+
 _ON_THEIR_WAY: Final = (Standing.AT_RISK, Standing.ON_TRACK, Standing.READY, Standing.DEPLOYING, Standing.LIVE)
 _AFTERWARDS: Final = {
     State.REPLACED: Standing.REPLACED,
@@ -126,7 +130,7 @@ class Passenger:
     promotion: Promotion | None = field(default=None, compare=False, repr=False)
     """Its last promotion to production."""
     path: ReleasePath | None = field(default=None, compare=False, repr=False)
-    """Its forecast; None once it has started in production."""
+    """Its forecast; None once it has started in production, or if none was needed."""
     fate: Fate | None = field(default=None, compare=False, repr=False)
     """What became of it, if it was deployed and does not simply run."""
     earlier: tuple[Fate, ...] = field(default=(), compare=False, repr=False)
@@ -145,18 +149,30 @@ class Passenger:
     progress: Progress = field(default=Progress(), compare=False, repr=False)
     held_up_by: "Passenger | None" = field(default=None, compare=False, repr=False)
     """The release of its group that delays it more than anything of its own."""
+    open_promotions: Mapping[str, Promotion] = field(default_factory=dict, compare=False, repr=False)
+    """By environment, the lowest tier first."""
+    reviews: tuple[Task, ...] = ()
+    """The review that its change waits for, once it has been deployed."""
 
     @property
     def remarks(self) -> tuple[str, ...]:
-        """Whether it is late, was left behind or rejected, or may lose its place."""
+        """Whether it is late, was left behind, rejected, or deferred, or may lose its place."""
         late = (f"late, in place of {self.replaces}",) if self.replaces else ()
         challenges = (f"change {name} asks to replace it" for name in self.challengers)
-        return (*late, *filter(None, [self.left_behind]), *self.rejections, *challenges)
+        steps = (each.step for each in self.tasks if each.is_own and each.step is not None)
+        questions = (each.why for each in steps if each.action is StepAction.SUBMIT and each.why)
+        return (*late, *filter(None, [self.left_behind]), *self.rejections, *questions, *challenges)
 
     @property
     def has_failed(self) -> bool:
         """Whether its last promotion to production failed."""
         return self.promotion is not None and self.promotion.status.phase in _UNSUCCESSFUL
+
+    @property
+    def due(self) -> tuple[Task, ...]:
+        """What people can do for it now, without what another release of its group lists, too."""
+        shared = self.held_up_by.tasks if self.held_up_by is not None else ()
+        return tuple(each for each in (*self.tasks, *self.reviews) if each.now and each not in shared)
 
     @property
     def act_by(self) -> datetime | None:
@@ -257,7 +273,9 @@ def _passenger_data(row: Passenger) -> dict[str, Any]:
         "standing": row.standing.value,
         "why": row.why,
         "missing": [
-            {"environment": t.environment, "now": t.now, "by": _iso(t.by), **t.waiting_for.dump()} for t in row.tasks
+            {"environment": t.environment, "now": t.now, "by": _iso(t.by), **t.waiting_for.dump()}
+            | ({"step": t.step.dump()} if t.step else {})
+            for t in row.tasks
         ],
         "actBy": _iso(row.act_by),
         "start": _iso(row.start),
@@ -335,6 +353,13 @@ class StackContent:
     environments: Sequence[Environment] = ()
     needs_forecasts: bool = field(default=True, kw_only=True)
     """False is much quicker, and enough to know who is on the train: whatever waits for it is on track."""
+    trusts_statuses: bool = field(default=False, kw_only=True)
+    """True forecasts only the releases about which their statuses leave a doubt. The others have no ``start``."""
+    steps_of: Callable[[Release], Sequence[NextStep]] = field(
+        default=lambda release: release.status.next_steps or (), kw_only=True
+    )
+    passages_of: Callable[[Release], Sized] = field(default=attrgetter("status.environments"), kw_only=True)
+    """Where a release has been. The outline of a release does not say that itself."""
 
     @cached_property
     def fates(self) -> Fates:
@@ -347,6 +372,14 @@ class StackContent:
         found = defaultdict(list)
         for promotion in self.promotions:
             found[promotion.spec.release_ref.name].append(promotion)
+        return dict(found)
+
+    @cached_property
+    def changes_by_release(self) -> Mapping[str, Sequence[ChangeRequest]]:
+        """Its changes, by the name of their release."""
+        found = defaultdict(list)
+        for change in self.changes:
+            found[change.spec.release].append(change)
         return dict(found)
 
 
@@ -486,7 +519,7 @@ def _is_overtaken(train: TrainStatus, content: StackContent, place: Place) -> bo
         return False
     if any(each.status.execution for each in _into(content, name, production)):
         return False
-    changes = (each for each in content.changes if each.spec.release == name)
+    changes = content.changes_by_release.get(name, ())
     if _is_meant(release, content, production) and not _may_go_before(release, changes):
         return False
     return any(
@@ -502,7 +535,7 @@ def _with_progress(train: TrainStatus, content: StackContent, place: Place, envi
     environments, last = content.gates.effective_environments, row.promotion
     promotions = {each.spec.environment_ref.name: each for each in _into(content, row.release, [*environments])}
     has_started = last is not None and last.status.execution is not None
-    changes = [each for each in content.changes if each.spec.release == row.release and not each.spec.removes]
+    changes = [each for each in content.changes_by_release.get(row.release, ()) if not each.spec.removes]
     change = last_change([each for each in changes if environment in each.spec.environments], row.change)
     undone = change.status.undoes if change is not None and has_started else None
     if row.path is not None and row.path.release == row.release:
@@ -525,13 +558,16 @@ def _with_progress(train: TrainStatus, content: StackContent, place: Place, envi
         group=tuple(sorted(group)) if len(group) > 1 else (),
         undoes=tuple(map(describe_undone, undone or ())),
     )
-    return replace(row, progress=progress)
+    steps = (change.status.next_steps if change is not None and progress.needs_review else None) or ()
+    way = _way(train, content, place, environment, release, [change] if change else [])
+    reviews = (replace(way.task(each), late=False) for each in steps if each.action is StepAction.REVIEW)
+    return replace(row, progress=progress, reviews=tuple(reviews))
 
 
 def _with_cause_in_group(row: Passenger, rows: Sequence[Passenger]) -> Passenger:
     """Replaces "waits for its group" by what the others lack. That stays if their rows do not explain it."""
     own = _own_tasks(row)
-    if len(own) == len(row.tasks):
+    if not row.progress.group or row.standing not in (Standing.ON_TRACK, Standing.AT_RISK):
         return row
     on_their_way = (each for each in rows if each.standing in _ON_THEIR_WAY)
     members = [each for each in on_their_way if not {each.release, each.replaces}.isdisjoint(row.progress.group)]
@@ -615,7 +651,7 @@ def _was_left_behind(content: StackContent, place: Place, production: Sequence[s
     was_promoted = bool(
         _into(content, name, [key for key, each in environments.items() if each.spec.tier in late_tiers])
     )
-    return was_promoted or any(change.spec.release == name for change in content.changes)
+    return was_promoted or name in content.changes_by_release
 
 
 def _goes_before(row: Passenger, place: Place, train: TrainStatus) -> bool:
@@ -631,10 +667,12 @@ def _candidates(
 ) -> list[Place]:
     """The releases of one application that are meant for production; if there are none yet, the most advanced one."""
 
-    def progress(place: Place) -> tuple[bool, int, Any]:
+    def progress(place: Place) -> tuple[bool, bool, int, Any]:
         release = place.release
         is_own_train = place.has_boarded(train) or place.has_missed(train)
-        return is_own_train, len(release.status.environments), version_order(release.spec.version)
+        # A drop cancels the change that had marked the candidate.
+        was_dropped = release.metadata.name in content.changes_by_release and place.drop_from(train) is not None
+        return is_own_train, was_dropped, len(content.passages_of(release)), version_order(release.spec.version)
 
     viable = [each for each in places if not _gives_way(each.release, places, content, production)]
     return [each for each in viable if _is_meant(each.release, content, production)] or [max(viable, key=progress)]
@@ -655,13 +693,8 @@ def _gives_way(release: Release, places: Sequence[Place], content: StackContent,
 def _is_meant(release: Release, content: StackContent, production: Sequence[str]) -> bool:
     name = release.metadata.name
     promoted = any(p.status.phase not in (Phase.SUPERSEDED, Phase.ABORTED) for p in _into(content, name, production))
-    requested = any(
-        change.spec.release == name
-        and set(change.spec.environments) & set(production)
-        and not (change.status.phase is not None and change.status.phase.ended)
-        for change in content.changes
-    )
-    return promoted or requested
+    changes = content.changes_by_release.get(name, ())
+    return promoted or any(_covers(change, release, environment) for change in changes for environment in production)
 
 
 def _into(content: StackContent, release: str, environments: Sequence[str]) -> list[Promotion]:
@@ -680,7 +713,11 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
     fate, is_on_later_train = content.fates.of_release(*target), place.has_missed(train)
     last_promotion = _decisive_promotion(promotions, fate)
     status = last_promotion.status if last_promotion is not None else PromotionStatus()
-    changes = [change for change in content.changes if _covers(change, release, environment)]
+    changes = [
+        each
+        for each in content.changes_by_release.get(release.metadata.name, ())
+        if _covers(each, release, environment)
+    ]
     challengers = _challengers(content, release) if status.execution is None else []
     viable = [each for each in challengers if each.rejection is None]
     rejections = (*_rejections(content, release), *filter(None, (each.rejection for each in challengers)))
@@ -714,28 +751,86 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
     has_missed, drop = is_on_later_train or now >= train.production_until, place.drop_from(train)
     if not (content.needs_forecasts or has_missed or drop or _may_go_before(release, changes)):
         return passenger(Standing.ON_TRACK, "", stops=place.holds)
-    path = forecast_path(content.gates, release, environment, now)
+    way = _way(train, content, place, environment, release, changes)
+    is_stopped = bool(has_missed or drop or place.holds or status.phase in _UNSUCCESSFUL)
+    way = _with_forecast(content, way, is_stopped=is_stopped)
+    path = way.path
+    start = path.start if path is not None else None
+    is_too_late = path is not None and (start is None or start >= train.production_until)
     # A drop does not stop it on another route.
-    if drop is not None and (path.start is None or path.start >= train.production_until):
+    if drop is not None and (path is None or is_too_late):
         return passenger(Standing.DROPPED, describe_stop(drop), stops=(drop, *place.holds))
-    forecast = partial(passenger, path=path, start=path.start, stops=place.holds)
-    tasks = tuple(TrainTasks(calendar, train, content.gates, release, path, changes).find())
+    forecast = partial(passenger, path=path, start=start, stops=place.holds, open_promotions=_open_promotions(way))
     if has_missed:
+        # Its steps are for the later train, which shows them.
         later_train = f"; it is on train {place.train_name} now" if is_on_later_train else ""
-        why = f"did not start in time{later_train}"
-        return forecast(Standing.MISSED, why, tasks=_without_deadlines(tasks))
-    was_replaced = not changes and _was_replaced(content, release, promotions)
+        return forecast(Standing.MISSED, f"did not start in time{later_train}")
+    tasks = way.tasks(content.steps_of(release))
+    was_replaced = bool(viable) and not changes and _was_replaced(content, release, promotions)
     if was_replaced and (late := _way_of_late_fix(train, content, place, environment, viable)) is not None:
         why = f"its late fix {late.release.metadata.name} has lost this place, and gets it back with these steps"
-        return forecast(Standing.AT_RISK, why, path=late.path, start=late.path.start, tasks=tuple(late.find()))
+        tasks, start = late.tasks(content.steps_of(late.release)), late.path.start if late.path else None
+        return forecast(
+            Standing.AT_RISK, why, tasks=tasks, path=late.path, start=start, open_promotions=_open_promotions(late)
+        )
     if status.phase in _UNSUCCESSFUL and (failed := find(status.conditions, SUCCEEDED)) is not None:
         told = fate if fate is not None and fate.ended_by is last_promotion else None
         return forecast(Standing.AT_RISK, f"the last attempt failed: {failed.message}", told, tasks=tasks)
-    if place.holds:
-        return forecast(Standing.AT_RISK, "; ".join(map(describe_stop, place.holds)), tasks=tasks)
-    if path.start is None or path.start >= train.production_until:
+    if path is not None and is_too_late and not place.holds:
         return forecast(Standing.AT_RISK, _obstacle(path, train), tasks=_without_deadlines(tasks))
+    if setback := "; ".join(map(describe_stop, place.holds)) or _setback(content, way, tasks):
+        return forecast(Standing.AT_RISK, setback, tasks=tasks)
     return forecast(_standing_with(tasks), "", tasks=tasks) if tasks else forecast(Standing.READY, "nothing is missing")
+
+
+def _way(
+    train: TrainStatus,
+    content: StackContent,
+    place: Place,
+    environment: str,
+    release: Release,
+    changes: Sequence[ChangeRequest],
+) -> Way:
+    environments = content.gates.effective_environments
+    return Way(
+        calendar=place.calendar,
+        train=train,
+        release=release,
+        environments=environments,
+        production=environment,
+        now=place.now,
+        promotions=[each for each in _into(content, release.metadata.name, [*environments]) if not has_ended(each)],
+        changes=changes,
+    )
+
+
+def _open_promotions(way: Way) -> dict[str, Promotion]:
+    return {name: promotion for name in way.ahead if (promotion := way.promotion_to(name)) is not None}
+
+
+def _with_forecast(content: StackContent, way: Way, *, is_stopped: bool) -> Way:
+    """The way with its path, if that is needed. A release that ``is_stopped`` has its standing without one."""
+    release, production = way.release, (each for each in content.environments if each.metadata.name == way.production)
+    is_needed = (
+        not content.trusts_statuses
+        or _may_go_before(release, way.changes)
+        or release.status.bulk_changes
+        or may_undo_fixes(release, production)
+        or (not is_stopped and is_in_doubt(way, way.tasks(content.steps_of(release)), content.freezes))
+    )
+    return replace(way, path=forecast_path(content.gates, release, way.production, way.now)) if is_needed else way
+
+
+def _setback(content: StackContent, way: Way, tasks: Iterable[Task]) -> str | None:
+    """Why the release has left its way, although time would permit it to make the train."""
+    for step in (each.step for each in tasks if each.is_own and each.step is not None):
+        if step.action is StepAction.END:
+            return step.why or step.what
+    for name in way.ahead:
+        attempts = _into(content, way.release.metadata.name, [name])
+        if attempts and attempts[-1].status.phase is Phase.SUPERSEDED:
+            return f"another release has superseded it in {name}"
+    return None
 
 
 def _why_left_behind(place: Place, boarded: Boarded) -> str:
@@ -782,18 +877,18 @@ def _challengers(content: StackContent, candidate: Release) -> list[_Challenger]
 
 def _way_of_late_fix(
     train: TrainStatus, content: StackContent, place: Place, environment: str, challengers: Iterable[_Challenger]
-) -> TrainTasks | None:
+) -> Way | None:
     """The way of the first challenger that can still make the train."""
     for change, fix in ((each.change, each.release) for each in challengers if each.release is not None):
         path = forecast_path(content.gates, fix, environment, place.now)
         if path.start is not None and path.start < train.production_until:
-            return TrainTasks(place.calendar, train, content.gates, fix, path, [change])
+            return replace(_way(train, content, place, environment, fix, [change]), path=path)
     return None
 
 
 def _was_replaced(content: StackContent, release: Release, promotions: Iterable[Promotion]) -> bool:
     """Whether a late fix has ended one of its changes, or one of these promotions."""
-    changes = (each for each in content.changes if each.spec.release == release.metadata.name)
+    changes = content.changes_by_release.get(release.metadata.name, ())
     reasons = [condition.reason for each in changes for condition in each.status.conditions]
     reasons += (gate.reason for each in promotions for gate in each.status.gates)
     return CANDIDATE_REPLACED in reasons

@@ -8,21 +8,33 @@ from datetime import datetime, tzinfo
 from typing import Final
 
 from lockflight.api import reasons
-from lockflight.api.promotion import Phase, Promotion
+from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction
+from lockflight.api.promotion import Promotion
 from lockflight.api.releasecalendar import TrainStatus
 from lockflight.insight.views.headline import BY_REASON, day_or_time, headline, role_name, who_acts
 from lockflight.insight.views.train import Passenger, Standing, decisive_delay
-from lockflight.insight.views.train_tasks import REQUESTER, Task, most_urgent
+from lockflight.insight.views.train_tasks import Task
 from lockflight.policy.calendar.aboard import is_drop
 from lockflight.policy.forecast.forecast import people_to_act
-from lockflight.policy.forecast.path import PathStage, ReleasePath
+from lockflight.policy.forecast.path import ReleasePath
 from lockflight.policy.terms.gate_traits import TRAITS
-from lockflight.policy.terms.verdicts import NamedVerdict
 
 APPROVE: Final = "approve"
 """The step that the board takes on its agenda."""
-_TEAM: Final = "delivery team"
 _NOBODY: Final = ("upstream", "other promotion", "operator")
+_IN_WORDS: Final[dict[StepAction, tuple[str, str | None]]] = {
+    StepAction.APPROVE: ("Needs {who} approval", APPROVE),
+    StepAction.SIGN_OFF: ("Needs {who} sign-off in {environment}", "sign-off"),
+    StepAction.RAISE_CHANGE: ("Needs a change", "raise"),
+    StepAction.PROMOTE: ("Not promoted to {environment} yet", "promote"),
+    StepAction.REVIEW: ("Its change needs a review", "review"),
+    StepAction.REPORT: ("Needs a result in {environment}", None),
+    StepAction.CONFIRM: ("A condition of its approval is open", None),
+    StepAction.EDIT_CHANGE: ("Its change needs an edit", None),
+    StepAction.SUBMIT: ("Its change waits for its requester", None),
+    StepAction.END: ("Cannot go on", None),
+}
+"""Words that releases with the same step share, and the step of the train that does it for all of them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,94 +57,78 @@ class Cause:
 
 def cause(passenger: Passenger, train: TrainStatus, now: datetime, zone: tzinfo) -> Cause:
     """The most important cause. ``lockflight train`` lists everything that is missing."""
-    path, last = passenger.path, passenger.promotion
+    path, last, start = passenger.path, passenger.promotion, passenger.start
     if (other := passenger.held_up_by) is not None:
         first = cause(other, train, now, zone)
         return replace(first, text=f"Waits for {other.application} in its group: {first.text}")
     if passenger.standing is Standing.DROPPED:
         return Cause(passenger.why, last)
-    if passenger.stops and passenger.standing is not Standing.MISSED and not passenger.has_failed:
-        holders = dict.fromkeys(each.metadata.creator or _TEAM for each in passenger.stops if not is_drop(each))
-        return Cause(passenger.why, last, who=", ".join(holders), step="unhold")
-    if path is None and passenger.fate is not None:
-        return Cause(passenger.fate.explain(zone, now), last)
-    if path is None and last is not None and passenger.standing is not Standing.MISSED:
-        return Cause(headline(last, now, zone).text, last)
-    if path is None or passenger.standing is Standing.MISSED:
+    if passenger.standing is Standing.MISSED:
         return Cause(passenger.why.capitalize(), last)
-    if passenger.has_failed and last is not None:
-        return Cause(headline(last, now, zone, fate=passenger.fate).text, last, who=_TEAM)
-    if path.start is None or path.start >= train.production_until:
+    if passenger.stops and not passenger.has_failed:
+        holders = dict.fromkeys(each.metadata.creator or DELIVERY_TEAM for each in passenger.stops if not is_drop(each))
+        return Cause(passenger.why, last, who=", ".join(holders), step="unhold")
+    if last is not None and passenger.has_failed and passenger.standing is Standing.AT_RISK:
+        return Cause(headline(last, now, zone, fate=passenger.fate).text, last, who=DELIVERY_TEAM)
+    if passenger.standing not in (Standing.READY, Standing.ON_TRACK, Standing.AT_RISK):
+        if passenger.fate is not None:
+            return Cause(passenger.fate.explain(zone, now), last)
+        return Cause(headline(last, now, zone).text if last else passenger.why.capitalize(), last)
+    if path is not None and (start is None or start >= train.production_until):
         return _obstacle(path, train, now, zone)
-    return _first_task(passenger, path, now, zone)
+    return _first_task(passenger, now, zone)
 
 
-def _first_task(passenger: Passenger, path: ReleasePath, now: datetime, zone: tzinfo) -> Cause:
-    """A hold comes first, because it makes every other task wait."""
-    stages = {stage.environment: stage for stage in path.stages}
-    holds = [each for each in passenger.tasks if _is_hold(_gate_of(each, stages[each.environment]))]
-    if (task := most_urgent(holds or passenger.tasks)) is None:
+def cause_of_task(passenger: Passenger, task: Task, now: datetime, zone: tzinfo) -> Cause:
+    """One thing that is missing."""
+    who, promotion = _who(task.waiting_for.who), passenger.open_promotions.get(task.environment)
+    if (step := task.step) is None:
+        return Cause(f"Will need {who} in {task.environment}", promotion, task, who)
+    is_usual = task.is_own and step.action in _IN_WORDS
+    words, name = _IN_WORDS[step.action] if is_usual else ("", None)
+    text = words.format(who=role_name(task.waiting_for.who), environment=task.environment) or _unusual(step, task)
+    if step.at is not None and step.at > now:
+        return Cause(f"{text}, from {day_or_time(step.at, now, zone)}", promotion, task)
+    return Cause(text, promotion, task, who, name if task.now else None)
+
+
+def _unusual(step: NextStep, task: Task) -> str:
+    if step.reason == reasons.DEBT_OVERDUE:
+        return "Needs the follow-up of an earlier change"
+    if task.hold is not None:
+        return f"{step.object.kind.removesuffix('Request')} on hold in {task.environment}: {task.hold}"
+    known = BY_REASON.get(step.reason or "")
+    return f"{known.text} in {task.environment}" if known else step.what[:1].upper() + step.what[1:]
+
+
+def _first_task(passenger: Passenger, now: datetime, zone: tzinfo) -> Cause:
+    """The step that all channels name first. While nobody can act, it tells what the release waits for."""
+    if (task := next(iter(passenger.tasks), None)) is None:
         return Cause("Nothing is missing", passenger.promotion)
-    stage, ahead = stages[task.environment], path.next_stage
-    has_to_wait = not (task.now or holds) and ahead is not path.stages[-1]
-    if has_to_wait and ahead is not None and ahead.start is not None and ahead.start > now:
-        return Cause(f"Goes to {ahead.environment}: {day_or_time(ahead.start, now, zone)}", ahead.promotion)
-    text, step = _missing(stage, task, now, zone)
-    return Cause(text, stage.promotion, task, _who(task.waiting_for.who), step if task.now else None)
+    if task.now:
+        return cause_of_task(passenger, task, now, zone)
+    for environment, promotion in passenger.open_promotions.items():
+        start = promotion.status.forecast.earliest_start if promotion.status.forecast else None
+        if promotion is not passenger.promotion and start is not None and start > now:
+            return Cause(f"Goes to {environment}: {day_or_time(start, now, zone)}", promotion)
+        if promotion is not passenger.promotion:
+            return Cause(f"{headline(promotion, now, zone).text} in {environment}", promotion)
+    return cause_of_task(passenger, task, now, zone)
 
 
 def _obstacle(path: ReleasePath, train: TrainStatus, now: datetime, zone: tzinfo) -> Cause:
     for stage in path.stages:
-        if stage.blocked is not None:
-            who = _who(people_to_act([stage.blocked])[0].who) or _TEAM
-            return Cause(f"{_closed(stage.blocked)} in {stage.environment}", stage.promotion, who=who)
+        if (gate := stage.blocked) is not None:
+            who, known = _who(people_to_act([gate])[0].who) or DELIVERY_TEAM, BY_REASON.get(gate.verdict.reason)
+            text = known.text if known else f"Gate {gate.gate} closed"
+            return Cause(f"{text} in {stage.environment}", stage.promotion, who=who)
     delay = decisive_delay(path, train)
-    text = TRAITS[delay.gate].misses_train if delay else None
+    until = TRAITS[delay.gate].misses_train if delay else None
     who = (_who(TRAITS[delay.gate].who_acts) if delay else "") or "whoever may move the train"
-    if delay is None or not text:
+    if delay is None or not until:
         return Cause("Cannot start before the train's time ends", path.stages[-1].promotion, who=who)
-    return Cause(text.format(time=day_or_time(delay.until, now, zone)), path.stages[-1].promotion, who=who)
+    return Cause(until.format(time=day_or_time(delay.until, now, zone)), path.stages[-1].promotion, who=who)
 
 
 def _who(name: str) -> str:
     return "" if name in _NOBODY else who_acts(name)
-
-
-def _missing(stage: PathStage, task: Task, now: datetime, zone: tzinfo) -> tuple[str, str | None]:
-    """What is missing, and the step that supplies it."""
-    gate = _gate_of(task, stage)
-    if gate is not None and gate.verdict.reason == reasons.APPROVALS_MISSING:
-        return f"Needs {role_name(task.waiting_for.who)} approval", APPROVE
-    if gate is not None:
-        step = "raise" if gate.verdict.reason == reasons.NO_MATCHING_CHANGE else None
-        return f"{_closed(gate)} in {stage.environment}{_reason_of_hold(stage, gate)}", step
-    if stage.promotion is not None:
-        step = "sign-off" if stage.promotion.status.phase is Phase.AWAITING_SIGN_OFF else None
-        return f"{headline(stage.promotion, now, zone).text} in {stage.environment}", step
-    if task.waiting_for.who == REQUESTER:
-        return f"Needs a change to enter {stage.environment}", "raise"
-    return f"Not promoted to {stage.environment} yet", "promote"
-
-
-def _gate_of(task: Task, stage: PathStage) -> NamedVerdict | None:
-    return stage.forecast.gate_by_task.get(task.waiting_for) if stage.forecast else None
-
-
-def _is_hold(gate: NamedVerdict | None) -> bool:
-    return gate is not None and gate.gate == reasons.HOLD
-
-
-def _reason_of_hold(stage: PathStage, gate: NamedVerdict) -> str:
-    s = stage.outlook.snapshot if stage.outlook is not None else None
-    holds = {
-        reasons.RELEASE_HELD: s.release.hold if s and s.release else None,
-        reasons.CHANGE_HELD: s.change.spec.hold if s and s.change else None,
-    }
-    return f": {hold.reason}" if (hold := holds.get(gate.verdict.reason)) else ""
-
-
-def _closed(gate: NamedVerdict) -> str:
-    if gate.verdict.reason == reasons.DEBT_OVERDUE:
-        return "Needs the follow-up of an earlier change"
-    known = BY_REASON.get(gate.verdict.reason)
-    return known.text if known else f"Gate {gate.gate} closed"

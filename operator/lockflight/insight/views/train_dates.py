@@ -11,9 +11,11 @@ from lockflight.api.common import ChangeType
 from lockflight.api.releasecalendar import ReleaseCalendar, TrainStatus
 from lockflight.policy.calendar.meetings import changes_due as changes_due
 from lockflight.policy.calendar.meetings import meetings
-from lockflight.policy.calendar.times import InvalidTime
+from lockflight.policy.calendar.times import InvalidTime, add_business_days, instant_at, load_time_zone
+from lockflight.policy.calendar.trains import business_days
 
 _MEETINGS_WITHIN: Final = timedelta(days=100)
+_DAYS_TO_SPARE: Final = 2
 _NAME_IS_UNIQUE: Final = timedelta(days=180)
 
 
@@ -52,6 +54,14 @@ def _dates_of_board(calendar: ReleaseCalendar, end: datetime) -> Iterator[Milest
         yield Milestone(Event.CHANGES_DUE, changes_due(calendar, end, before))
     if before:
         yield Milestone(Event.MEETING, before[-1].at)
+
+
+def shortly_before(calendar: ReleaseCalendar, train: TrainStatus) -> datetime:
+    """Two business days before production opens. Whatever is still missing then puts a release at risk."""
+    zone = load_time_zone(calendar.spec.time_zone)
+    local = train.production.astimezone(zone)
+    day = add_business_days(local.date(), -_DAYS_TO_SPARE, business_days(calendar).is_business_day)
+    return instant_at(day, local.time(), zone)
 
 
 def name_or_day(train: TrainStatus, now: datetime, zone: tzinfo) -> str:

@@ -1,7 +1,7 @@
 """What a go/no-go meeting has to know first: how many releases are ready, what is open, and what comes next."""
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, tzinfo
 from typing import Final
@@ -10,7 +10,8 @@ from lockflight.api.common import Tier
 from lockflight.api.releasecalendar import TrainStatus
 from lockflight.insight.views.headline import Headline, Tone
 from lockflight.insight.views.train import Passenger, Standing, TrainView
-from lockflight.insight.views.train_cause import Cause, cause
+from lockflight.insight.views.train_cause import Cause, cause, cause_of_task
+from lockflight.insight.views.train_tasks import Task
 from lockflight.policy.calendar.aboard import is_drop
 
 _OPEN: Final = (Standing.ON_TRACK, Standing.AT_RISK)
@@ -69,6 +70,16 @@ class Meeting:
         possible = [each for each in self.points if each.who]
         return next((each for each in possible if each.step), next(iter(possible), None))
 
+    def points_for(self, is_theirs: Callable[[Passenger, Task], bool]) -> list[Point]:
+        """All that one person can do now, the most urgent first, even if it is not the first cause of a release."""
+        rows = [
+            Row(passenger, cause_of_task(passenger, task, self.view.now, self.view.zone))
+            for passenger in self.view.passengers
+            for task in passenger.due
+            if is_theirs(passenger, task)
+        ]
+        return sorted(_grouped(rows, {}, self.view.now), key=lambda each: _urgency(each, self.view.train))
+
 
 def rows_of(passengers: Iterable[Passenger], train: TrainStatus, now: datetime, zone: tzinfo) -> list[Row]:
     """The passengers with their causes, which name times in ``zone``."""
@@ -87,7 +98,7 @@ def meeting_on(view: TrainView, rows: Iterable[Row] | None = None) -> Meeting:
         rows=ordered,
         verdict=_verdict(view, counts),
         counts={standing: counts[standing] for standing in Standing if counts[standing]},
-        points=(*points, *_reviews(ordered)),
+        points=(*points, *_reviews(view)),
     )
 
 
@@ -108,14 +119,20 @@ def _verdict(view: TrainView, counts: Counter[Standing]) -> Headline:
 
 
 def _points(rows: Sequence[Row], now: datetime) -> Iterable[Point]:
-    open_rows = [each for each in rows if each.passenger.standing in _OPEN]
-    by_cause, held_up = defaultdict[tuple[str, str], list[Row]](list), defaultdict[tuple[str, str], list[Row]](list)
-    for row in open_rows:
+    first, held_up = list[Row](), defaultdict[tuple[str, str], list[Row]](list)
+    for row in (each for each in rows if each.passenger.standing in _OPEN):
         passenger = row.passenger
         if passenger.held_up_by is not None:
             held_up[passenger.stack, passenger.held_up_by.release].append(row)
         elif row.cause.who or passenger.standing is Standing.AT_RISK:
-            by_cause[row.cause.text, row.cause.who].append(row)
+            first.append(row)
+    return _grouped(first, held_up, now)
+
+
+def _grouped(rows: Iterable[Row], held_up: dict[tuple[str, str], list[Row]], now: datetime) -> Iterable[Point]:
+    by_cause = defaultdict[tuple[str, str], list[Row]](list)
+    for row in rows:
+        by_cause[row.cause.text, row.cause.who].append(row)
     for (text, who), own in by_cause.items():
         first = own[0].cause
         deadlines = (max(each.cause.by, now) for each in own if each.cause.by is not None)
@@ -136,6 +153,6 @@ def _urgency(point: Point, train: TrainStatus) -> tuple[bool, datetime, int]:
     return not point.is_at_risk, point.by or train.production_until, -len(point.rows) - len(point.held_up)
 
 
-def _reviews(rows: Sequence[Row]) -> list[Point]:
-    done = tuple(each for each in rows if each.passenger.progress.needs_review)
-    return [Point(text="Its change needs a review", who="reviewers", rows=done, step="review")] if done else []
+def _reviews(view: TrainView) -> Iterable[Point]:
+    due = ((each, task) for each in view.passengers for task in each.reviews)
+    return _grouped((Row(each, cause_of_task(each, task, view.now, view.zone)) for each, task in due), {}, view.now)

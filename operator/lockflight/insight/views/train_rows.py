@@ -6,12 +6,15 @@ from functools import partial
 from typing import Final
 from zoneinfo import ZoneInfo
 
+from lockflight.api.next_steps import StepAction
 from lockflight.api.promotion import WaitingFor
 from lockflight.insight.views.train import Passenger, TrainView
+from lockflight.insight.views.train_tasks import Task
 from lockflight.insight.views.wording import at
 
 APPLICATION_HEADERS: Final = ("application", "version", "state", "missing or reason", "who acts", "by")
 OTHER_HEADERS: Final = ("change", "type", "title", "phase", "from", "until", "waits for")
+_NEED_A_REASON: Final = (StepAction.REPAIR, StepAction.UNHOLD, StepAction.END, StepAction.ACCEPT_LOSS)
 
 Holders = Callable[[WaitingFor], Sequence[str]]
 
@@ -35,14 +38,18 @@ def application_rows(
 
 
 def application_lines(
-    view: TrainView, zone: ZoneInfo, holders: Callable[[str, WaitingFor], Sequence[str]] = lambda *_: ()
+    view: TrainView,
+    zone: ZoneInfo,
+    holders: Callable[[str, WaitingFor], Sequence[str]] = lambda *_: (),
+    *,
+    with_stack: bool = False,
 ) -> list[tuple[str, ...]]:
-    """The same with one row for each thing to do, which names the application only once."""
-    return [
-        (*(cells if number == 0 else ("",) * len(cells)), *line)
-        for cells, lines in _applications(view, zone, holders)
-        for number, line in enumerate(lines)
-    ]
+    """The same with one row for each thing to do, which names the application only once, ``with_stack`` before it."""
+    rows = []
+    for passenger, (own, lines) in zip(view.passengers, _applications(view, zone, holders), strict=True):
+        cells = (passenger.stack, *own) if with_stack else own
+        rows += [(*(cells if number == 0 else ("",) * len(cells)), *line) for number, line in enumerate(lines)]
+    return rows
 
 
 def other_rows(view: TrainView, zone: ZoneInfo) -> list[tuple[str, ...]]:
@@ -71,10 +78,12 @@ def _lines(row: Passenger, zone: ZoneInfo, now: datetime, holders: Holders) -> I
     yield from ((each, "-", "-") for each in row.progress.undoes)
     for fate in row.earlier:
         yield f"earlier: {fate.explain(zone)}", "-", "-"
-    for task in sorted(next_tasks, key=lambda task: (task.by is None, task.by or now)):
+    said = row.why
+    for task in next_tasks:
         people = holders(task.waiting_for)
         who = f"{task.waiting_for.who} ({', '.join(people)})" if people else task.waiting_for.who
-        yield f"{task.environment}: {task.waiting_for.what}", who, at(task.by, zone) if task.by else "-"
+        said += (text := _in_words(task, said, zone))
+        yield text, who, at(task.by, zone) if task.by else "-"
     later = [task for task in row.tasks if task not in next_tasks]
     if later:
         environments = ", ".join(dict.fromkeys(task.environment for task in later))
@@ -84,6 +93,20 @@ def _lines(row: Passenger, zone: ZoneInfo, now: datetime, holders: Holders) -> I
             ", ".join(dict.fromkeys(task.waiting_for.who for task in later)),
             "-",
         )
+
+
+def _in_words(task: Task, said: str, zone: ZoneInfo) -> str:
+    """A reason that has been ``said`` in the lines above is not repeated."""
+    step, text = task.step, f"{task.environment}: {task.waiting_for.what}"
+    if step is not None and step.why and (step.action in _NEED_A_REASON or not task.is_own) and step.why not in said:
+        text += f": {task.hold or step.why}"
+    elif step is not None and step.count:
+        text += f" ({step.count} missing)"
+    if step is not None and step.displaces:
+        text += f", which displaces {step.displaces}"
+    if not task.now:
+        return f"from {at(step.at, zone)}, in {text}" if step is not None and step.at else f"later, in {text}"
+    return f"{text}; this is late" if task.late else text
 
 
 def _start_in_parentheses(start: datetime | None, zone: ZoneInfo, now: datetime) -> str:

@@ -1,31 +1,31 @@
-"""What people have to do so that a release makes its train, by when, and whether they are late."""
+"""The next steps of a release as its train shows them: in which environment they are, and whether they are late."""
 
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
-from datetime import datetime, timedelta
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from functools import cached_property
 from typing import Final
 
+from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import Tier, parse_duration
-from lockflight.api.promotion import Phase, VerificationStatus, WaitingFor
-from lockflight.api.reasons import COMPANION_NOT_READY
+from lockflight.api.common import Tier
+from lockflight.api.next_steps import MAX_STEPS, NextStep, StepAction
+from lockflight.api.next_steps import REQUESTER as REQUESTER
+from lockflight.api.promotion import Promotion, WaitingFor
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar, TrainStatus
-from lockflight.insight.views.train_dates import changes_due
-from lockflight.policy.calendar.meetings import meetings
-from lockflight.policy.calendar.times import add_business_days, instant_at, load_time_zone
-from lockflight.policy.calendar.trains import business_days
+from lockflight.insight.views.next_steps import is_due
+from lockflight.insight.views.train_dates import shortly_before
+from lockflight.policy.calendar.meetings import MEETING_LENGTH, meetings
 from lockflight.policy.calendar.windows import FOREVER
-from lockflight.policy.changes.asked import is_too_early
-from lockflight.policy.environments.soak_time import soaked_time
-from lockflight.policy.forecast.assumptions import NEW_CHANGE
+from lockflight.policy.changes.following import leading_to
 from lockflight.policy.forecast.outlook import Stack
-from lockflight.policy.forecast.path import PathStage, ReleasePath, after_deployment
+from lockflight.policy.forecast.path import ReleasePath, after_deployment
+from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.steps import step as new_step
 
-REQUESTER: Final = "requester"
-"""Who raises changes, as forecasts call them."""
-_WARN: Final = 2
-"""At risk is what is still missing so many business days before the train goes to production."""
+_ON_THE_WAY: Final = ("Release", "Promotion", "ChangeRequest")
+_BEFORE_MEETING: Final = (StepAction.RAISE_CHANGE, StepAction.EDIT_CHANGE, StepAction.SUBMIT, StepAction.APPROVE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,12 +41,116 @@ class Task:
     late: bool = False
     """Whether the train is at risk because it was not done yet."""
     is_for_group: bool = False
-    """Whether it only says that another release of the group cannot start."""
+    """Whether it is only there because another release of the group cannot start."""
+    step: NextStep | None = field(default=None, compare=False, repr=False)
+    """None if it is no step yet, but the rules of an environment ahead announce it."""
+    is_own: bool = True
+    """Whether it is taken on the release, or on one of its promotions or changes."""
+    hold: str | None = None
+    """The reason of the hold that it ends, if that is on the release or its change."""
 
 
 def most_urgent(tasks: Iterable[Task]) -> Task | None:
     """What is late comes first, then what can be done now, by its deadline."""
     return min(tasks, key=lambda each: (not each.late, not each.now, each.by or FOREVER), default=None)
+
+
+def whole_steps(release: Release) -> Sequence[NextStep]:
+    """The steps in its status. Empty if they are older than its spec, or if a present one may have been cut off."""
+    steps = release.status.next_steps or ()
+    is_cut = len(steps) == MAX_STEPS and not steps[-1].later
+    return () if is_cut or release.status.observed_generation != release.metadata.generation else steps
+
+
+@dataclass(frozen=True, kw_only=True)
+class Way:
+    """The way of a release to one production environment, with a train."""
+
+    calendar: ReleaseCalendar
+    train: TrainStatus
+    release: Release
+    environments: Mapping[str, EffectiveEnvironment]
+    production: str
+    now: datetime
+    promotions: Sequence[Promotion]
+    """Those of the release that have not ended."""
+    changes: Sequence[ChangeRequest]
+    """Those for the release in this environment that have not ended."""
+    path: ReleasePath | None = None
+
+    @cached_property
+    def ahead(self) -> list[str]:
+        """The environments that it has yet to pass, ending with production."""
+        if self.path is not None:
+            return [*(each.environment for each in self.path.stages[:-1] if each.passed is None), self.production]
+        passed = {each.name for each in self.release.status.environments if each.signed}
+        way = leading_to(self.environments[self.production], self.environments)
+        return [name for name in reversed(way) if name not in passed or name == self.production]
+
+    def promotion_to(self, environment: str) -> Promotion | None:
+        """The one that has not ended."""
+        return next((each for each in self.promotions if each.spec.environment_ref.name == environment), None)
+
+    def tasks(self, steps: Iterable[NextStep]) -> tuple[Task, ...]:
+        """The steps that people have to take, and then what the environments ahead will ask of them."""
+        tasks = (*(self.task(each) for each in steps if each.action.needs_people), *self._announced())
+        return tasks or tuple(map(self.task, self._foreseen()))
+
+    def task(self, step: NextStep) -> Task:
+        """One step that people have to take."""
+        target = step.object.kind, step.object.name
+        promotion = next((each for each in self.promotions if (each.kind, each.metadata.name) == target), None)
+        names = {each.metadata.name for each in self.changes}
+        names.update(each.name for each in self.release.status.bulk_changes or ())
+        is_own_change = step.object.kind == "ChangeRequest" and step.object.name in names
+        is_own = promotion is not None or is_own_change or target == ("Release", self.release.metadata.name)
+        if promotion is not None:
+            environment = promotion.spec.environment_ref.name
+        elif step.object.kind == "ChangeRequest" or step.action is StepAction.RAISE_CHANGE or not is_own:
+            environment = self.production
+        else:
+            environment = self.ahead[0]
+        hold = next((each.spec.hold for each in self.changes if (each.kind, each.metadata.name) == target), None)
+        if target == ("Release", self.release.metadata.name):
+            hold = self.release.hold
+        can_be_done = is_due(step, self.now)
+        return Task(
+            environment,
+            WaitingFor(who=step.who or "", what=step.what[:1024]),
+            now=can_be_done,
+            by=max(step.by, self.now) if can_be_done and step.by is not None else None,
+            late=can_be_done and self._is_late(step, environment),
+            is_for_group=step.reason == reasons.COMPANION_NOT_READY and not is_own_change,
+            step=step,
+            is_own=is_own,
+            hold=hold.reason if hold is not None and step.action is StepAction.UNHOLD else None,
+        )
+
+    def _is_late(self, step: NextStep, environment: str) -> bool:
+        """A deadline that has passed is replaced by a later one, so the dates of the train count, too."""
+        now, train = self.now, self.train
+        cab = self.calendar.spec.cab
+        if step.action in _BEFORE_MEETING and step.object.kind in _ON_THE_WAY and cab is not None and cab.meetings:
+            left = meetings(self.calendar, now - MEETING_LENGTH, train.production_until)
+            in_time = [each for each in left if now < each.submit_by or step.action is not StepAction.RAISE_CHANGE]
+            return not in_time or now > (step.by or FOREVER)
+        is_before_uat = self.environments[environment].spec.tier.rank < Tier.UAT.rank
+        has_yet_to_enter = environment != self.production and step.action is StepAction.PROMOTE
+        if (is_before_uat or has_yet_to_enter) and now >= train.candidate:
+            return True
+        return now > (step.by or FOREVER) or now >= shortly_before(self.calendar, train)
+
+    def _foreseen(self) -> Iterator[NextStep]:
+        """What the forecast expects to be missing when the train leaves, although no gate is closed for it yet."""
+        forecast = self.path.stages[-1].forecast if self.path is not None else None
+        for row, gate in forecast.gate_by_task.items() if forecast is not None else ():
+            yield new_step(StepAction.REPAIR, row.who, row.what, self.release, later=True, reason=gate.verdict.reason)
+
+    def _announced(self) -> Iterator[Task]:
+        for name in self.ahead[:-1]:
+            promotion = self.promotion_to(name)
+            if promotion is None or promotion.status.execution is None:
+                yield from (Task(name, each, now=False) for each in after_deployment(self.environments[name]))
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,121 +163,18 @@ class TrainTasks:
     release: Release
     path: ReleasePath
     changes: Sequence[ChangeRequest]
-    """Those for this release in this environment that have not ended."""
 
     def find(self) -> Iterator[Task]:
-        """The tasks in the order of the environments."""
-        next_stage, last = self.path.next_stage, self.path.stages[-1]
-        for stage in self.path.stages:
-            if stage.passed is not None:
-                continue
-            remaining_tasks = after_deployment(self.gates.effective_environments[stage.environment])
-            for row in _people(stage):
-                after = row in remaining_tasks
-                if stage is last and after:
-                    continue
-                # A change can be raised and approved while the release is still being tested.
-                possible = stage is next_stage or (stage is last and (bool(self._usable) or row.who == REQUESTER))
-                if stage is last and row.who in self._board():
-                    possible = possible and self._can_be_approved()
-                yield self._task(stage, row, now=possible and not after)
-
-    @property
-    def _usable(self) -> Sequence[ChangeRequest]:
-        """The changes, unless the forecast finds that another one has to be raised."""
-        forecast = self.path.stages[-1].forecast
-        assumed = forecast.assumed.change if forecast is not None else None
-        return () if assumed is not None and assumed.metadata.name == NEW_CHANGE else self.changes
-
-    def _can_be_approved(self) -> bool:
-        forecast = self.path.stages[-1].forecast
-        if forecast is not None and forecast.assumed.bulk_change is not None:
-            return True
-        return any(not each.status.missing_statements and not is_too_early(each.status) for each in self._usable)
-
-    def _task(self, stage: PathStage, row: WaitingFor, *, now: bool) -> Task:
-        gate = stage.forecast.gate_by_task.get(row) if stage.forecast else None
-        is_for_group = gate is not None and gate.verdict.reason == COMPANION_NOT_READY
-        if not now:
-            return Task(stage.environment, row, now=False, is_for_group=is_for_group)
-        by, late = self._deadline(stage, row)
-        return Task(stage.environment, row, now=True, by=by, late=late, is_for_group=is_for_group)
-
-    def _deadline(self, stage: PathStage, row: WaitingFor) -> tuple[datetime, bool]:
-        current, start = self.path.now, self._latest_start()
-        if stage is self.path.stages[-1]:
-            return self._deadline_in_production(row, start)
-        by, late = self._latest_to_pass(start), current >= self._soon()
-        tier = self.gates.effective_environments[stage.environment].spec.tier
-        if tier.rank < Tier.UAT.rank or stage.promotion is None:
-            late = current >= self.train.candidate
-            by = by if late else min(by, self.train.candidate)
-        due = [each.due_by for each in _external(stage) if each.due_by is not None and each.role == row.who]
-        return max(min([by, *due]), current), late
-
-    def _deadline_in_production(self, row: WaitingFor, start: datetime) -> tuple[datetime, bool]:
-        current, cab = self.path.now, self.calendar.spec.cab
-        before = meetings(self.calendar, current, start) if start > current else []
-        is_last_meeting_over = not before and cab is not None and bool(cab.meetings)
-        if row.who == REQUESTER and not self._usable:
-            by = changes_due(self.calendar, start, before)
-            return max(by, current), by <= current or is_last_meeting_over
-        # The board decides only on a change that is complete.
-        is_incomplete = any(each.status.missing_statements for each in self._usable)
-        needs_meeting = row.who in self._board() or (row.who == REQUESTER and is_incomplete)
-        if needs_meeting and before:
-            return before[-1].at, False
-        return start, current >= self._soon() or (needs_meeting and is_last_meeting_over)
-
-    def _latest_start(self) -> datetime:
-        """The latest time for the deployment to production: the end of the train's time or of the schedule."""
-        ends = [change.spec.schedule.end for change in self._usable if change.spec.schedule is not None]
-        return min([self.train.production_until, *ends])
-
-    def _latest_to_pass(self, start: datetime) -> datetime:
-        """When the current environment has to be passed, so that there is time for all others and for the soak time."""
-        path, latest = self.path, start
-        upcoming = [
-            stage
-            for stage in path.stages[:-1]
-            if stage.passed is None and (stage.start is None or stage.start > path.now)
-        ]
-        for stage in upcoming:
-            latest -= stage.duration.duration if stage.duration else timedelta()
-        soak = parse_duration(self.gates.effective_environments[path.stages[-1].environment].spec.soak or "0s")
-        soaked = [
-            soaked_time(row, path.now) for row in self.release.status.environments if row.running_since is not None
-        ]
-        # A release that has to be deployed upstream first has not begun to run there.
-        return latest - (soak if upcoming or not soaked else max(timedelta(), soak - min(soaked)))
-
-    def _soon(self) -> datetime:
-        """Shortly before the train goes to production."""
-        zone = load_time_zone(self.calendar.spec.time_zone)
-        local = self.train.production.astimezone(zone)
-        day = add_business_days(local.date(), -_WARN, business_days(self.calendar).is_business_day)
-        return instant_at(day, local.time(), zone)
-
-    def _board(self) -> frozenset[str]:
-        """The roles that approve normal changes, which they do in meetings."""
-        control = self.gates.effective_environments[self.path.stages[-1].environment].spec.change_control
-        normal = control.normal if control else None
-        return frozenset(need.role for need in (*normal.approvals, *normal.high_risk)) if normal else frozenset()
-
-
-def _people(stage: PathStage) -> Sequence[WaitingFor]:
-    """Who has to act. The results that are missing are named one by one, without the commands for them."""
-    external = _external(stage)
-    if not external:
-        return stage.people
-    return tuple(WaitingFor(who=row.role or "?", what=f"verification {row.name}") for row in external)
-
-
-def _external(stage: PathStage) -> list[VerificationStatus]:
-    """The verifications whose result is reported by others, and is missing."""
-    promotion = stage.promotion
-    if promotion is None or promotion.status.phase is not Phase.AWAITING_VERIFICATION:
-        return []
-    return [
-        row for row in promotion.status.verification if row.state in ("Pending", "Running") and row.role is not None
-    ]
+        """The tasks, from the steps in the status of the release."""
+        way = Way(
+            calendar=self.calendar,
+            train=self.train,
+            release=self.release,
+            environments=self.gates.effective_environments,
+            production=self.path.stages[-1].environment,
+            now=self.path.now,
+            promotions=[each.promotion for each in self.path.stages if each.promotion is not None],
+            changes=self.changes,
+            path=self.path,
+        )
+        return iter(way.tasks(self.release.status.next_steps or ()))

@@ -5,15 +5,20 @@ import shlex
 from collections import Counter
 from collections.abc import Sequence
 from functools import partial
+from typing import Final
 
 from aiohttp import web
 
 from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
+from lockflight.api.kinds import BY_NAME
+from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.insight.roles import required_roles
+from lockflight.insight.views.train import AT_RISK_MEANS, Standing
 from lockflight.insight.views.train_cause import APPROVE
 from lockflight.insight.views.train_dates import name_or_day
-from lockflight.insight.views.train_meeting import Meeting
+from lockflight.insight.views.train_meeting import Meeting, Point
+from lockflight.insight.views.train_tasks import Task
 from lockflight.operations.train.listing import Step
 from lockflight.operations.train.steps import STEPS
 from lockflight.policy.terms.rights import APPROVAL_ROLES, RELEASE_MANAGER
@@ -24,10 +29,23 @@ from lockflight.web.readable import ReadableObjects
 from lockflight.web.train_objects import read_trains
 from lockflight.web.visit import Visit
 
+_VERBS: Final = {
+    **dict.fromkeys((StepAction.APPROVE, StepAction.RATIFY, StepAction.CONFIRM, StepAction.ACCEPT_LOSS), "approve"),
+    StepAction.SIGN_OFF: "sign-off",
+    StepAction.REVIEW: "review",
+}
+_RIGHTS: Final = {
+    StepAction.RAISE_CHANGE: ("create", "changerequests"),
+    StepAction.PROMOTE: ("create", "promotions"),
+    StepAction.UNHOLD: ("patch", "releases"),
+    **dict.fromkeys((StepAction.EDIT_CHANGE, StepAction.SUBMIT, StepAction.END), ("patch", "changerequests")),
+}
+_PAGES: Final = {"Release": "releases", "Promotion": "promotions", "ChangeRequest": "changes"}
+
 
 async def show(visit: Visit) -> web.Response:
     """``/trains`` of all stacks, or of one ``stack``. ``day`` selects the train; the default is the one in production,
-    or the next one.
+    or the next one. ``state`` leaves only the rows with that standing.
     """
     visible, root, query = await visit.stacks(), visit.site.root, visit.request.query
     chosen, day = query.get("stack") if query.get("stack") in visible else None, query.get("day") or None
@@ -49,7 +67,10 @@ async def show(visit: Visit) -> web.Response:
         day=day,
         meetings=meetings,
         offers=offers,
-        next_steps={each.view.calendar: _next_step(visit, each, offers[each.view.calendar]) for each in meetings},
+        own_steps={each.view.calendar: await _own_step(visit, each, offers[each.view.calendar]) for each in meetings},
+        state=next((each for each in Standing if each == query.get("state")), None),
+        standings=list(Standing)[::-1],
+        at_risk_means=AT_RISK_MEANS,
         problems=problems,
         name_or_day=partial(name_or_day, now=visit.now),
         command="\n".join(commands) if meetings else "",
@@ -63,6 +84,8 @@ async def _offers(visit: Visit, readable: ReadableObjects, meeting: Meeting) -> 
     environments = readable.all(Environment, (*with_releases, visit.site.root))
     roles = sorted({RELEASE_MANAGER, *(role for each in environments for role in required_roles(each.spec.dump()))})
 
+    is_stopped = bool(view.stops) or any(each.stops or any(map(_is_hold, each.tasks)) for each in view.passengers)
+
     async def may(step: Step, namespace: str) -> bool:
         verb, resource = step.right
         if resource == APPROVAL_ROLES:
@@ -72,7 +95,7 @@ async def _offers(visit: Visit, readable: ReadableObjects, meeting: Meeting) -> 
 
     for step in STEPS.values():
         stacks = sorted(view.stacks) if step.is_for_empty_train else with_releases
-        if not stacks:
+        if not stacks or (step.name == "unhold" and not is_stopped):
             continue
         is_for_calendar = step.is_for_calendar
         namespaces = [view.calendar.partition("/")[0]] if is_for_calendar else stacks
@@ -96,11 +119,49 @@ def _next_environment(meeting: Meeting) -> str | None:
     return next((name for name, _ in names.most_common(1)), None)
 
 
-def _next_step(visit: Visit, meeting: Meeting, offers: Sequence[Line]) -> Line | None:
-    """The button for the next step, if the person may take it."""
-    point = meeting.next_point
-    if point is None or point.step is None:
-        return None
+def _is_hold(task: Task) -> bool:
+    return task.step is not None and task.step.action is StepAction.UNHOLD and task.step.object.kind == "Release"
+
+
+async def _own_step(visit: Visit, meeting: Meeting, offers: Sequence[Line]) -> tuple[Point, Line] | None:
+    """The most urgent thing that the person can do now, and its button. Raises PortError."""
+    steps = [task.step for each in meeting.view.passengers for task in each.due if task.step is not None]
+    theirs = {id(each) for each in steps if await _is_theirs(visit, each)}
+    point = next(iter(meeting.points_for(lambda _, task: id(task.step) in theirs)), None)
+    if point is not None and (task := point.rows[0].cause.task) is not None and task.step is not None:
+        return point, _button(visit, meeting, point, task.step)
+    holds = (each for each in meeting.points if each.step == "unhold" and _has_held(visit.person.name, each))
+    resume = (each for each in offers if each.text == STEPS["unhold"].verb)
+    return next(zip(holds, resume, strict=False), None)
+
+
+def _has_held(person: str, point: Point) -> bool:
+    return any(stop.metadata.creator == person for row in point.rows for stop in row.passenger.stops)
+
+
+async def _is_theirs(visit: Visit, step: NextStep) -> bool:
+    person, namespace = visit.person, step.object.namespace
+    if step.action in _VERBS:
+        is_barred = any(visit.persons.same(person.name, each) for each in step.barred or ())
+        roles = [step.who or "", *([RELEASE_MANAGER] if step.action is StepAction.REVIEW else ())]
+        return not is_barred and bool(await person.roles(_VERBS[step.action], namespace, roles))
+    right = _RIGHTS.get(step.action)
+    return right is not None and await person.may(Right(*right, namespace))
+
+
+def _button(visit: Visit, meeting: Meeting, point: Point, step: NextStep) -> Line:
+    """A step of the train does it for all releases. For anything else, it opens the first of them."""
     if point.step == APPROVE:
-        return None if "cab" in visit.hidden_tabs else Line("Open the CAB's agenda", visit.link("cab"))
-    return next((each for each in offers if each.text == STEPS[point.step].verb), None)
+        return Line("Open the CAB's agenda", visit.link("cab"))
+    if point.step is not None:
+        stacks = sorted({each.passenger.stack for each in point.rows})
+        environment = point.environment if point.step in ("promote", "sign-off") else None
+        role = step.who if step.action is StepAction.SIGN_OFF else None
+        address = visit.link(
+            "trains", point.step, day=meeting.view.train.name, stack=stacks, env=environment, role=role
+        )
+        return Line(STEPS[point.step].verb, address)
+    target = step.object
+    pages = _PAGES.get(target.kind)
+    path = (pages, target.namespace) if pages else ("rules", target.namespace, BY_NAME[target.kind].plural)
+    return Line(f"Open {target.name}", visit.link(*path, target.name))
