@@ -158,6 +158,23 @@ async def test_a_drop_keeps_another_release_of_the_service_off_the_train(bank):
     assert await bank.running("production") == {"app": "1.1.1"}
 
 
+async def test_the_drop_of_a_late_fix_names_the_candidate_that_can_be_taken_back(bank):
+    await late_fix(bank)
+    said = await bank.run("jo", "train drop payments --reason 'Not ready'")
+    assert f"cancel change {FIX}-production" in " ".join(said.split())
+    assert f"payments/{CANDIDATE}: dropped" in said
+    assert f"payments/{CANDIDATE}: the drop is taken back" in await bank.run("jo", "train unhold payments")
+
+
+async def test_a_dropped_candidate_does_not_give_its_row_to_a_build_without_a_change(tmp_path):
+    bank = await live(tmp_path)
+    await bank.run("jo", f"{NEW} {await bank.build('payments', '1.1.0')}")
+    await bank.build("payments", "1.2.0")
+    await bank.run("quinn", f"sign-off {CANDIDATE}-system-test --role qa", exit_code=None)
+    assert f"payments/{CANDIDATE}: dropped" in await bank.run("jo", "train drop payments --reason 'Not ready'")
+    assert f"payments/{CANDIDATE}: the drop is taken back" in await bank.run("jo", "train unhold payments")
+
+
 async def test_a_drop_cancels_the_change_of_a_late_fix_that_is_not_approved_yet(bank):
     await bank.build("payments", "1.1.1")
     await bank.run("jo", f"{NEW} {FIX} --replaces {CANDIDATE}")

@@ -144,6 +144,7 @@ def _usual_reason(members: Sequence[Member]) -> set[str]:
 
 def _unhold(member: Member, members: Sequence[Member], usual_reasons: set[str]) -> Item:
     app, stops, reasons = member.app, member.passenger.stops, _reasons(member)
+    is_dropped = member.passenger.standing is Standing.DROPPED
     if not reasons:
         return replace(member.item("is not on hold"), is_done=True)
     if for_all := next((each for each in stops if each.metadata.namespace != app.namespace), None):
@@ -156,9 +157,8 @@ def _unhold(member: Member, members: Sequence[Member], usual_reasons: set[str]) 
                 _end_for_chosen(app, stop, members, chosen)
             else:
                 let_go(app, stop, member.release.spec.application)
-        return "the hold has ended"
+        return "the drop is taken back" if is_dropped else "the hold has ended"
 
-    is_dropped = member.passenger.standing is Standing.DROPPED
     own_reason = ["was held for a reason of its own"] if reasons - usual_reasons else []
     topics = (*([member.passenger.why] if is_dropped else own_reason), *objections_to(member))
     text = "take the drop back" if is_dropped else f"end the hold: {'; '.join(sorted(reasons))}"

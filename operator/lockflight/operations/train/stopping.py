@@ -98,6 +98,9 @@ def _drop(member: Member, is_reviewer: Callable[[str], bool]) -> Item:
     ]
     if not effects:
         return replace(member.item(member.passenger.why), is_done=True)
+    # A late fix loses its place with its change. What the train lists as dropped, and can take back, is the candidate.
+    places = member.release.status.late_for if member.passenger.replaces else None
+    candidate = places[-1].release if places else member.name
 
     def act(answers: Answers, _chosen: Sequence[Item]) -> str:
         # This comes first, so that nothing starts in between.
@@ -117,7 +120,7 @@ def _drop(member: Member, is_reviewer: Callable[[str], bool]) -> Item:
     edited_kinds = ((PROMOTION, promotions), (CHANGE_REQUEST, changes or others))
     rights = tuple(("patch", kind.plural) for kind, objects in edited_kinds if objects)
     basis = (member.release.metadata.uid, *edited)
-    item = replace(member.item(", ".join(effects)), act=act, rights=rights, basis=basis)
+    item = replace(member.item(", ".join(effects), candidate), act=act, rights=rights, basis=basis)
     return replace(item, warnings=(_NO_REVIEW,)) if others and is_reviewer(app.namespace) else item
 
 
