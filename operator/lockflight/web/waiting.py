@@ -171,6 +171,11 @@ async def steps_for_page(
     return sorted(shown, key=lambda each: not each.is_own)
 
 
+async def own_among(visit: Visit, objects: ReadableObjects, steps: Iterable[NextStep]) -> list[Task]:
+    """Those of the steps that the person may take. Raises PortError."""
+    return await _own(visit, [_task(objects, step) for step in steps])
+
+
 async def _own(visit: Visit, candidates: Sequence[Task]) -> list[Task]:
     """The tasks for which the person has the role or the rights, and is not barred. Raises PortError."""
     person = visit.person

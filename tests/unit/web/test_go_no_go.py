@@ -18,7 +18,7 @@ from tests.workflow.fleet import RAISE, small_fleet
 from tests.workflow.histories.test_undoing import CANDIDATE, emergency, switched_off
 
 CALENDAR = "/rules/lockflight-system/releasecalendars/releases"
-MANAGER = FakeUser("jo", rights=READ | {"patch releasecalendars", "create changerequests"})
+MANAGER = FakeUser("jo", rights=READ | {"patch releasecalendars", "create changerequests", "create promotions"})
 
 
 def words(markup: str) -> str:

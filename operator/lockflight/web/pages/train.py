@@ -5,13 +5,11 @@ import shlex
 from collections import Counter
 from collections.abc import Sequence
 from functools import partial
-from typing import Final
 
 from aiohttp import web
 
 from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
-from lockflight.api.kinds import BY_NAME
 from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.insight.roles import required_roles
 from lockflight.insight.views.train import AT_RISK_MEANS, Standing
@@ -28,19 +26,7 @@ from lockflight.web.person import Right
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.train_objects import read_trains
 from lockflight.web.visit import Visit
-
-_VERBS: Final = {
-    **dict.fromkeys((StepAction.APPROVE, StepAction.RATIFY, StepAction.CONFIRM, StepAction.ACCEPT_LOSS), "approve"),
-    StepAction.SIGN_OFF: "sign-off",
-    StepAction.REVIEW: "review",
-}
-_RIGHTS: Final = {
-    StepAction.RAISE_CHANGE: ("create", "changerequests"),
-    StepAction.PROMOTE: ("create", "promotions"),
-    StepAction.UNHOLD: ("patch", "releases"),
-    **dict.fromkeys((StepAction.EDIT_CHANGE, StepAction.SUBMIT, StepAction.END), ("patch", "changerequests")),
-}
-_PAGES: Final = {"Release": "releases", "Promotion": "promotions", "ChangeRequest": "changes"}
+from lockflight.web.waiting import own_among
 
 
 async def show(visit: Visit) -> web.Response:
@@ -67,7 +53,9 @@ async def show(visit: Visit) -> web.Response:
         day=day,
         meetings=meetings,
         offers=offers,
-        own_steps={each.view.calendar: await _own_step(visit, each, offers[each.view.calendar]) for each in meetings},
+        own_steps={
+            each.view.calendar: await _own_step(visit, readable, each, offers[each.view.calendar]) for each in meetings
+        },
         state=next((each for each in Standing if each == query.get("state")), None),
         standings=list(Standing)[::-1],
         at_risk_means=AT_RISK_MEANS,
@@ -123,13 +111,17 @@ def _is_hold(task: Task) -> bool:
     return task.step is not None and task.step.action is StepAction.UNHOLD and task.step.object.kind == "Release"
 
 
-async def _own_step(visit: Visit, meeting: Meeting, offers: Sequence[Line]) -> tuple[Point, Line] | None:
+async def _own_step(
+    visit: Visit, readable: ReadableObjects, meeting: Meeting, offers: Sequence[Line]
+) -> tuple[Point, Line] | None:
     """The most urgent thing that the person can do now, and its button. Raises PortError."""
     steps = [task.step for each in meeting.view.passengers for task in each.due if task.step is not None]
-    theirs = {id(each) for each in steps if await _is_theirs(visit, each)}
-    point = next(iter(meeting.points_for(lambda _, task: id(task.step) in theirs)), None)
+    # A review names one role, but release managers close the changes of their trains, too.
+    steps += [each.with_fields(who=RELEASE_MANAGER) for each in steps if each.action is StepAction.REVIEW]
+    links = {_key(each.step): each.link(visit) for each in await own_among(visit, readable, steps)}
+    point = next(iter(meeting.points_for(lambda _, task: _key(task.step) in links)), None)
     if point is not None and (task := point.rows[0].cause.task) is not None and task.step is not None:
-        return point, _button(visit, meeting, point, task.step)
+        return point, _button(visit, meeting, point, task.step, links[_key(task.step)])
     holds = (each for each in meeting.points if each.step == "unhold" and _has_held(visit.person.name, each))
     resume = (each for each in offers if each.text == STEPS["unhold"].verb)
     return next(zip(holds, resume, strict=False), None)
@@ -139,18 +131,12 @@ def _has_held(person: str, point: Point) -> bool:
     return any(stop.metadata.creator == person for row in point.rows for stop in row.passenger.stops)
 
 
-async def _is_theirs(visit: Visit, step: NextStep) -> bool:
-    person, namespace = visit.person, step.object.namespace
-    if step.action in _VERBS:
-        is_barred = any(visit.persons.same(person.name, each) for each in step.barred or ())
-        roles = [step.who or "", *([RELEASE_MANAGER] if step.action is StepAction.REVIEW else ())]
-        return not is_barred and bool(await person.roles(_VERBS[step.action], namespace, roles))
-    right = _RIGHTS.get(step.action)
-    return right is not None and await person.may(Right(*right, namespace))
+def _key(step: NextStep | None) -> object:
+    return step and (step.what, step.object, None if step.action is StepAction.REVIEW else step.who)
 
 
-def _button(visit: Visit, meeting: Meeting, point: Point, step: NextStep) -> Line:
-    """A step of the train does it for all releases. For anything else, it opens the first of them."""
+def _button(visit: Visit, meeting: Meeting, point: Point, step: NextStep, page: str) -> Line:
+    """A step of the train does it for all releases. For anything else, it opens the ``page`` of the first of them."""
     if point.step == APPROVE:
         return Line("Open the CAB's agenda", visit.link("cab"))
     if point.step is not None:
@@ -161,7 +147,4 @@ def _button(visit: Visit, meeting: Meeting, point: Point, step: NextStep) -> Lin
             "trains", point.step, day=meeting.view.train.name, stack=stacks, env=environment, role=role
         )
         return Line(STEPS[point.step].verb, address)
-    target = step.object
-    pages = _PAGES.get(target.kind)
-    path = (pages, target.namespace) if pages else ("rules", target.namespace, BY_NAME[target.kind].plural)
-    return Line(f"Open {target.name}", visit.link(*path, target.name))
+    return Line(f"Open {step.object.name}", page)
