@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from functools import lru_cache
 from typing import Final
 
 from lockflight.api.changerequest import ChangeRequest
@@ -75,8 +76,12 @@ def latest_to_raise(calendar: ReleaseCalendar, kind: ChangeType, start: datetime
     """When a change has to be raised at the latest so that its lead time is over at ``start``. Raises InvalidTime."""
     cab, calendar_trains = calendar.spec.cab, trains(calendar)
     lead_time = cab.min_lead_time.get(kind) if cab else None
-    if lead_time is None:
-        return start
+    return start if lead_time is None else _latest_before(calendar_trains, lead_time, start)
+
+
+@lru_cache(maxsize=256)
+def _latest_before(calendar_trains: Trains, lead_time: str, start: datetime) -> datetime:
+    """All releases of a train ask this at each of their steps."""
     raised = start
     while add_time_span(raised, lead_time, calendar_trains.zone, calendar_trains.is_business_day) > start:
         raised -= _STEP
