@@ -81,10 +81,18 @@ def explain_in_detail(app: App, name: str, root: str, *, everything: bool) -> No
         if is_at_rest(current) and not everything:
             show_state(current, steps, route_lines(release, current))
             note_missing_operator(app, root)
+        elif _leads_on(steps) and has_ended(current) and current.status.execution is None and not everything:
+            # The messages of its gates advise what was right at the time.
+            output.note(f"to see the gates as they were when it ended: {app.command(f'why {name} --all')}")
         else:
             _explain(app, current, root, everything=everything)
         _show_displaced(app, current.spec.release_ref.name)
         _show_section("Internal errors", errors)
+
+
+def _leads_on(steps: Sequence[NextStep]) -> bool:
+    """Whether they are about the way of a release, and not only about closing a change that was carried out."""
+    return bool(steps) and steps[0].action not in (StepAction.REVIEW, StepAction.RATIFY)
 
 
 def _steps_of(app: App, obj: Promotion | Release | ChangeRequest, root: str) -> Sequence[NextStep]:
@@ -153,7 +161,7 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
     shown = open_promotions or promotions[-1:]
     stored, errors = get(app, Release, release), _internal_errors(app, release, shown)
     route, steps = stored.status.route, _steps_of(app, stored, root)
-    is_brief = bool(steps) and not everything and not app.as_data
+    is_brief = _leads_on(steps) and not everything and not app.as_data
     ends = (
         [] if is_brief else [e for e in _dead_ends(app, release, root) if stored.spec.adopts in (None, e.environment)]
     )
@@ -168,8 +176,7 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
             | ({"route": route.dump()} if route else {}),
         )
         return
-    is_done = bool(steps) and steps[0].action in (StepAction.REVIEW, StepAction.RATIFY)
-    show_steps(f"{release} ({_where_it_is(stored)})" if is_done else release, steps, app.now())
+    show_steps(release if _leads_on(steps) else f"{release} ({_where_it_is(stored)})", steps, app.now())
     if not steps:
         output.heading(f"{release} waits for nothing: {next((end.message for end in ends), _where_it_is(stored))}")
     if not any(each.status.route for each in shown) and not open_promotions and route is not None:
@@ -271,7 +278,7 @@ def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> No
         _show_gates(
             "Closed when it ended" if has_ended(current) else "Closed",
             [g for g in gates if g.closed],
-            with_steps=everything,
+            with_steps=everything or has_ended(current),
         )
     if not everything and (unjudged := promotion_view.waiting_for_cluster(current)):
         _show_section("Checked when the cluster is back", [", ".join(unjudged)])

@@ -173,8 +173,8 @@ WAITING = promotion(
 def test_why_begins_with_the_next_step_and_shows_open_gates_only_when_asked() -> None:
     short, full = (run(FakeApi(WAITING), "why", "payments-2.4.0-production", *more).stdout for more in ((), ["--all"]))
     assert short == (
-        "payments-2.4.0-production waits for the delivery team to do what gate Version of payments-2.4.0-production "
-        "says\n"
+        "payments-2.4.0-production waits for the delivery team to remove what keeps gate Version closed in "
+        "production\n"
         "  why: 2.5.0 runs\n"
         "  then: the end of the freeze in production, until Tue 2026-12-01 08:00 UTC\n"
         "\n"

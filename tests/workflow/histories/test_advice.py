@@ -149,7 +149,7 @@ async def test_a_hotfix_that_was_rolled_back_is_no_obstacle(company):
 async def test_a_late_release_is_offered_the_train_only_until_that_has_taken_its_candidate(company):
     for environment in ("uat", "production"):
         await company.run("jo", f"promote payments-1.2.0 --env {environment}")
-    told = await company.run("jo", "why payments-1.2.0")
+    told = await company.run("jo", "why payments-1.2.0 --all")
     assert "--replaces payments-1.1.0" in told
     assert "why payments-1.2.0-system-test" in told
     assert " promote " not in told
@@ -194,7 +194,7 @@ async def test_a_rejected_lower_version_is_not_told_to_raise_the_change_that_it_
     await Reader(company, release).follow(until="change new")
     answer = await company.run("jo", f"why {promotion}")
     assert "change new" not in answer
-    assert f"plan {release} --env integration" in answer
+    assert f"promote {release} --env integration" in answer
 
 
 async def test_a_late_fix_with_an_ordinary_change_is_told_to_edit_that_one(company):

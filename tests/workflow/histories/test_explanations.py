@@ -87,7 +87,7 @@ async def test_an_emergency_says_what_it_owes_and_its_record_what_was_never_asse
     await company.approve("inc-1", "erin", role="ecab")
     await company.advance(minutes=5)
     why = " ".join(company.read("why", "inc-1").stdout.split())
-    assert re.search("change inc-1: Review .*--security-impact IMPACT.* Still to settle.*Ratification", why)
+    assert re.search("ratify change inc-1.*--security-impact IMPACT.* still to settle.*Ratification", why)
     await company.advance(days=10)
     blocked = await company.promote(await company.build("payments", "1.1.0"), "production")
     await company.settle()

@@ -96,4 +96,4 @@ async def test_nobody_is_told_to_raise_a_change_that_exists(company, has_change)
     await company.run("jo", f"change new {options} --assessment small --security-impact none")
     told = company.read("why", promotion).output
     assert options not in told
-    assert f"({release}-production)" in told
+    assert f"approve change {release}-production" in told

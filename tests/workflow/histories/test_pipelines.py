@@ -38,7 +38,7 @@ async def test_one_command_waits_tests_and_reports(tmp_path: Path) -> None:
         assert "Passed" in await company.run("ci", line)
     assert "can be signed off" in await company.run("ci", f"wait {RELEASE}-system-test --for SignOff")
     assert "has no step other" in await company.run("ci", f"wait {RELEASE}-system-test --step other", exit_code=1)
-    assert "raised" in company.read("why", RELEASE).stdout
+    assert "raise a change" in company.read("why", RELEASE).stdout
 
 
 async def test_a_failed_test_ends_the_pipeline_and_those_who_wait_for_it(tmp_path: Path) -> None:

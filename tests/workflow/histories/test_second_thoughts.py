@@ -123,7 +123,7 @@ async def test_a_candidate_takes_its_train_once_a_withdrawn_sign_off_is_given_ag
     await company.until("2027-02-23", 10)
     assert await runs(company) == "1.0.0"
 
-    advice = re.search(r"Order UpstreamResultWithdrawn: .*(lockflight .*)", await company.run("jo", f"why {CANDIDATE}"))
+    advice = re.search(r"next: (lockflight .*)", await company.run("jo", f"why {CANDIDATE}"))
     assert f"{CANDIDATE}-uat-2 created" in await company.run("jo", advice[1])
     assert f"{CANDIDATE}-uat-2 unchanged" in await company.run("jo", advice[1])
     assert await runs(company) == "1.0.0"
@@ -170,7 +170,9 @@ async def test_a_handover_waits_for_its_schedule_and_is_raised_again_as_why_says
         await company.run(person, f"approve {handover} --role cab")
     await company.run("petra", "hold --env production --application payments --reason Investigation")
     await company.until("2027-02-10")
-    advice = re.search(r"raise a new one: (lockflight .*)", await company.run("jo", f"why {handover}", exit_code=None))
+    advice = re.search(
+        r"has to raise a change .*: (lockflight .*)", await company.run("jo", f"why {handover}", exit_code=None)
+    )
     await company.run("petra", "unhold --env production --application payments")
     await company.approve_rules()
 

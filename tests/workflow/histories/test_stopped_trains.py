@@ -196,7 +196,7 @@ async def test_the_change_of_a_replaced_candidate_ends_and_wait_agrees_with_the_
     )
     # Its train has come, but the fix was never tested.
     assert await runs_on(bank, "2027-02-23") == "1.0.0"
-    assert f"promotion {FIX}-production waits for Order" in await bank.run(
+    assert f"waits for QA to sign off {FIX} in system-test" in await bank.run(
         "ci", f"wait {FIX}-production --timeout 2s", exit_code=None
     )
 

@@ -46,7 +46,7 @@ def next_step(gate: GateStatus, promotion: Promotion, changes: Sequence[ChangeRe
     if (stored := promotion.status.next_steps) is not None:
         return next((instruction(each) for each in stored if each.gate == gate.name), "")
     step = remedy(gate, promotion)
-    if has_ended(promotion) and step.action is StepAction.RAISE_CHANGE:
+    if has_ended(promotion) and step.action is StepAction.RAISE_CHANGE and promotion.spec.action is Action.DEPLOY:
         # Only its release knows whether it has got one since, and which options keep it on its route.
         return f"see how it goes on: lockflight -n {promotion.metadata.namespace} why {promotion.spec.release_ref.name}"
     return instruction(step)

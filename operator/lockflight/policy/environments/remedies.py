@@ -80,7 +80,7 @@ _RAISE: Final = _Remedy(
     StepAction.RAISE_CHANGE, REQUESTER, "raise a change for {release} in {environment}", "{create_change}"
 )
 _AGAIN: Final = _Remedy(StepAction.PROMOTE, DELIVERY_TEAM, "ask for it again", "{again}")
-_AS_IT_SAYS: Final = _team("do what gate {gate} of {name} says")
+_AS_IT_SAYS: Final = _team("remove what keeps gate {gate} closed in {environment}")
 _READ_AGAIN: Final = _under_way("the operator to read the target again; if this stays, tell the platform team")
 _APPROVE: Final = _Remedy(
     StepAction.APPROVE,

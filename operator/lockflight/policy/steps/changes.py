@@ -46,6 +46,12 @@ _NEEDS_NORMAL_CHANGE: Final = (
     reasons.STANDARD_CHANGE_SUSPENDED,
     reasons.CATALOG_REJECTED,
 )
+_NOT_ACCEPTED: Final = (
+    reasons.CHANGE_TYPE_NOT_ALLOWED,
+    reasons.SEVERITY_NOT_ALLOWED,
+    reasons.INCIDENT_IN_FUTURE,
+    reasons.CANNOT_EVALUATE,
+)
 _ASSESSMENT: Final = "spec.risk.assessment"
 
 
@@ -94,6 +100,7 @@ def _steps_to_complete(change: ChangeRequest) -> Iterator[NextStep]:
     if overtaken := statements.get("spec.releaseRef"):
         yield cancel_step(change, overtaken.message)
         return
+    problems: list[NextStep] = []
     if reason in _NEEDS_NORMAL_CHANGE:
         yield step(
             StepAction.EDIT_CHANGE,
@@ -104,21 +111,10 @@ def _steps_to_complete(change: ChangeRequest) -> Iterator[NextStep]:
             command=f"lockflight -n {change.metadata.namespace} change edit {name} --normal --assessment RISK",
             kubectl=patch_spec(change, AS_NORMAL_CHANGE),
         )
-    elif statements:
-        yield _edit(change, list(statements.values()))
-    elif reason == reasons.NO_APPROVAL_RULE:
-        yield cancel_step(change, message)
-    elif reason == reasons.NO_PLAN:
-        what = f"remove what keeps change {name} from being planned"
-        # Secrets are only read for a release that has passed its tests.
-        problem = step(
-            StepAction.REPAIR, DELIVERY_TEAM, what, change, why=message, later=bool(status.not_passed) or None
-        )
-        yield (
-            problem if status.phase is ChangePhase.ASSESS else under_way(f"the operator to plan change {name}", change)
-        )
-    elif status.phase is ChangePhase.ASSESS and reason != reasons.CATALOG_APPROVALS_MISSING:
-        yield step(StepAction.REPAIR, REQUESTER, f"correct change {name}", change, why=message)
+    else:
+        problems = list(_unfit(change, reason, message, is_submitted=submission is None))
+        yield from problems
+        yield from [_edit(change, list(statements.values()))] if statements else ()
     if submission is not None:
         why = "a program has created it, and a person has to be responsible"
         command = f"lockflight -n {change.metadata.namespace} change submit {name}"
@@ -130,7 +126,23 @@ def _steps_to_complete(change: ChangeRequest) -> Iterator[NextStep]:
             why=why,
             command=command,
             kubectl=status.how_to_submit,
+            later=any(not each.later for each in problems) or None,
         )
+
+
+def _unfit(change: ChangeRequest, reason: str, message: str, *, is_submitted: bool) -> Iterator[NextStep]:
+    """The step for a change that has no plan, or that its environments do not accept."""
+    name, status = change.metadata.name, change.status
+    if reason == reasons.NO_APPROVAL_RULE:
+        yield cancel_step(change, message)
+    elif reason == reasons.NO_PLAN and status.phase is ChangePhase.NEW and is_submitted:
+        yield under_way(f"the operator to plan change {name}", change)
+    elif reason == reasons.NO_PLAN:
+        # Secrets are only read for a release that has passed its tests.
+        what, is_later = f"remove what keeps change {name} from being planned", bool(status.not_passed)
+        yield step(StepAction.REPAIR, DELIVERY_TEAM, what, change, why=message, later=is_later or None)
+    elif reason in _NOT_ACCEPTED:
+        yield step(StepAction.REPAIR, REQUESTER, f"correct change {name}", change, why=message)
 
 
 def _edit(change: ChangeRequest, statements: Sequence[MissingStatement]) -> NextStep:

@@ -44,10 +44,17 @@ def steps_to_enter(
     if last is not None and _has_failed_tests(last):
         again = promote_command(s.stack, release.metadata.name, name)
         yield end_step(release, unused, f"{_result(last)}; only if the test was wrong, run {again}")
+    elif last is not None and _reason(last) == reasons.OVERTAKEN and s.promotion.spec.action is Action.ROLLBACK:
+        # Whoever approved the rollback could not know of what has been deployed since.
+        yield from (cancel_step(each, _result(last)) for each in unused)
     elif not unused and (lacks_only_a_change(s, now) or _place_asked_for(s, now) is not None):
         yield raise_step(inputs, production, follower.changes, now)
     elif (refusal := release_refusal(s, now)) is not None:
-        yield end_step(release, unused, f"{name} refuses it: {refusal.verdict.message}")
+        why, place = f"{name} refuses it: {refusal.verdict.message}", place_to_take(s, now)
+        if unused and place is not None and refusal.verdict.reason == reasons.DOWNGRADE:
+            yield _replacing_step(unused[0], place, why)
+        else:
+            yield end_step(release, unused, why)
     elif (higher := superseded_by(s)) is not None:
         yield end_step(release, unused, f"{higher.spec.release_ref.name} is about to replace it in {name}")
     else:
@@ -103,10 +110,30 @@ def _has_failed_tests(promotion: Promotion) -> bool:
     )
 
 
-def _result(promotion: Promotion) -> str:
+def _reason(promotion: Promotion) -> str:
     result = find(promotion.status.conditions, reasons.SUCCEEDED)
-    return (
-        f"promotion {promotion.metadata.name} ended {promotion.status.phase}{f': {result.message}' if result else ''}"
+    return result.reason if result else ""
+
+
+def _result(promotion: Promotion) -> str:
+    """How it has ended. The message of a gate is left out, because its advice was for that time."""
+    result, phase = find(promotion.status.conditions, reasons.SUCCEEDED), promotion.status.phase
+    is_from_gate = phase in (Phase.REJECTED, Phase.EXPIRED) and promotion.status.execution is None
+    cause = "" if result is None else f" ({result.reason})" if is_from_gate else f": {result.message}"
+    return f"promotion {promotion.metadata.name} ended {phase}{cause}"
+
+
+def _replacing_step(change: ChangeRequest, place: Replacement, why: str) -> NextStep:
+    meta = change.metadata
+    return step(
+        StepAction.EDIT_CHANGE,
+        REQUESTER,
+        f"ask in change {meta.name} for the place of {place.release}, if the release is a fix of that",
+        change,
+        why=why,
+        displaces=place.release,
+        command=f"lockflight -n {meta.namespace} change edit {meta.name} --replaces {place.release}",
+        kubectl=patch_spec(change, {"replaces": place.dump()}),
     )
 
 

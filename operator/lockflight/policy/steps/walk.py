@@ -9,7 +9,7 @@ from lockflight.api.change_records import Bypass
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import Tier, find
 from lockflight.api.environment import Environment
-from lockflight.api.environment_rules import Debt
+from lockflight.api.environment_rules import RATIFICATION, Debt
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.in_force import as_written
 from lockflight.api.kinds import AnyObject, Rule
@@ -24,7 +24,7 @@ from lockflight.policy.changes.lapses import same_debts
 from lockflight.policy.changes.lifecycle import asked_to_sign_off
 from lockflight.policy.changes.replacement import replaced_by
 from lockflight.policy.changes.rest import waits_for_train
-from lockflight.policy.changes.review import reviewing_role
+from lockflight.policy.changes.review import review_command_for, reviewing_role
 from lockflight.policy.environments.remedies import causes, change_key, remedy
 from lockflight.policy.gates import soak
 from lockflight.policy.gates.evidence import evidence_steps
@@ -91,11 +91,21 @@ def next_steps(subject: Subject, objects: Objects, now: datetime) -> tuple[NextS
     """
     walk = _Walk(objects, now)
     if isinstance(subject, Promotion):
-        return in_order((*walk.dead_ends(subject), *walk.promotion(subject)), now)
-    if isinstance(subject, Release):
-        return in_order(walk.release(subject), now)
-    release = walk.release_of(subject) if _unused_in(subject) or open_debts(subject) else None
-    return in_order((*(walk.release(release) if release else ()), *walk.change(subject)), now)
+        steps = (*walk.dead_ends(subject), *walk.promotion(subject))
+    elif isinstance(subject, Release):
+        steps = walk.release(subject)
+    else:
+        release = walk.release_of(subject) if _unused_in(subject) or open_debts(subject) else None
+        steps = (*(walk.release(release) if release else ()), *walk.change(subject))
+    return in_order((_for_readers_of(subject.metadata.namespace, each) for each in steps), now)
+
+
+def _for_readers_of(stack: str, found: NextStep) -> NextStep:
+    """The problems and the people of a bulk change may be those of other stacks."""
+    if not _is_on_change(found) or found.object.namespace == stack:
+        return found
+    why = f"it is a change for several stacks: see lockflight -n {found.object.namespace} why {found.object.name}"
+    return found.with_fields(why=why, barred=None)
 
 
 def step_to_make_up(debt: Debt, change: ChangeRequest, objects: Objects, now: datetime) -> NextStep | None:
@@ -224,7 +234,8 @@ class _Walk:
         elif is_overtaken:
             yield end_step(release, unused, f"a higher version has taken its place in {destination}")
             return
-        first = next(iter(environments_ahead(inputs, self._now)), destination) if not has_been_there else destination
+        needs_no_tests = has_been_there or release.spec.adopts is not None
+        first = destination if needs_no_tests else next(iter(environments_ahead(inputs, self._now)), destination)
         if first == destination and (unused or not is_moving):
             steps = self._pass(follower, first, destination, inputs)
         else:
@@ -420,14 +431,16 @@ class _Walk:
             known = (
                 self._objects.environments(stack).get(name) for stack in stacks for name in change.spec.environments
             )
-            role = reviewing_role(filter(None, known)) or "ROLE"
             is_reviewed = approved is not None and approved.reason == reasons.REVIEW_OUTSTANDING
-            if (
-                accepted
-                or not is_reviewed
-                or any(each.gate != "Ratification" and is_settled_by_decisions(each) for each in open_debts(change))
-            ):
+            is_owed = any(each.gate != RATIFICATION and is_settled_by_decisions(each) for each in open_debts(change))
+            if is_reviewed and not (accepted or is_owed):
+                return
+            if (role := reviewing_role(filter(None, known))) is not None:
                 yield self._dated(review_step(change, release, role, accepted), release)
+            else:
+                what = f"have change {change.metadata.name} reviewed"
+                why, command = "the rules no longer name a role for that", review_command_for(change)
+                yield step(StepAction.REPAIR, PLATFORM_TEAM, what, change, why=why, command=command)
 
     def _pattern_approvals(self, change: ChangeRequest, name: str) -> Iterator[NextStep]:
         for namespace in (change.metadata.namespace, self._objects.root):
