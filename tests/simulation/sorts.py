@@ -61,7 +61,7 @@ def seeds_in(text: str) -> list[Seed]:
 
 
 FIXED = seeds_in(
-    "process:1511,3047,166,9654,group:0,adoption:21,261408732475,past:0-11,obedient:8002,"
+    "process:1511,3047,166,9654,group:0,adoption:21,261408732475,past:0-11,obedient:8002,9041,"
     "mistakes:0-4,mixed:4,476462006319,849637828473,"
     "story:1-4,6,7,9-13,17,19-23,25-30,32-38,44,45,47,48,60,68,70,71,129,849637828480"
 )

@@ -696,5 +696,11 @@ def _approvals_that_open(rule: Rule, gate: GateStatus) -> Iterator[NextStep]:
         yield from rule_steps(rule)
     elif isinstance(written, FreezeWindow) and written.spec.lift is not None:
         yield from rule_steps(rule, "lifting ")
-    elif written.kind == "Environment" and written.spec != rule.spec:
+    elif isinstance(written, Environment) and isinstance(rule, Environment) and _holds(rule) - _holds(written):
         yield from rule_steps(rule, "the edit of ")
+
+
+def _holds(environment: Environment) -> set[str]:
+    """The applications that are on hold there. An empty name stands for all."""
+    held = {name for name, each in (environment.spec.applications or {}).items() if each.hold}
+    return held | {""} if environment.spec.hold else held
