@@ -206,6 +206,9 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
 
 
 def _where_it_is(release: Release) -> str:
+    last = max(release.status.environments, key=lambda each: each.deployed_at, default=None)
+    if last is not None and last.rolled_back_at is not None:
+        return f"it was rolled back in {last.name}"
     running = [(each.deployed_at, each.name) for each in release.status.environments if each.running_since is not None]
     return f"it runs in {max(running)[1]}" if running else "it runs nowhere, and no change asks for it"
 

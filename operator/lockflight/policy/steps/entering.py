@@ -239,11 +239,14 @@ def with_end_of_hold(found: NextStep, effective: EffectiveEnvironment, release: 
     return found.with_fields(command=f"{command} --application {hold.application}", kubectl=patch_spec(held, spec))
 
 
-def end_step(release: Release, unused: Sequence[ChangeRequest], why: str) -> NextStep:
-    """The release cannot go on. A change that stayed open would still be on the agenda."""
+def end_step(release: Release, unused: Sequence[ChangeRequest], why: str, *, has_place: bool = True) -> NextStep:
+    """The release cannot go on. A change that stayed open would still be on the agenda.
+
+    While it ``has_place`` on a train, a late fix can take that.
+    """
     own = next((each for each in unused if each.spec.releases is None), None)
     if own is not None:
-        if release.status.train and own.spec.hotfix is None and own.spec.type is ChangeType.NORMAL:
+        if has_place and release.status.train and own.spec.hotfix is None and own.spec.type is ChangeType.NORMAL:
             why += f"; after the cut-off, a fix can take its place with change new --replaces {release.metadata.name}"
         return cancel_step(own, why, "go on with another version")
     command = create_release_command(release.metadata.namespace, release.spec.application)

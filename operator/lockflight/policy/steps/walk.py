@@ -128,6 +128,7 @@ _SAID_BY_CHANGE: Final = {
 }
 """Reasons of gates that only repeat what the status of the change says in more detail."""
 _REASONS_OF_CHANGE: Final = frozenset(reason for found in _SAID_BY_CHANGE.values() for reason in found)
+_QUEUED: Final = (reasons.TARGET_BUSY, reasons.QUEUED_BEHIND_PROMOTION, reasons.TEST_IN_PROGRESS)
 _OPENED_BY_EDIT: Final = (reasons.RISK, reasons.ROLLBACK_PLAN, reasons.STANDARD_PATTERN)
 _BEFORE_UPSTREAM: Final = (
     reasons.BINDING,
@@ -232,7 +233,7 @@ class _Walk:
         if has_been_there and is_behind_production(s, release):
             inputs = self._objects.planned(release, destination, Action.ROLLBACK) or inputs
         elif is_overtaken:
-            yield end_step(release, unused, f"a higher version has taken its place in {destination}")
+            yield end_step(release, unused, f"a higher version has taken its place in {destination}", has_place=False)
             return
         needs_no_tests = has_been_there or release.spec.adopts is not None
         first = destination if needs_no_tests else next(iter(environments_ahead(inputs, self._now)), destination)
@@ -292,7 +293,10 @@ class _Walk:
             promotion = promotion.with_fields(
                 status=promotion.status.with_fields(change=f"{meta.namespace}/{meta.name}")
             )
-        route, waits = promotion.status.route, []
+        if any(remedy(each, promotion).action is StepAction.WAIT for each in gates):
+            # Whatever is ahead of it today says nothing about the queue at its own time.
+            gates = [each for each in gates if each.reason not in _QUEUED]
+        route, waits, number_of_causes = promotion.status.route, [], len(gates)
         if route is not None and route.requested and of_changes:
             # With the approval, it takes another route, so what keeps it back on this one says nothing.
             yield from of_changes
@@ -311,9 +315,7 @@ class _Walk:
         if waits:
             last = max(waits, key=lambda each: each.at or self._now)
             yield self._dated(
-                last.with_fields(
-                    at=max(filter(None, (last.at, start))), later=len(waits) < len(causes(promotion)) or None
-                ),
+                last.with_fields(at=max(filter(None, (last.at, start))), later=len(waits) < number_of_causes or None),
                 release,
             )
 
