@@ -34,7 +34,8 @@ def _furthest_promotion(user: User) -> Manifest | None:
 
 
 def _open_changes(user: User) -> list[Manifest]:
-    return [each for each in user.own("ChangeRequest") if each["status"].get("phase") not in ENDED]
+    """An edit can revive an expired change, but until then its release has the steps."""
+    return [each for each in user.own("ChangeRequest") if each["status"].get("phase") not in (*ENDED, "Expired")]
 
 
 def _leads_beyond(step: NextStep, promotion: Manifest) -> bool:
