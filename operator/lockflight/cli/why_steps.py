@@ -9,7 +9,7 @@ import click
 from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.cli import output
-from lockflight.insight.views.next_steps import answer, describe_step, is_due
+from lockflight.insight.views.next_steps import answer, describe_step, is_due, who_is_next
 from lockflight.policy.environments.remedies import causes
 
 _AT_REST: Final = (Phase.WAITING, Phase.ON_HOLD, Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
@@ -26,7 +26,8 @@ def show_steps(name: str, steps: Sequence[NextStep], now: datetime) -> None:
     if not steps:
         return
     first, *others = steps
-    output.heading(answer(name, steps, now))
+    people = dict.fromkeys(who_is_next(each) for each in others if each.who not in (None, first.who))
+    output.heading(answer(name, steps, now) + (f"; also needed: {', '.join(people)}" if people else ""))
     if first.command:
         output.line(f"next: {first.command}", 2)
     if first.why:

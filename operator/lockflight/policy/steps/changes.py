@@ -75,6 +75,9 @@ def steps_to_authorize(change: ChangeRequest, release: Release | None) -> Iterat
     if status.phase is not ChangePhase.REVIEW:
         yield from _answers(change)
     yield from _decisions(change, release)
+    if change.spec.activity is not None and change.spec.schedule is not None and status.phase is ChangePhase.SCHEDULED:
+        what, start = f"the schedule of change {name}", change.spec.schedule.start
+        yield step(StepAction.WAIT, None, what, change, why=status.waits_for, at=start)
 
 
 def cancel_step(change: ChangeRequest, why: str | None, then: str = "") -> NextStep:

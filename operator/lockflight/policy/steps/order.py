@@ -6,6 +6,8 @@ from datetime import datetime
 from lockflight.api.next_steps import MAX_BARRED, MAX_STEPS, NextStep, StepAction
 
 _VOIDS_DECISIONS = (StepAction.EDIT_CHANGE, StepAction.END)
+_STOPS = (StepAction.END, StepAction.UNHOLD)
+"""Everybody has to read of these first, because their own step may be in vain."""
 _MAX_WHAT, _MAX_WHY, _MAX_COMMAND, _MAX_KUBECTL, _MAX_NAME = 512, 1024, 2048, 4096, 253
 
 
@@ -32,11 +34,12 @@ def in_order(steps: Iterable[NextStep], now: datetime) -> tuple[NextStep, ...]:
         ) in edited
         return each.with_fields(later=True) if is_void else each
 
-    def rank(each: NextStep) -> tuple[bool, bool, bool, datetime]:
+    def rank(each: NextStep) -> tuple[bool, int, bool, datetime]:
         is_due = each.action.needs_people and (each.at is None or each.at <= now)
         if each.later:
-            return True, True, True, each.at or each.by or now
-        return False, each.action is not StepAction.END, not is_due, now if is_due else each.at or now
+            return True, len(_STOPS), True, each.at or each.by or now
+        place = _STOPS.index(each.action) if each.action in _STOPS else len(_STOPS)
+        return False, place, not is_due, now if is_due else each.at or now
 
     return tuple(sorted(map(marked, unique.values()), key=rank))
 

@@ -206,8 +206,10 @@ class _Walk:
         for each in sorted(promotions, key=lambda each: tiers.get(each.spec.environment_ref.name, 0)):
             yield from (_postponed(found) if is_ahead else found for found in self.promotion(each))
         yield from ways
+        in_use = {each.spec.change_request_ref.name for each in leading if each.spec.change_request_ref}
         for change in follower.changes:
-            yield from self.change(self._whole(change))
+            is_spare = bool(in_use) and change.metadata.name not in in_use and _unused_in(change) == destinations
+            yield from (_postponed(each) if is_spare else each for each in self.change(self._whole(change)))
 
     def _way_to(self, follower: Follower, destination: str, *, is_moving: bool) -> Iterator[NextStep]:
         """The steps toward an environment without an open promotion. ``is_moving`` if it has one to another."""
@@ -314,6 +316,8 @@ class _Walk:
             yield from (schedule_step(each, start) for each in changes)
         if waits:
             last = max(waits, key=lambda each: each.at or self._now)
+            if start is not None and last.at is not None and start > last.at:
+                last = last.with_fields(what=f"{last.what}, and then its next train or window")
             yield self._dated(
                 last.with_fields(at=max(filter(None, (last.at, start))), later=len(waits) < number_of_causes or None),
                 release,
@@ -374,7 +378,7 @@ class _Walk:
             ]
         steps: Iterable[NextStep] = ()
         if isinstance(blocker, Release) and gate.name == reasons.HOLD:
-            steps = [unhold_step(blocker)]
+            steps = [self._dated(unhold_step(blocker), release)]
         elif isinstance(blocker, Release) and gate.name == reasons.REQUIRES:
             steps = self.release(blocker)
         elif isinstance(blocker, Promotion):
@@ -414,7 +418,7 @@ class _Walk:
         wanted, route = change.spec.replaces, release.status.route if release else None
         candidate = wanted.release if wanted and not (route and route.replaces) else None
         for each in steps_to_authorize(change, release):
-            takes_place = candidate is not None and each.action in (StepAction.APPROVE, StepAction.UNHOLD)
+            takes_place = candidate is not None and each.action.needs_people and each.action is not StepAction.END
             yield self._dated(each.with_fields(displaces=candidate) if takes_place else each, release)
         accepted = []
         for debt in in_working_order(open_debts(change)):
@@ -540,13 +544,20 @@ class _Walk:
             times.append(deadlines.change)
         elif found.action in (StepAction.APPROVE, StepAction.EDIT_CHANGE, StepAction.SUBMIT):
             times.append(deadlines.approval)
+        elif found.action is StepAction.UNHOLD and not self._has_entered_uat(release):
+            times.append(deadlines.tests)
         if tier not in (None, Tier.PRODUCTION):
             times.append(deadlines.tests if enters else deadlines.to_pass(tier))
         elif (tier is None or enters) and found.action not in (StepAction.RATIFY, StepAction.REVIEW):
             times.append(deadlines.start)
         has_deadline = found.action.needs_people and found.action is not StepAction.END
         by = min(filter(None, times), default=None) if has_deadline else None
-        return found.with_fields(by=by, time_zone=zone if by or found.at else None)
+        return found.with_fields(by=by, time_zone=zone)
+
+    def _has_entered_uat(self, release: Release) -> bool:
+        environments = self._objects.environments(release.metadata.namespace)
+        entered = (environments.get(each.name) for each in release.status.environments)
+        return any(each is not None and each.spec.tier.rank >= Tier.UAT.rank for each in entered)
 
     def _deadlines_of(self, release: Release) -> tuple[Deadlines, str | None]:
         if (key := release.metadata.uid or release.metadata.name) not in self._deadlines:
