@@ -111,6 +111,8 @@ class Word:
     train: int = 0
     runs: Release | None = None
     """What production ran at that time."""
+    leavers: frozenset[str] = frozenset()
+    """Who had left at that time."""
 
     @property
     def person(self) -> str:
@@ -363,7 +365,7 @@ class Facts(Verdicts):
 
     def appended(self, kind: str, name: str, where: str, entry: Json, now: datetime) -> None:
         """An entry was added to the list ``where`` of an object's status."""
-        word = Word(entry, self.moment(), now)
+        word = Word(entry, self.moment(), now, leavers=frozenset(self.leavers))
         match kind, where:
             case "ChangeRequest", "approvals":
                 self._decided(self.changes[name], word)

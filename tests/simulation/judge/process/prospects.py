@@ -49,7 +49,16 @@ def is_live(facts: Facts, release: Release) -> bool:
 
 def open_changes(facts: Facts, release: Release, now: datetime) -> list[Change]:
     reading = Reading(facts, now, is_strict=False)
-    return [each for each in facts.changes_for(release) if not reading.why_ended(each)]
+    return [
+        each for each in facts.changes_for(release) if not reading.why_ended(each) and not _was_rejected(each, reading)
+    ]
+
+
+def _was_rejected(change: Change, reading: Reading) -> bool:
+    """A rejection that has ended a change stands, also if its author leaves afterward."""
+    barred = change.editors | reading.authors(change.release)
+    rejections = (each for each in change.words if each.decision == "Rejected")
+    return any(not {each.person, each.entry["by"]} & (barred | each.leavers) for each in rejections)
 
 
 def under_test(facts: Facts, now: datetime) -> set[tuple[Release, str]]:
