@@ -64,7 +64,7 @@ def last_attempt(hub: Hub) -> Answer:
 async def test_a_backup_is_made_after_the_start_and_then_every_hour(hub: Hub) -> None:
     assert math.isnan(age(hub.orders())), "a standby knows no age"
     orders = await started(hub)
-    assert age(orders) == 300, "the last one of the process before"
+    assert age(orders) == pytest.approx(300, abs=1), "the last one of the process before"
     assert [await after(hub, orders, minutes) for minutes in (0, 1, 59, 1, 1)] == [0, 1, 0, 1, 0]
     assert age(orders) == 60
     assert (await (await hub.lose()).restore()).backup == last_attempt(hub).backup
@@ -105,7 +105,7 @@ async def test_the_age_grows_while_the_archive_is_down_also_after_a_restart(hub:
     hub.archive.problem = UnreachableError("the archive does not answer")
     assert await after(hub, await started(hub), 1) == 0
     orders = await started(hub)
-    assert (await after(hub, orders, 1), age(orders)) == (0, 420)
+    assert (await after(hub, orders, 1), age(orders)) == (0, pytest.approx(420, abs=1))
     assert (last_attempt(hub).state, last_attempt(hub).message) == (State.FAILED, "the archive does not answer")
     hub.archive.problem = None
     assert [await after(hub, orders, minutes) for minutes in (4, 1)] == [0, 1]

@@ -431,9 +431,9 @@ async def test_an_outage_is_one_cause_although_the_gates_that_cannot_be_judged_s
     promotion = Promotion.model_validate(fake.cluster.raw("Promotion", "payments", name))
     (shown,) = [gate for gate in promotion_view.gates(promotion) if gate.closed]
     assert (shown.gate.name, shown.gate.reason) == (reasons.BINDING, reasons.CLUSTER_NOT_READY)
-    assert shown.next_step.startswith("wait: it continues automatically when the cluster is back")
+    assert shown.next_step.startswith("wait for the cluster to come back")
     assert "also closed" not in str(promotion.status.waits_for)
-    assert [line.partition(":")[0] for line in promotion_view.forecast(promotion)] == ["waits for platform team"]
+    assert [step.reason for step in promotion.status.next_steps] == [reasons.CLUSTER_NOT_READY]
     closed = {gate.name for gate in promotion.status.gates if promotion_view.closed(gate)}
     assert {reasons.CHANGE_CONTROL, reasons.DRIFT, reasons.ADMISSION} <= closed
     (outage,) = (await fake.status("Environment", "production"))["unreachableClusters"]

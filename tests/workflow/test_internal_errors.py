@@ -58,7 +58,7 @@ async def test_it_is_shown_without_its_text_until_a_reconciliation_succeeds(fake
     for subject in (PROMOTION, "payments-1.0.0"):
         assert said in run(api, "why", subject).output
         assert data(run(api, "why", subject, "-o", "json"))["internalErrors"][0].startswith(said)
-    assert (said in run(api, "why", "chg-1").output) == (kind == "ChangeRequest")
+    assert said in run(api, "why", "chg-1").output
     broken.clear()
     await fake.restart()
     await fake.approve("chg-1", "bob")

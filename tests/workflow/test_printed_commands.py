@@ -160,7 +160,7 @@ async def older_version(world):
     return await world.promote("payments-1.0.0", "integration", name="again")
 
 
-@closes(reasons.VERSION)
+@closes(reasons.VERSION, HOTFIX="payments-1.0.1")
 async def hotfix_not_included(world):
     await test_hotfix.lived(world)
     return await world.promote(await world.release("1.1.0"), "production")
@@ -172,9 +172,12 @@ async def missing_requirement(world):
     return await test_requires.brought(world, await world.release("1.0.0", requires=test_requires.NEEDS))
 
 
-@closes(reasons.CADENCE)
-async def train_not_due(world):
-    return await test_calendars._waiting(world)
+@closes(reasons.CADENCE, "petra")
+async def dropped_from_train(world):
+    promotion = await test_calendars._waiting(world)
+    drop = {"reason": "Not ready", "timeZone": "UTC", "start": "2026-12-29T09:00:00", "applications": ["payments"]}
+    await world.create("FreezeWindow", "stop", drop | {"train": {"name": "2026.13", "drop": True}})
+    return promotion
 
 
 @closes(reasons.FREEZE, "petra")
@@ -191,9 +194,9 @@ async def frozen_for_all_stacks(world):
     return await to_integration(world)
 
 
-@closes(reasons.CHANGE_WINDOW, CHANGE="chg-1")
-async def scheduled_later(world):
-    return await to_production(world, schedule={"start": "2027-03-01T00:00:00Z", "end": "2027-03-02T00:00:00Z"})
+@closes(reasons.CHANGE_WINDOW, START="2027-03-01T00:00:00Z")
+async def without_schedule(world):
+    return await to_production(world, PRODUCTION | {"entry": {"requireWindow": True}})
 
 
 @closes(reasons.CHANGE_CONTROL)

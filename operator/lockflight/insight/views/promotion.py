@@ -69,7 +69,12 @@ def _next_step_for_programs(gate: GateStatus, promotion: Promotion) -> str:
         return ""
     if gate.name in waiting_for_cluster(promotion):
         return instruction(remedy(gate.with_fields(reason=reasons.CLUSTER_NOT_READY), promotion))
-    step = next((each for each in promotion.status.next_steps or () if each.gate == gate.name), remedy(gate, promotion))
+    # A step that opens several gates is stored once, under the first of them.
+    general, stored = remedy(gate, promotion), promotion.status.next_steps or ()
+    own = [each for each in stored if each.gate == gate.name] or [
+        each for each in stored if each.action is general.action
+    ]
+    step = next(iter(own), general)
     follows = gate.reason == reasons.NO_MATCHING_CHANGE and gate.name != reasons.CHANGE_CONTROL
     is_vague = follows or (step.action.needs_people and step.command is None)
     return gate.message if is_vague and gate.message else next_step(gate, promotion) or instruction(step)

@@ -182,10 +182,7 @@ class _Walk:
     def _once(self, obj: Subject, steps: Iterator[NextStep]) -> tuple[NextStep, ...]:
         key = f"{obj.kind}/{obj.metadata.namespace}/{obj.metadata.name}"
         if key not in self._steps:
-            self._steps[key] = ()
-            if error := internal_error_of(obj):
-                what = f"report an error in Lockflight with {obj.metadata.name}"
-                self._steps[key] = (step(StepAction.REPAIR, PLATFORM_TEAM, what, obj, why=error),)
+            self._steps[key] = tuple(_reporting_errors(obj))
             self._steps[key] += tuple(steps)
         return self._steps[key]
 
@@ -270,6 +267,7 @@ class _Walk:
         if has_ended(promotion):
             return
         effective = self._objects.environments(promotion.metadata.namespace).get(name)
+        yield from _reporting_errors(release, effective.environment if effective else None)
         steps: Sequence[NextStep] = ()
         if phase in (Phase.WAITING, Phase.ON_HOLD):
             steps = list(self._waiting(promotion, release))
@@ -581,6 +579,13 @@ class _Walk:
                 deadlines = deadlines_of(train, unused, environments[name], calendar, self._now)
             self._deadlines[key] = deadlines, calendar.spec.time_zone if calendar else None
         return self._deadlines[key]
+
+
+def _reporting_errors(*objects: Subject | Environment | None) -> Iterator[NextStep]:
+    for obj in objects:
+        if obj is not None and (error := internal_error_of(obj)):
+            what = f"report an error in Lockflight with {obj.metadata.name}"
+            yield step(StepAction.REPAIR, PLATFORM_TEAM, what, obj, why=error)
 
 
 def _unused_in(change: ChangeRequest) -> list[str]:
