@@ -70,7 +70,7 @@ async def test_a_backup_is_made_after_the_start_and_then_every_hour(hub: Hub) ->
     assert (await (await hub.lose()).restore()).backup == last_attempt(hub).backup
 
 
-async def test_old_backups_are_deleted_only_after_a_new_one_was_written(hub: Hub, tmp_path: Path) -> None:
+async def test_only_expired_backups_are_deleted(hub: Hub, tmp_path: Path) -> None:
     volume = FolderArchive(tmp_path)
     for name, content in {**hub.archive.contents, f"{FOLDER}mine.json.gz": b"kept"}.items():
         await volume.put(name, content, hub.clock.now())
@@ -85,6 +85,28 @@ async def test_old_backups_are_deleted_only_after_a_new_one_was_written(hub: Hub
     *_, latest, _ = await volume.names(FOLDER)
     _, _, objects = gzip.decompress((tmp_path / latest).read_bytes()).split(b"\n", 2)
     assert orders.last_bytes == len(objects)
+
+
+@pytest.mark.parametrize("has_room", [True, False], ids=["then", "never"])
+async def test_expired_backups_except_the_newest_make_room_on_a_full_volume(hub: Hub, has_room: bool) -> None:
+    for _ in range(2):
+        await hub.advance(days=1)
+        await hub.back_up()
+    files, put, before = hub.archive.contents, hub.archive.put, sorted(backups(hub))
+    room = len(files) if has_room else 0
+
+    async def put_if_it_fits(name, content, until) -> None:
+        if len(files) >= room:
+            raise UnreachableError("No space left on device")
+        await put(name, content, until)
+
+    async def delete(name: str) -> None:
+        del files[name]
+
+    hub.archive.put = put_if_it_fits
+    await after(hub, await started(hub, old_backups=OldBackups(timedelta(days=35), delete)), minutes=40 * 24 * 60)
+    made = f"{FOLDER}{hub.clock.now():%Y%m%d-%H%M%S}.json.gz"
+    assert list(backups(hub)) == [made if has_room else before[-1]]
 
 
 async def test_without_a_schedule_only_orders_count(hub: Hub) -> None:

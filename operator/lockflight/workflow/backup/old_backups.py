@@ -22,11 +22,15 @@ class OldBackups:
     delete: Callable[[str], Awaitable[None]]
 
     async def remove(self, archive: Archive, latest: datetime) -> None:
-        """Delete those that are that much older than the ``latest`` one. Files with other names stay."""
+        """Delete those that are that much older than the time ``latest``, except the newest. Other files stay."""
         try:
-            for path in await archive.names(FOLDER):
-                age = backup_age(path.removeprefix(FOLDER).removesuffix(SUFFIX), latest)
-                if age is not None and age > self.kept_for:
+            ages = {
+                path: age
+                for path in await archive.names(FOLDER)
+                if (age := backup_age(path.removeprefix(FOLDER).removesuffix(SUFFIX), latest)) is not None
+            }
+            for path in sorted(ages)[:-1]:
+                if ages[path] > self.kept_for:
                     await self.delete(path)
         except PortError as error:
-            log.warning("could not delete old backups; trying again after the next one", problem=str(error))
+            log.warning("could not delete old backups; trying again with the next one", problem=str(error))

@@ -135,17 +135,22 @@ class BackupOrders:
             self._is_empty = True
             self.schedule.postpone(self.deps.clock.now(), SOON)
             return replace(started, state=State.DONE, message="there is nothing to back up yet")
+        # A full volume takes neither records nor a backup before there is room.
+        await self._remove_old_backups(archiver)
         backup = await store.collect(spans)
         await archiver.round()
         await store.check_archived(backup)
         self.last_bytes = await store.save(backup)
-        if self.old_backups is not None:
-            await self.old_backups.remove(archiver.archive, backup.at)
+        await self._remove_old_backups(archiver)
         self._last, self._is_empty = backup.name, False
         self.schedule.postpone(self.deps.clock.now())
         message = f"{len(backup.objects)} objects and the ends of {len(backup.chains)} audit chains"
         log.info("a backup is in the archive", backup=backup.name, content=message)
         return replace(started, state=State.DONE, backup=backup.name, message=message)
+
+    async def _remove_old_backups(self, archiver: Archiver) -> None:
+        if self.old_backups is not None:
+            await self.old_backups.remove(archiver.archive, self.deps.clock.now())
 
     async def _restore(self, order: Order, started: Answer) -> Answer:
         if not self.restoring:
