@@ -1,5 +1,8 @@
 """An S3-compatible store for archives. It checks every signature (SigV4) and content hash, lists in pages, and
-enforces object locks.
+notes object locks.
+
+A lock protects a version, not a name. So, as in S3, a request without a version can hide a locked object behind a
+delete marker or a newer version. Only the current versions are kept here.
 
 Written from the description of Signature Version 4; it shares no code with the client.
 """
@@ -83,14 +86,14 @@ class _Handler(BaseHTTPRequestHandler):
             self._send(200, found) if found is not None else self._error(404, "NoSuchKey")
         elif self.command == "PUT":
             self._put(key, body)
+        elif self.command == "DELETE" and key and not parts.query:
+            self.bucket.objects.pop(key, None)
+            self._send(204, b"")
         else:
             self._error(405, "MethodNotAllowed")
 
     def _put(self, key: str, body: bytes) -> None:
         mode, until = (self.headers.get(f"x-amz-object-lock-{part}") for part in ("mode", "retain-until-date"))
-        if key in self.bucket.locks:
-            self._error(403, "AccessDenied")
-            return
         self.bucket.objects[key] = body
         if mode and until:
             self.bucket.locks[key] = (mode, until)

@@ -102,6 +102,15 @@ async def test_an_object_lock_has_its_end_date(bucket: Bucket, keys: Path) -> No
     await archive.put(NAMES[0], b"one\n", UNTIL)
 
 
+async def test_a_locked_record_can_be_hidden_by_a_deletion_and_written_again(bucket: Bucket, keys: Path) -> None:
+    archive = S3Archive(bucket.url, "eu-central-1", "trail", "", keys, "Compliance")
+    await archive.put(NAMES[0], b"one\n", UNTIL)
+    archive._client.remove_object("trail", NAMES[0])
+    assert (await archive.get(NAMES[0]), list(await archive.names("records/"))) == (None, [])
+    await archive.put(NAMES[0], b"one\n", UNTIL)
+    assert await archive.get(NAMES[0]) == b"one\n"
+
+
 @pytest.mark.parametrize(
     ("spoiled", "value", "code"),
     [
