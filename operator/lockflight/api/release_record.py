@@ -46,6 +46,8 @@ class RecordedPromotion(Schema):
     release_created_at: Time | None = None
     backed_out_at: Time | None = None
     """When it ended as RolledBack."""
+    is_unproven: bool | None = None
+    """true: it may have gone live, according to records from after the restored backup. That only restricts."""
 
 
 class AdverseEvent(Schema):

@@ -178,6 +178,9 @@ class ReleaseRecords:
     def _distrust_after(self, sequence: int) -> None:
         """Keep only what restricts of the records after this one. No backup has signed them, so they prove nothing."""
         for promotion in self._all_promotions():
+            is_later = max(promotion.sequence, promotion.verified_in) > sequence
+            if is_later and promotion.left_changes and promotion.backed_out_at is None:
+                self._update(promotion.promotion_uid, is_unproven=True)
             if promotion.sequence > sequence and promotion.reversible:
                 self._update(promotion.promotion_uid, reversible=None)
             if promotion.sequence > sequence:

@@ -55,7 +55,9 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     if absence is not None and (verdict := _below_last_version(inputs, absence, now)) is not None:
         return verdict
     if not running:
-        return with_fixes(passed(describe_absence(absence) if absence else _NEW), inputs, now)
+        return _below_lost_version(inputs) or with_fixes(
+            passed(describe_absence(absence) if absence else _NEW), inputs, now
+        )
     return with_fixes(_passed(inputs, f"{max(running, key=version_order)} runs here"), inputs, now)
 
 
@@ -107,6 +109,22 @@ def _below_last_version(inputs: GateInput, absence: Departure, now: datetime) ->
         return _crosses_irreversible(inputs, highest, is_certain=True)
     left = describe_absence(absence.with_fields(version=last), inputs.effective.name)
     return denied(reasons.DOWNGRADE, f"{left}, and version {version} is lower: bring it back with {last} or higher")
+
+
+def _below_lost_version(inputs: GateInput) -> Verdict | None:
+    """What went live after the backup may have been lost with the hub, but its data has outlasted it."""
+    stayed = [each for each in inputs.snapshot.recorded_promotions if each.left_changes and not each.backed_out_at]
+    last = max(stayed, key=lambda each: (each.started_at, each.sequence), default=None)
+    if inputs.effective.spec.tier is not Tier.PRODUCTION or last is None or not last.is_unproven:
+        return None
+    version = inputs.release.spec.version
+    if not is_version(last.version) or version_order(version) >= version_order(last.version):
+        return None
+    return denied(
+        reasons.DOWNGRADE,
+        f"version {version} is lower than {last.version}, which was deployed to {inputs.effective.name} after the "
+        f"backup that was restored: create and test {last.release} again, or deploy a higher version",
+    )
 
 
 def _last_version(recorded: Sequence[RecordedPromotion]) -> str | None:

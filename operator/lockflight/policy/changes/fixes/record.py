@@ -60,6 +60,8 @@ class _Arrival:
     """Whether its change was one that persons approve."""
     knows_rollbacks: bool = False
     """Whether it could undo rollbacks, and a person has approved or accepted it since all of them."""
+    is_unproven: bool = False
+    """Whether only records from after a restored backup tell of it. It can then add a fix, but settles none."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -220,6 +222,7 @@ class Production:
             verified_at=status.verified_at,
             is_approved=change_type in _APPROVED_BY_PERSONS,
             knows_rollbacks=bool(informed) and all(informed),
+            is_unproven=False,
         )
 
     def _after(self, record: ApplicationFixes | None, arrival: _Arrival) -> ApplicationFixes:
@@ -227,6 +230,8 @@ class Production:
         release = self.releases.get(arrival.release)
         release = release if release is not None and release.spec.version == arrival.version else None
         if record is not None and own <= version_order(record.version):
+            if arrival.is_unproven:
+                return record
             fixes = tuple(_as_of(each, arrival.version) for each in fixes if version_order(each.version) <= own)
         else:
             base = self._unseen_base(record, release)
@@ -268,6 +273,8 @@ class Production:
         is_scheduled = kind in (None, ReleaseType.SCHEDULED) or own is None
 
         def followed(fix: Fix) -> Fix:
+            if arrival.is_unproven:
+                return fix
             if fix.undone_by is not None or fix.release in lost:
                 return fix.with_fields(undone_by=fix.undone_by or successor)
             return fix.with_fields(
@@ -355,7 +362,7 @@ def _revision(promotion: Promotion) -> int:
 
 
 def _recorded_arrival(recorded: RecordedPromotion) -> _Arrival | None:
-    has_stayed = recorded.verified_at is not None or recorded.failed
+    has_stayed = recorded.verified_at is not None or recorded.failed or recorded.is_unproven
     if recorded.unreadable or not recorded.left_changes or not has_stayed:
         return None
     return _Arrival(
@@ -370,6 +377,7 @@ def _recorded_arrival(recorded: RecordedPromotion) -> _Arrival | None:
         is_failed_rollback=recorded.is_rollback and recorded.verified_at is None,
         verified_at=recorded.verified_at,
         is_approved=recorded.change_type in _APPROVED_BY_PERSONS,
+        is_unproven=bool(recorded.is_unproven),
     )
 
 
