@@ -3829,9 +3829,11 @@ spec:
                 maxItems: 64
                 type: array
               unknownTargets:
-                description: 'After a restore: applications of which it is not known what runs, until their next promotion.'
+                description: 'After a restore, or if it was created again: applications of which it is not known what
+                  runs, until their next promotion.'
                 items:
-                  description: An application that was deployed after the backup from which the environment was restored.
+                  description: An application that was deployed after the restored backup, or before the environment was
+                    created again.
                   properties:
                     application:
                       description: Name of the application.

@@ -123,6 +123,12 @@ class Hub(FakeWorld):
         new.helm._kept.update({key: deepcopy(rows) for key, rows in self.helm._kept.items() if key[0] == THERE})
         return new
 
+    async def remove_stack(self) -> None:
+        """What deleting the stack's namespace does."""
+        for raw in self.cluster.all_raw():
+            if raw["metadata"]["namespace"] == self.stack:
+                await self.delete(raw["kind"], raw["metadata"]["name"])
+
     async def resume(self) -> None:
         """Let the operator work again, for long enough to compare everything."""
         await self.restart()

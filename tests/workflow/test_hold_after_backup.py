@@ -62,7 +62,7 @@ async def test_what_was_deployed_after_the_backup_is_shown_as_unknown_until_the_
     new = await old.lose()
     await new.restore()
     await new.resume()
-    assert await shown() == "unknown since the restore (last started: 1.1.0)"
+    assert await shown() == "unknown (last started: 1.1.0)"
 
     await new.promote(await new.approved_release("1.2.0", "Manual"), "production")
     await new.resume()

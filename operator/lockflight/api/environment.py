@@ -633,10 +633,14 @@ _NOT_PROCESSED: dict[str, Any] = {
 
 
 class UnknownTarget(Schema):
-    """An application that was deployed after the backup from which the environment was restored."""
+    """An application that was deployed after the restored backup, or before the environment was created again."""
 
     application: ObjectName = Field(description="Name of the application.")
     last_started: ObjectName | None = Field(None, description="Version of the last start that the audit trail has.")
+
+    def __str__(self) -> str:
+        """What follows "what runs is"."""
+        return f"unknown (last started: {self.last_started})" if self.last_started else "unknown"
 
 
 class RemovedTarget(Schema):
@@ -690,7 +694,8 @@ class EnvironmentStatus(RuleStatus):
     ] = ()
     unknown_targets: Annotated[tuple[UnknownTarget, ...], Field(max_length=MAX_TARGETS)] | None = Field(
         None,
-        description="After a restore: applications of which it is not known what runs, until their next promotion.",
+        description="After a restore, or if it was created again: applications of which "
+        "it is not known what runs, until their next promotion.",
     )
     removed_targets: Annotated[tuple[RemovedTarget, ...], Field(max_length=MAX_TARGETS)] | None = Field(
         None,
@@ -933,8 +938,12 @@ class Environment(Versioned):
         return tuple(row for row in self.status.targets if row.application == application)
 
     def is_unknown(self: Self, application: str) -> bool:
-        """Whether it is not known what runs of ``application``, because it was deployed after the restored backup."""
-        return any(each.application == application for each in self.status.unknown_targets or ())
+        """Whether ``application`` may run, although the status has no row for it: see ``UnknownTarget``."""
+        return self.unknown_target(application) is not None
+
+    def unknown_target(self: Self, application: str) -> UnknownTarget | None:
+        """The little that is known of it then."""
+        return next((each for each in self.status.unknown_targets or () if each.application == application), None)
 
     def describe_target(self: Self, row: TargetStatus | DriftStatus) -> str:
         """The application, and its cluster if the environment has several."""

@@ -132,4 +132,6 @@ class WhatRuns:
         places = [each.metadata.name for each in self.production] or sorted(self.running)
         names = {place: self.running[place].metadata.name for place in places if place in self.running}
         ways = (f"{place} runs {name}, so give {option} {name}" for place, name in names.items())
+        if not names and any(each.is_unknown(self._application) for each in self.production):
+            return f"it is not known what runs in production, so see {self._app.command('board')}"
         return "; ".join(ways) or f"production runs no release of {self._application}, so leave out {option}"

@@ -178,9 +178,16 @@ def runs_there(app: Session, target: Environment, application: str | None) -> Ta
     found = sorted(environment_targets(target, promotions, releases), key=lambda row: row.deployed_at)
     targets = sorted({row.application: row for row in found}.values(), key=lambda row: row.application)
     rows = [row for row in targets if application in (None, row.application)]
-    if len(rows) == 1:
+    known = [row.application for row in targets]
+    unknown = [each for each in target.status.unknown_targets or () if each.application not in known]
+    asked = [each for each in unknown if application in (None, each.application)]
+    if len(rows) == 1 and not asked:
         return rows[0]
-    applications = ", ".join(row.application for row in targets) or "nothing"
+    if len(asked) == 1 and not rows:
+        command = app.command(f"emergency rollback --to RELEASE --env {name} --incident INCIDENT")
+        msg = f"what runs of {asked[0].application} in {name} is {asked[0]} until its next promotion there"
+        raise CliError(msg, advice=f"promote a release, or in an incident, run {command}")
+    applications = ", ".join([*known, *(f"perhaps {each.application}" for each in unknown)]) or "nothing"
     if application:
         msg = f"{application} does not run in {name}, where {applications} runs"
     else:

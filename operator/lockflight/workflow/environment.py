@@ -79,6 +79,7 @@ from lockflight.workflow.gather.passages import current_targets_and_copies
 from lockflight.workflow.gather.rule_lookup import calendar_of
 from lockflight.workflow.gather.rule_objects import environment_approvals, missing_calendar
 from lockflight.workflow.gather.snapshot import effective_environment
+from lockflight.workflow.gather.unknown_targets import find_unknown_targets
 from lockflight.workflow.live.configuration import (
     check_configuration,
     last_returning_values,
@@ -154,7 +155,8 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
     rows, copies = current_targets_and_copies(deps, environment)
     left_behind = [each for each in copies if await _is_still_bound(deps, environment, each)]
     known = {row.application for row in rows}
-    unknown_targets = tuple(each for each in environment.status.unknown_targets or () if each.application not in known)
+    records = await deps.audit.release_records(stack)
+    unknown_targets = await find_unknown_targets(deps, environment, (*rows, *copies), records)
     running = [
         *dict.fromkeys(_describe_running(environment, row) for row in rows),
         *(f"{each.application}: unknown" for each in unknown_targets),
@@ -170,7 +172,6 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
     admission = _admission_condition(deps, environment)
     break_glass = break_glass_condition(deps, environment, environment.status.conditions)
     held_up = upstream_withdrawn_condition(deps, environment, effective, rows)
-    records = await deps.audit.release_records(stack)
     trail = trail_condition(deps, environment, environment.status.conditions, records.problems.values())
     stage = tuple(deps.store.list(Environment, stack))
     needs = (

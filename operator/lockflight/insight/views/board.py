@@ -355,7 +355,7 @@ def _cell(
 
 def describe_unknown(target: UnknownTarget) -> str:
     """What can be said of an application that was deployed after the backup."""
-    return f"unknown since the restore{f' (last started: {target.last_started})' if target.last_started else ''}"
+    return str(target)
 
 
 def _action(promotion: Promotion) -> str:

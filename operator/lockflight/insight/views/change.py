@@ -10,7 +10,7 @@ from lockflight.api.analysis import AnalysisState
 from lockflight.api.changerequest import ChangePlan, ChangeRequest, FieldChange
 from lockflight.api.common import Schema
 from lockflight.api.coverage import Coverage
-from lockflight.api.environment import Environment, TargetStatus
+from lockflight.api.environment import Environment, TargetStatus, UnknownTarget
 from lockflight.api.environment_rules import DriftStatus
 from lockflight.api.history import ChangeHistory
 from lockflight.api.promotion import GateStatus, Outcome, Phase, PlanStatus, Promotion
@@ -67,6 +67,8 @@ class EnvironmentDiff:
     """How the application has left, if it has."""
     is_used: bool = field(default=False, kw_only=True)
     """Whether the change was carried out there, so that its old values are no longer those that run."""
+    unknown: UnknownTarget | None = field(default=None, kw_only=True)
+    """Set if it is not known what runs there."""
 
     @property
     def secrets(self) -> str | None:
@@ -159,6 +161,7 @@ def change_diff(
                 by_cluster=_differing_clusters(environment, application) if environment else {},
                 is_elsewhere=bool(change.spec.left_in or (environment and running and environment.has_moved(running))),
                 absence=service_of(environment, release or application).absence if environment else None,
+                unknown=environment.unknown_target(application) if environment else None,
                 is_used=any(use.environment == name and use.finished for use in change.status.used_by),
             )
         )
@@ -276,6 +279,8 @@ def runs_there(row: EnvironmentDiff, change: ChangeRequest) -> str:
     is_adoption = any(plan.adoption for plan in change.status.plans)
     if change.spec.activity is not None or change.spec.releases is not None or is_adoption:
         return ""
+    if row.unknown is not None:
+        return f"what runs there is {row.unknown}"
     if row.by_cluster:
         versions = {cluster: target.version if target else "nothing" for cluster, target in row.by_cluster.items()}
         return ", ".join(f"{version} runs in {cluster}" for cluster, version in versions.items())

@@ -126,6 +126,10 @@ class ReleaseRecords:
         targets = dict.fromkeys(product((UNKNOWN, application), (UNKNOWN, environment)))
         return tuple(each for target in targets for each in self._promotions.get(target, {}).values())
 
+    def applications(self, environment: str) -> list[str]:
+        """Those of which a promotion has started there."""
+        return sorted(name for name, place in self._promotions if place == environment and name != UNKNOWN)
+
     def removals(self, environment: str) -> tuple[RemovedTarget, ...]:
         """The last removal or handover of each application from each of its places, without revision numbers."""
         return tuple(self._removals.get(environment, {}).values())

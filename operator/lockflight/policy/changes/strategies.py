@@ -45,6 +45,8 @@ class Reversal:
     """Without Helm's history: whether the status says that something verified is in it."""
     cannot_return: str | None = None
     """Why today's cluster cannot hold the objects to which ``way`` leads."""
+    is_unknown: bool = False
+    """Whether something may run here that the environment has no record of."""
 
     @classmethod
     def of(  # noqa: PLR0913
@@ -67,7 +69,9 @@ class Reversal:
         foreign = [
             name for name in sorted(installed or ()) if not way.revisions.get(name) and _is_foreign(history, name)
         ]
-        reversal = cls(way, not history.revisions, irreversible, removes, adopts, foreign)
+        has_earlier = any(each.promotion_uid not in undoing for each in history.revisions)
+        is_unknown = bool(has_earlier and deploys and environment and environment.is_unknown(deploys.spec.application))
+        reversal = cls(way, not history.revisions, irreversible, removes, adopts, foreign, is_unknown=is_unknown)
         return _with_surroundings(reversal, deploys, environment, undoing) if deploys and environment else reversal
 
     @classmethod
@@ -81,6 +85,7 @@ class Reversal:
         way = WayBack({}) if is_empty else replace(way_back(history, before, installed=installed), higher_than=None)
         last = history.last_change()
         is_unverified = before is None and last is not None and last.status.phase in (Phase.FAILED, Phase.ABORTED)
+        is_unknown = environment.is_unknown(deploys.spec.application)
         reversal = cls(
             way,
             is_empty,
@@ -88,6 +93,8 @@ class Reversal:
             removes=False,
             adopts=deploys.awaits_adoption,
             has_verified=not (is_empty or is_unverified),
+            cannot_return="it is not known what runs here" if is_unknown else None,
+            is_unknown=is_unknown,
         )
         return _with_surroundings(reversal, deploys, environment, ())
 
@@ -111,6 +118,8 @@ class Reversal:
         return not self.has_verified and not any(self.way.revisions.values())
 
     def _against_uninstall(self) -> Verdict | None:
+        if self.is_unknown:
+            return waiting(reasons.NOT_FIRST_DEPLOYMENT, "which would remove what may still run here")
         if not self._is_first:
             return waiting(reasons.NOT_FIRST_DEPLOYMENT, "which would remove the release that runs here")
         if self.runs_in_other_clusters:
@@ -164,6 +173,8 @@ def _with_surroundings(
 def is_target_empty(release: Release, environment: Environment) -> bool:
     """Whether Lockflight has installed nothing where the release would go in the selected cluster, under any name."""
     application = release.spec.application
+    if environment.is_unknown(application):
+        return False
     place = environment.target_namespace(application)
     rows = [row for row in environment.installed if row.namespace == place]
     kept = (each for handover in environment.handovers_in(place) for each in handover.kept_running or ())

@@ -70,7 +70,7 @@ def _drifted(inputs: GateInput, drift: Drift, now: datetime) -> Verdict:
         # The Environment does not list this drift, and there is nothing to revert it to.
         return waiting(
             reasons.DRIFT_DETECTED,
-            f"{name} differs from Helm's storage, and since the restore it is not known what was last promoted: "
+            f"{name} differs from Helm's storage, and it is not known what was last promoted: "
             f"{differences}: accept it in a change" + (f" with {accept} --digest {drift.digest}" if accept else ""),
             now + RECHECK_INTERVAL,
         )
