@@ -1,5 +1,10 @@
 """What went live after the last backup still restricts, and people learn how production gets running again."""
 
+import re
+
+from tests.fakes.archive import FakeArchive
+from tests.fakes.manifests import FakeKey, FakeManifests
+from tests.workflow.company import Company, live
 from tests.workflow.hubs import Hub, backed_up_hub
 from tests.workflow.terminal import run_as
 from tests.workflow.test_clusters import THERE
@@ -115,3 +120,92 @@ async def test_what_runs_in_a_stack_that_was_created_again_is_unknown_and_not_ab
 
 async def test_a_stack_that_was_created_again_is_empty_if_helm_says_so():
     assert "unknown" not in await said(await created_again(survives=False), "board")
+
+
+async def test_a_restore_deploys_nothing_where_production_has_survived():
+    hub = await (await backed_up_hub()).lose()
+    notes = (await hub.restore()).notes
+    assert notes[0] == "Environment payments/production still runs payments-1.0.0: nothing is deployed"
+    await hub.resume()
+    assert len(await hub.helm.revisions(THERE, "payments")) == 1
+    (uat,) = (each for each in notes if each.startswith("Environment payments/uat"))
+    await said(hub, uat.partition("run lockflight ")[2])
+    await hub.settle()
+    assert await hub.running("uat") == {"app": "1.1.0"}
+
+
+class CompanyHub(Company, Hub):
+    """A company whose production is on the hub, with namespaces for a second application."""
+
+    def with_archive(self, archive: FakeArchive) -> "CompanyHub":
+        self.archive, self.key, self.manifests = archive, FakeKey(), FakeManifests(self.cluster)
+        self.chart_values = {}
+        for name, namespace in list(self.cluster.namespaces.items()):
+            if name.startswith("payments-"):
+                labels = {key.removeprefix("lockflight.dev/"): value for key, value in namespace.labels.items()}
+                self.cluster.put_namespace(name.replace("payments", "billing"), **labels)
+        return self
+
+    async def lost_and_restored(self) -> tuple["CompanyHub", list[str]]:
+        """The new hub, and what its restore says about the environments."""
+        await self.archiver().round()
+        new = CompanyHub(self.folder / "new", "2027-01-11T09:00", "--first-release", "2027-01-26")
+        new.with_archive(self.archive).clock.move_to(self.clock.now())
+        await new.restart()
+        answer = await new.restore()
+        assert answer.state == "Done", answer.message
+        await new.resume()
+        return new, [each for each in answer.notes if each.startswith("Environment payments/")]
+
+    async def deploy_in_emergency(self, *commands: str) -> None:
+        printed = "".join([await self.run("jo", each.replace("INCIDENT", "INC-1")) for each in commands])
+        changes = dict.fromkeys(re.findall(r"approve (inc-1\S+)", printed))
+        assert len(changes) == len(commands), printed
+        await self.run("erin", f"approve {' '.join(changes)} --role ecab --yes")
+        await self.advance(minutes=15)
+
+
+async def company_hub(folder) -> CompanyHub:
+    company = await live(folder)
+    company.__class__ = CompanyHub
+    await company.with_archive(FakeArchive()).restart()
+    return company
+
+
+def emergency_for(release: str) -> str:
+    return f"lockflight -n payments emergency deploy {release} --env production --incident INCIDENT"
+
+
+async def test_the_commands_of_a_restore_bring_production_back_in_the_order_of_dependencies(tmp_path):
+    hub = await company_hub(tmp_path)
+    billing = await hub.build("billing", "1.0.0", requires=[{"application": "payments", "version": ">=1"}])
+    await hub.deploy_in_emergency(emergency_for(billing))
+    before = {row["release"]: row["digest"] for row in (await hub.status("Environment", "production"))["targets"]}
+    await hub.back_up()
+
+    hub, notes = await hub.lost_and_restored()
+    commands = [each.rpartition(" run ")[2] for each in notes[:2]]
+    assert commands == [emergency_for("payments-1.0.0"), emergency_for(billing)]
+    assert "approve CHANGE..." in notes[2]
+    assert "it has to pass system-test again" in notes[1]
+    for note in (each for each in notes if "/system-test ran payments" in each or "/integration ran payments" in each):
+        await hub.run("jo", note.rpartition(" run ")[2])
+    await hub.run("jo", re.findall(r"lockflight -n payments unhold [^,]+", notes[1])[0])
+    await hub.deploy_in_emergency(*(each.replace("INCIDENT", "INC-1-again") for each in commands))
+    after = {row["release"]: row["digest"] for row in (await hub.status("Environment", "production"))["targets"]}
+    assert after == before
+
+
+async def test_a_restore_names_what_went_live_after_the_backup_instead_of_what_it_replaced(tmp_path):
+    hub = await company_hub(tmp_path)
+    await hub.back_up()
+    await hub.deploy_in_emergency(emergency_for(await hub.build("payments", "1.0.1")))
+
+    hub, (note, *_) = await hub.lost_and_restored()
+    assert "got payments-1.0.1 (sha256:" in note
+    assert note.endswith(f"create it again with that digest, test it again, and run {emergency_for('payments-1.0.1')}")
+    await hub.run("jo", emergency_for("payments-1.0.0").replace("INCIDENT", "INC-2"), exit_code=None)
+    await hub.run("erin", "approve inc-2-payments-1.0.0-production --role ecab --yes", exit_code=None)
+    assert not await hub.running("production")
+    await hub.deploy_in_emergency(emergency_for(await hub.build("payments", "1.0.1")))
+    assert await hub.running("production") == {"app": "1.0.1"}

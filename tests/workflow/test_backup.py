@@ -51,7 +51,7 @@ async def test_a_restored_hub_has_its_history_and_does_nothing(old: Hub) -> None
     assert (await new.status("ChangeRequest", "chg-1.0.0"))["phase"] == "Closed"
     assert (await new.status("Environment", "production"))["targets"][0]["version"] == "1.0.0"
     assert not (await new.status("Environment", "production")).get("drift")
-    assert "Environment payments/uat has no record of payments" in notes
+    assert "Environment payments/uat ran payments-1.1.0" in notes
     added = [
         record.spec for record in new.records() if record.metadata.name not in {r.metadata.name for r in old.records()}
     ]
@@ -169,7 +169,7 @@ async def test_a_restore_waits_for_the_old_operator_and_goes_on_without_a_lost_c
     assert "the old one still deploys to cluster prod" in restoring.result().message
 
     prod.problem = "it is gone"
-    assert "Cluster prod was not asked" in (await new.restore()).notes[0]
+    assert "Cluster prod was not asked" in (await new.restore()).notes[1]
 
 
 async def test_a_rule_that_changed_later_has_to_be_applied_first(old: Hub) -> None:

@@ -1,5 +1,6 @@
 """Even a backup with a valid signature is no proof of a decision that the audit trail does not have."""
 
+import re
 from copy import deepcopy
 from dataclasses import replace
 
@@ -49,7 +50,8 @@ def planned(backup, records, key=None, forge=None):
 async def test_a_forged_decision_is_not_restored_and_is_named() -> None:
     backup, records = await backed_up()
     objects, notes = planned(backup, records)
-    assert (len(objects), notes) == (len(backup.objects), "")
+    assert len(objects) == len(backup.objects)
+    assert all(re.match(r"Environment \S+ (ran|still runs) ", line) for line in notes.splitlines()), notes
     for name, (key, forge) in FORGERIES.items():
         objects, notes = planned(backup, records, key, forge)
         assert key not in objects, name

@@ -1,15 +1,17 @@
 """Decides what becomes of each object of a backup: it is restored as it was, with less validity, or not at all."""
 
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, field
 from datetime import datetime
+from itertools import groupby
 from typing import Any, Final
 
 from lockflight.api.address import cluster_of
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import API_VERSION, CREATOR_ANNOTATION, EDITORS_ANNOTATION, Decision, Manifest, Meta
+from lockflight.api.common import API_VERSION, CREATOR_ANNOTATION, EDITORS_ANNOTATION, Decision, Manifest, Meta, Tier
 from lockflight.api.environment import Environment, UnknownTarget
 from lockflight.api.governance import LONGEST
 from lockflight.api.kinds import Living
@@ -25,7 +27,10 @@ from lockflight.policy.backup.objects import object_key as object_key
 from lockflight.policy.backup.objects import parse as parse
 from lockflight.policy.backup.proof import EFFECTS, Effect, Trail, describe
 from lockflight.policy.backup.serialized import Serialized
+from lockflight.policy.backup.what_ran import WhatRan, last_deployments
+from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.scans.keeping import after_restore
+from lockflight.policy.terms.baselines import baseline_for_tier
 from lockflight.policy.terms.builds import is_other_build
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import Revision, short_digest
@@ -48,7 +53,7 @@ _MAX_PROBLEMS: Final = 20
 
 @dataclass(frozen=True, slots=True)
 class Note:
-    """Something that is not restored as it was."""
+    """Something that is not restored as it was, or that ran in an environment."""
 
     stack: str
     text: str
@@ -95,6 +100,7 @@ class _Planner:
         self._backup, self._trail, self._lost = backup, trail, survey.lost
         self._existing, self._manifests = ManifestsByKey(existing), ManifestsByKey(backup.objects)
         self._plan = RestorePlan(notes=list(survey.notes))
+        self._revisions = survey.revisions
         self._problems: list[str] = []
         self._untracked = {*survey.lost, *_deployed_later(trail)}
         """Targets of which the backup does not know what runs there."""
@@ -134,6 +140,7 @@ class _Planner:
             else:
                 self._restore(key, obj)
         self._note_later_objects()
+        self._note_what_ran()
         for spec in self._trail.later:
             # What was deployed to the hub itself after the backup was lost with it.
             if spec.subject.kind == "Promotion" and not cluster_of(namespace := spec.facts.get("namespace", "")):
@@ -357,10 +364,6 @@ class _Planner:
             if (stack, name, row.application) in self._lost:
                 for revision in row.revisions:
                     self._lose(stack, row.namespace, revision.helm_release)
-        for application in sorted(gone):
-            is_lost = (stack, name, application) in self._lost
-            cause = "its Helm releases were lost with the hub" if is_lost else "it was deployed after the backup"
-            self._note(key, f"has no record of {application} until its next promotion there: {cause}")
         for rows in ("targets", "leftBehind", "drift", "configuration"):
             if gone and isinstance(status.get(rows), list):
                 status[rows] = [row for row in status[rows] if row.get("application") not in gone]
@@ -402,6 +405,45 @@ class _Planner:
         }
         for key in sorted(later - self._manifests.keys()):
             self._note(key, "is not restored, because it was created after the backup")
+
+    def _note_what_ran(self) -> None:
+        """Production comes before all other notes, and the other tiers after them, because a long answer is cut off."""
+        parsed = (parse(self._manifests[key]) for key in sorted(self._manifests) if key[0] == "Environment")
+        environments = [each for each in parsed if isinstance(each, Environment)]
+        baselines = [each for each in environments if each.metadata.namespace == self._backup.root]
+        first: list[Note] = []
+        for stack, grouped in groupby(environments, key=lambda each: each.metadata.namespace):
+            own, listed = list(grouped), self._manifests.parsed("Release", stack)
+            later = {each.metadata.name: last_deployments(self._trail, each) for each in own}
+            needed = {row.release for each in own for row in each.status.targets}
+            needed |= {spec.facts["release"] for specs in later.values() for spec in specs.values()}
+            releases = {r.metadata.name: r for r in listed if isinstance(r, Release) and r.metadata.name in needed}
+            held = {name for name, each in releases.items() if self._is_held_by_people(each)}
+            unsettled = defaultdict[str, list[str]](list)
+            for _, release, place in sorted(each for each in self._unsettled if each[0] == stack):
+                unsettled[release].append(place)
+            for environment in own:
+                name = environment.metadata.name
+                rules = merge_baseline(environment, baseline_for_tier(baselines, environment.spec.tier), own).spec
+                unknown = {each[2] for each in self._untracked - self._lost if each[:2] == (stack, name) and each[2]}
+                ran = WhatRan(
+                    environment=environment,
+                    takes_emergencies=bool(rules.change_control and rules.change_control.emergency),
+                    releases=releases,
+                    later=later[name],
+                    lost={each[2] for each in self._lost if each[:2] == (stack, name)},
+                    unknown=unknown | {each.application for each in environment.status.unknown_targets or ()},
+                    held=held,
+                    unsettled=unsettled,
+                    found={each.helm_release for each in self._revisions.get((stack, name), ())},
+                )
+                notes = first if rules.tier is Tier.PRODUCTION else self._plan.notes
+                notes.extend(Note(stack, f"Environment {stack}/{name} {line}") for line in ran.lines())
+        self._plan.notes[:0] = first
+
+    def _is_held_by_people(self, release: Release) -> bool:
+        last = self._restrictions.get(("Release", release.metadata.namespace, release.metadata.name))
+        return release.hold is not None or (last is not None and recorded_hold(last) is not None)
 
     def _is_restored(self, key: ObjectKey) -> bool:
         return bool(self._existing[key].get("restored", {}).get("backup") == self._backup.name)

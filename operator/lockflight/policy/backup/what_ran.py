@@ -1,0 +1,131 @@
+"""Tells whoever restores a hub what ran in each environment, and how it gets running again."""
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from graphlib import CycleError, TopologicalSorter
+
+from lockflight.api.address import cluster_of
+from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
+from lockflight.api.environment import Environment, TargetStatus
+from lockflight.api.release import Release
+from lockflight.policy.backup.proof import Trail
+from lockflight.policy.terms.commands import promote_command
+
+
+def last_deployments(trail: Trail, environment: Environment) -> dict[str, AuditRecordSpec]:
+    """By application: the last record of the last promotion that changed the environment after the backup."""
+    stack, name = environment.metadata.namespace, environment.metadata.name
+    starts: list[tuple[int, str, AuditRecordSpec]] = []
+    for uid, records in trail.later_by_uid.items():
+        own = [each for each in records if each.subject.kind == "Promotion" and "release" in each.facts]
+        start = next((each for each in own if each.action is AuditAction.APPLIED), None) or trail.applied(uid)
+        if not own or start is None or (own[-1].stack, own[-1].facts.get("environment")) != (stack, name):
+            continue
+        if not any(each.facts.get("leftChanges") is False for each in own):
+            starts.append((start.sequence, str(start.facts.get("application")), own[-1]))
+    return {application: last for _, application, last in sorted(starts, key=lambda each: each[0])}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class WhatRan:
+    """One environment of a backup, with what has become of it."""
+
+    environment: Environment
+    takes_emergencies: bool
+    releases: Mapping[str, Release]
+    """Those of its stack in the backup, by name."""
+    later: Mapping[str, AuditRecordSpec]
+    """See ``last_deployments``."""
+    lost: Collection[str]
+    """The applications whose Helm releases were lost with the hub."""
+    unknown: Collection[str]
+    """The applications that may run, in a version that the backup does not know."""
+    held: Collection[str]
+    """The releases that people have put on hold."""
+    unsettled: Mapping[str, Sequence[str]]
+    """By release: the environments in which its result is not known, so that the restore puts it on hold."""
+    found: Collection[str]
+    """The Helm releases that were found in other clusters."""
+
+    def lines(self) -> Iterator[str]:
+        """What follows the name of the environment. Each application comes after those that it requires."""
+        rows = {row.application: row for row in sorted(self.environment.status.targets, key=lambda r: r.deployed_at)}
+        survivors, commands = [], 0
+        for application in self._in_order(rows):
+            row = rows.get(application)
+            if application in self.later:
+                yield self._describe_later(application, self.later[application])
+            elif row is None or application in self.unknown:
+                yield f"may run {application} in a version that is not known: nothing is deployed"
+            elif application in self.lost:
+                commands += 1
+                yield f"ran {row.release} ({row.digest}), which was lost with the hub: {self._how_to_deploy(row)}"
+            elif cluster_of(row.namespace) and not any(each.helm_release in self.found for each in row.revisions):
+                drift = f"lockflight -n {self._stack} drift show {application} --env {self.environment.metadata.name}"
+                yield f"ran {row.release}, which may no longer run in {row.namespace}: see {drift}"
+            else:
+                survivors.append(row.release)
+        if survivors:
+            yield f"still runs {', '.join(survivors)}: nothing is deployed"
+        if commands > 1 and self.takes_emergencies:
+            yield (
+                "needs approvals for these emergencies: approve, and later ratify, them all at once with "
+                f"lockflight -n {self._stack} approve CHANGE..."
+            )
+
+    @property
+    def _stack(self) -> str:
+        return self.environment.metadata.namespace
+
+    def _in_order(self, rows: Mapping[str, TargetStatus]) -> Sequence[str]:
+        names = {each: row.release for each, row in rows.items()}
+        names |= {each: spec.facts["release"] for each, spec in self.later.items()}
+        applications, order = sorted({*names, *self.unknown}), TopologicalSorter[str]()
+        for application in applications:
+            # A release that the backup lacks probably requires what the one before it did.
+            ran = rows[application].release if application in rows else ""
+            release = self.releases.get(names.get(application, "")) or self.releases.get(ran)
+            required = (each.application for each in (release.spec.requires if release else None) or ())
+            order.add(application, *(each for each in required if each in applications))
+        with suppress(CycleError):
+            return list(order.static_order())
+        return applications
+
+    def _describe_later(self, application: str, last: AuditRecordSpec) -> str:
+        release = last.facts["release"]
+        if last.facts.get("action") == "Remove":
+            return f"had a removal of {application} after the backup: nothing is deployed"
+        what = f"got {release} ({last.facts.get('releaseDigest')}) after the backup"
+        again = "end its hold" if release in self.releases else "create it again with that digest"
+        deploy = f"{again}, test it again, and run {self._command(release)}"
+        if application in self.lost:
+            return f"{what}, which was lost with the hub: {deploy}"
+        if not cluster_of(last.facts.get("namespace", "")):
+            return f"{what}, on the hub: unless it still runs, {deploy}"
+        return (
+            f"{what}, which may still run, so nothing is deployed: to have it on record, {again}, test it again, and "
+            "promote it"
+        )
+
+    def _how_to_deploy(self, row: TargetStatus) -> str:
+        release = self.releases.get(row.release)
+        if release is not None and release.spec.adopts:
+            return "it was adopted, so its chart is never applied: deploy a new version"
+        command = f"run {self._command(row.release)}"
+        if release is None or release.status.digest != row.digest:
+            return f"create it again with that digest, test it again, and {command}"
+        if row.release in self.held:
+            return f"somebody has put it on hold, so settle that first, and {command}"
+        if places := ", ".join(self.unsettled.get(row.release, ())):
+            return (
+                f"it has to pass {places} again, so bring back what it requires there, end its hold with "
+                f"lockflight -n {self._stack} unhold {row.release}, and {command}"
+            )
+        return command
+
+    def _command(self, release: str) -> str:
+        name = self.environment.metadata.name
+        if self.takes_emergencies:
+            return f"lockflight -n {self._stack} emergency deploy {release} --env {name} --incident INCIDENT"
+        return promote_command(self._stack, release, name)
