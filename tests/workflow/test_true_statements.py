@@ -54,4 +54,4 @@ def test_drift_show_only_claims_what_was_compared(tier, conditions, says):
 def test_the_advice_for_gate_binding_depends_on_the_reason(reason, is_about_labels):
     gate = GateStatus(name=reasons.BINDING, outcome=Outcome.WAITING, reason=reason)
     step = next_step(gate, Promotion.model_validate(promotion("2.4.0", "production")))
-    assert ("labels the target namespace" in step) == is_about_labels
+    assert ("label the target namespace" in step) == is_about_labels

@@ -77,15 +77,21 @@ def explain_in_detail(app: App, name: str, root: str, *, everything: bool) -> No
         subject = release if has_ended(current) else current
         steps = _steps_of(app, subject, root) if subject is not None else ()
         ended = f"{name} has ended ({current.status.phase}), and {current.spec.release_ref.name}"
-        show_steps(ended if has_ended(current) else name, steps, app.now())
+        # If only a review is left, how it has ended matters more.
+        leads_with_steps = not has_ended(current) or _leads_on(steps)
+        if leads_with_steps:
+            show_steps(ended if has_ended(current) else name, steps, app.now())
         if is_at_rest(current) and not everything:
             show_state(current, steps, route_lines(release, current))
             note_missing_operator(app, root)
-        elif _leads_on(steps) and has_ended(current) and current.status.execution is None and not everything:
+        elif leads_with_steps and has_ended(current) and current.status.execution is None and not everything:
             # The messages of its gates advise what was right at the time.
             output.note(f"to see the gates as they were when it ended: {app.command(f'why {name} --all')}")
         else:
             _explain(app, current, root, everything=everything)
+        if steps and not leads_with_steps:
+            click.echo()
+            show_steps(current.spec.release_ref.name, steps, app.now())
         _show_displaced(app, current.spec.release_ref.name)
         _show_section("Internal errors", errors)
 
