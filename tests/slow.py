@@ -57,6 +57,8 @@ SLOW = (
     "tests/workflow/test_accepted_values.py",
     "tests/workflow/histories/test_advice.py",
     "tests/workflow/histories/test_breaches.py",
+    "tests/workflow/histories/test_fix_commands.py",
+    "tests/workflow/histories/test_paperwork.py",
     "tests/simulation/test_long_twins.py",
     "tests/workflow/histories/test_year.py",
     "tests/workflow/histories/test_year_twins.py",
@@ -73,6 +75,7 @@ SLOW = (
     "tests/workflow/test_history.py",
     "tests/workflow/test_many_stacks.py",
     "tests/workflow/test_metrics.py",
+    "tests/workflow/test_metrics_with_deployers.py",
     "tests/workflow/test_no_dead_ends.py",
     "tests/workflow/test_old_samples.py",
     "tests/workflow/test_process.py",
@@ -165,9 +168,7 @@ CORE = (
     "tests/ticket_systems/test_life.py",
     # The generated process works in ordinary use.
     "tests/pasts/test_sample.py",
-    "tests/workflow/histories/test_advice.py",
     "tests/workflow/histories/test_breaches.py",
-    "tests/workflow/histories/test_year.py",
     # Only these run some lines of gates, approvals, or the audit trail.
     "tests/unit/policy/test_change_life.py",
     "tests/workflow/test_bursts.py",

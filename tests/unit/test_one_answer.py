@@ -48,7 +48,8 @@ def test_whoever_looks_up_the_settings_of_an_application_is_known():
         return isinstance(node, ast.Attribute) and node.attr == "get" and ".applications or {}" in ast.unparse(node)
 
     read_values = {"policy/plans/values.py", "insight/values.py", "cli/stack_values.py"}
-    assert _files_with(".applications or {}", looks_up) <= {*read_values, "cli/freeze.py"}
+    edit_one_entry = {"cli/freeze.py", "policy/steps/entering.py"}
+    assert _files_with(".applications or {}", looks_up) <= read_values | edit_one_entry
 
 
 def test_what_gates_rely_on_reads_no_facts_by_hand():
@@ -97,7 +98,8 @@ def test_only_the_account_describes_a_change():
     readers = {name for each in fields for name in _readers_of(each) if name.startswith(channels)}
     keep_released_keys = {"insight/documents/change.py", "insight/views/agenda.py", "insight/views/change.py"}
     fills_a_form = {"web/pages/promote.py"}
-    assert readers <= keep_released_keys | fills_a_form
+    searches = {"web/pages/board.py"}
+    assert readers <= keep_released_keys | fills_a_form | searches
 
     lists = ("route_rows", "undone_rows", "data_losses", "scan_rows", "custody_rows", "describe_replacements")
     callers = {

@@ -85,7 +85,9 @@ def explain_in_detail(app: App, name: str, root: str, *, everything: bool) -> No
             show_state(current, steps, route_lines(release, current))
             note_missing_operator(app, root)
         elif leads_with_steps and has_ended(current) and current.status.execution is None and not everything:
-            # The messages of its gates advise what was right at the time.
+            # Only a denial still holds. The messages of the other gates advise what was right at the time.
+            denials = (each for each in current.status.gates if each.outcome is Outcome.DENIED)
+            _show_section("Why it has ended", list(dict.fromkeys(each.message for each in denials)))
             output.note(f"to see the gates as they were when it ended: {app.command(f'why {name} --all')}")
         else:
             _explain(app, current, root, everything=everything)

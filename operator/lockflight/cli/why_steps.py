@@ -18,7 +18,7 @@ _AT_REST: Final = (Phase.WAITING, Phase.ON_HOLD, Phase.AWAITING_VERIFICATION, Ph
 def is_at_rest(promotion: Promotion) -> bool:
     """Whether it waits for people or for a time, so that its steps say all. Clusters and measurements need more."""
     status = promotion.status
-    return status.phase in _AT_REST and not (status.execution and (status.waves or status.watch))
+    return status.phase in _AT_REST and not (status.execution and (status.waves or status.watch or status.soak))
 
 
 def show_steps(name: str, steps: Sequence[NextStep], now: datetime) -> None:

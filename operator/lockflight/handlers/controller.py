@@ -397,7 +397,10 @@ async def _refresh_steps(deps: Deps, key: Key) -> datetime | None:
     try:
         with deps.store.tracking_reads(key):
             return await steps.refresh(deps, key.namespace, key.name)
-    except (ConflictError, GoneError):
+    except GoneError:
+        # The deletion is about to reach the store, which brings this key back.
+        return None
+    except ConflictError:
         # By then, the store usually has what the other write has changed.
         return deps.clock.now() + DEBOUNCE
     except PortError as error:

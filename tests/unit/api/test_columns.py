@@ -31,7 +31,11 @@ WIDEST: Mapping[str, tuple[str, Mapping[str, Any], Mapping[str, Any]]] = {
     "Release": (
         RELEASE,
         {"application": "customer-notifications", "version": "12.10.3"},
-        {"passed": "integration, system-test, uat, production", "train": "2026-12-01", "conditions": _said("Ready")},
+        {
+            "passedSummary": "integration, system-test, uat, production",
+            "train": "2026-12-01",
+            "conditions": _said("Ready"),
+        },
     ),
     "Promotion": (
         f"{RELEASE}-system-test-2",

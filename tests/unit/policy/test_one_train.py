@@ -21,6 +21,7 @@ READS_THE_STATUS = {
         "policy/retention/reasons.py",
     ),
     "asks only whether it may still be needed": ("policy/changes/past_builds.py",),
+    "raises one alarm for each recorded train": ("policy/notifications/alarms.py",),
     "asks only whether it has a train": ("policy/terms/undone_text.py",),
     "asks only which calendars it follows": ("workflow/change/past.py",),
     "compares the times of two releases": (

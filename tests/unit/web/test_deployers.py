@@ -24,6 +24,6 @@ async def test_the_page_of_a_promotion_links_to_the_tools_object(api, opened):
 
 def test_commands_and_records_name_the_object_and_the_artifact():
     objects = bank_with(components=COMPONENTS)
-    for arguments in (("why", UAT), ("report", "release", "payments-2.4.1", "--format", "md")):
+    for arguments in (("why", UAT, "--all"), ("report", "release", "payments-2.4.1", "--format", "md")):
         text = " ".join(command(objects, *arguments).split())
         assert ("Argo CD Application argocd/web" in text, DIGEST in text) == (True, True)

@@ -255,6 +255,7 @@ async def test_only_backups_that_are_older_than_their_days_are_deleted() -> None
 
     async def delete(path: str) -> None:
         deleted.append(path)
+        del hub.archive.contents[path]
 
     await hub.back_up(old_backups=OldBackups(7 * DAY, delete))
     assert deleted == [backup_path(names[0])]

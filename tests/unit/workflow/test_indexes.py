@@ -157,6 +157,8 @@ def test_an_index_finds_the_same_as_a_full_search(steps: list[tuple[bool, AnyObj
             lambda p, v: p.status.components and target_value("payments-app", p.spec.environment_ref.name) == v,
         ),
         Index.PROMOTIONS_ON_HOLD: (Promotion, ("",), lambda p, _: p.status.phase is Phase.ON_HOLD),
+        Index.PROMOTIONS_WAITING: (Promotion, ("",), lambda p, _: p.status.phase in (Phase.WAITING, Phase.ON_HOLD)),
+        Index.CHANGES_APPROVED: (ChangeRequest, ("",), lambda c, _: c.status.phase is ChangePhase.SCHEDULED),
         Index.PROMOTIONS_IN_USE: (Promotion, ("",), lambda p, _: p.status.in_use),
         Index.PROMOTIONS_UNDER_WAY: (
             Promotion,

@@ -197,7 +197,7 @@ async def test_the_route_of_an_ended_promotion_gives_no_outdated_advice(company)
     await company.edit("Promotion", promotion, abort=True)
     await company.settle()
 
-    assert "route: the usual one, because" in await company.run("jo", f"why {promotion}")
+    assert "route: the usual one, because" in await company.run("jo", f"why {promotion} --all")
 
 
 async def test_nobody_is_told_to_repeat_a_test_where_a_higher_version_runs(company):

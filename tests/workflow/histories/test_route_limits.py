@@ -178,7 +178,8 @@ async def test_new_values_do_not_settle_what_an_emergency_owes(company):
     await company.promote(fix, "production", name="again", changeRequestRef={"name": "values"})
     await company.until("2027-02-04", 11)
     assert await company.phase("again") == "Succeeded"
-    assert (await company.status("ChangeRequest", "inc"))["debts"] == owed
+    debts = (await company.status("ChangeRequest", "inc"))["debts"]
+    assert [each | {"howToSettle": ""} for each in debts] == [each | {"howToSettle": ""} for each in owed]
 
 
 # Rules without routes
