@@ -66,7 +66,8 @@ def _steps_to_promote(
 ) -> Iterator[NextStep]:
     s, release, name = inputs.snapshot, inputs.release, inputs.effective.name
     last = _last_attempt(s)
-    if release.hold is not None and s.promotion.spec.action is Action.DEPLOY:
+    follows_later = _follows_once_complete(follower, unused, name, last)
+    if release.hold is not None and (s.promotion.spec.action is Action.DEPLOY or follows_later):
         yield unhold_step(release)
     is_controlled = inputs.effective.spec.change_control is not None
     lacks_change = is_controlled and (s.change is None or change_refusal(s, now) is not None) and not unused
@@ -75,7 +76,7 @@ def _steps_to_promote(
     is_on_its_own = last is None and is_promoted_automatically(inputs, now)
     if is_on_its_own or any(each.environment == name for each in following_promotions(follower)):
         yield under_way(f"the operator to promote {release.metadata.name} to {name}", release)
-    elif missing_change(follower, name) is None and not _follows_once_complete(follower, unused, name, last):
+    elif missing_change(follower, name) is None and not follows_later:
         yield _promote_step(s, last, now).with_fields(later=lacks_change or None)
 
 

@@ -91,7 +91,7 @@ def next_steps(subject: Subject, objects: Objects, now: datetime) -> tuple[NextS
     """
     walk = _Walk(objects, now)
     if isinstance(subject, Promotion):
-        steps = (*walk.dead_ends(subject), *walk.holds_ahead(subject), *walk.promotion(subject))
+        steps = (*walk.dead_ends(subject), *walk.promotion(subject), *walk.changes_ahead(subject))
     elif isinstance(subject, Release):
         steps = walk.release(subject)
     else:
@@ -171,14 +171,14 @@ class _Walk:
         ways = (each for name in lacking for each in self._way_to(follower, name, is_moving=True))
         return [each for each in ways if each.action is StepAction.END]
 
-    def holds_ahead(self, promotion: Promotion) -> list[NextStep]:
-        """The holds of changes for environments to which its release has no promotion that would name them."""
+    def changes_ahead(self, promotion: Promotion) -> list[NextStep]:
+        """What the changes of its release need now, unless a promotion to their environments says that."""
         if has_ended(promotion) or (release := self.release_of(promotion)) is None:
             return []
         follower = self._objects.follower(release)
         promoted = {each.spec.environment_ref.name for each in follower.promotions if not has_ended(each)}
-        held = (each for each in follower.changes if each.spec.hold and set(_unused_in(each)) - promoted)
-        return [found for each in held for found in self.change(self._whole(each)) if found.action is StepAction.UNHOLD]
+        ahead = (each for each in follower.changes if _unused_in(each) and promoted.isdisjoint(_unused_in(each)))
+        return [found for each in ahead for found in self.change(self._whole(each)) if not found.later]
 
     def release_of(self, obj: Promotion | ChangeRequest) -> Release | None:
         name = obj.spec.release_ref.name if obj.spec.release_ref else ""
