@@ -17,6 +17,7 @@ from lockflight.api.next_steps import DELIVERY_TEAM, PLATFORM_TEAM, NextStep, St
 from lockflight.api.promotion import Action, GateStatus, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.api.routes import RouteKind
 from lockflight.policy.changes.base_release import has_reached_production, is_behind_production
 from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.following import Follower, leading_to
@@ -309,7 +310,7 @@ class _Walk:
         if route is not None and route.requested and of_changes:
             # With the approval, it takes another route, so what keeps it back on this one says nothing.
             yield from of_changes
-            gates = [each for each in gates if not _depends_on_route(each)]
+            gates = [each for each in gates if not _depends_on_route(each, route.requested)]
         for gate in gates:
             for each in self._opening(gate, promotion, release, of_changes):
                 if each.action is StepAction.WAIT and each.object.name == promotion.metadata.name:
@@ -696,7 +697,9 @@ def _postponed(found: NextStep) -> NextStep:
     return found.with_fields(later=True)
 
 
-def _depends_on_route(gate: GateStatus) -> bool:
+def _depends_on_route(gate: GateStatus, requested: RouteKind) -> bool:
+    if gate.reason == reasons.TRAIN_HELD:
+        return requested is not RouteKind.TRAIN
     is_skipped = gate.name == reasons.ORDER and not gate.blockers
     return is_skipped or gate.name in (reasons.CADENCE, reasons.SOAK, reasons.CONCURRENCY)
 
