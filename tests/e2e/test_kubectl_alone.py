@@ -91,7 +91,8 @@ def test_a_normal_change_and_an_emergency_get_through(operator: Operator, clock:
     assert versions_after_restart(operator, stack) == before
     actions += follow(company, "lfrel", "shop-1.0.0")
     assert {"Unhold", "Review"} <= set(actions)
-    assert not {"EditChange", "Promote"} & set(actions), "the operator promotes it, and its change is raised complete"
+    assert "Promote" not in actions, "the operator promotes it"
+    assert actions.count("EditChange") == 1, "only the change can propose a rollback plan for other clusters"
     assert stack.status("lfchg", change)["outcome"] == "Successful"
 
     built = stack.get("lfrel", "shop-1.0.0")["spec"]

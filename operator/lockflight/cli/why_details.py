@@ -12,7 +12,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.kinds import Living
 from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Outcome, Phase, Promotion
-from lockflight.api.reasons import APPROVED, AUTHORIZED, UPSTREAM_NOT_PASSED
+from lockflight.api.reasons import APPROVED, AUTHORIZED, CHANGE_REJECTED, UPSTREAM_NOT_PASSED
 from lockflight.api.release import Release
 from lockflight.cli import output
 from lockflight.cli.app import App
@@ -85,9 +85,9 @@ def explain_in_detail(app: App, name: str, root: str, *, everything: bool) -> No
             show_state(current, steps, route_lines(release, current))
             note_missing_operator(app, root)
         elif leads_with_steps and has_ended(current) and current.status.execution is None and not everything:
-            # Only a denial still holds. The messages of the other gates advise what was right at the time.
-            denials = (each for each in current.status.gates if each.outcome is Outcome.DENIED)
-            _show_section("Why it has ended", list(dict.fromkeys(each.message for each in denials)))
+            # A rejection still holds. The messages of the other gates advise what was right at the time.
+            rejections = (each for each in current.status.gates if each.reason == CHANGE_REJECTED)
+            _show_section("Why it has ended", list(dict.fromkeys(each.message for each in rejections)))
             output.note(f"to see the gates as they were when it ended: {app.command(f'why {name} --all')}")
         else:
             _explain(app, current, root, everything=everything)
