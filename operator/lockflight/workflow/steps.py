@@ -28,9 +28,9 @@ from lockflight.workflow.runtime.store import is_open
 log = structlog.get_logger()
 
 _SOON: Final = timedelta(milliseconds=300)
-_LONGEST_RUN: Final = timedelta(seconds=10)
+_MAX_RUN_TIME: Final = timedelta(seconds=10)
 """How long steps wait for a running reconciliation. If a deployment has ended by then, they are written only once."""
-_LONGEST_WAIT: Final = timedelta(minutes=1)
+_MAX_QUEUE_TIME: Final = timedelta(minutes=1)
 """How long they wait for one that has not begun."""
 
 _Status = TypeVar("_Status", ReleaseStatus, PromotionStatus, ChangeRequestStatus)
@@ -89,7 +89,7 @@ async def refresh(deps: Deps, stack: str, name: str) -> datetime | None:
             continue
         if key in deps.backlog.running or deps.change_writers.busy(key):
             # A write would make theirs fail.
-            times.append(now + _LONGEST_RUN)
+            times.append(now + _MAX_RUN_TIME)
             continue
         steps = _steps_or_none(deps, obj)
         status = obj.status.with_fields(next_steps=steps)
@@ -117,13 +117,13 @@ def _postponed_until(deps: Deps, keys: Iterable[Key]) -> datetime | None:
     for key in keys:
         began, queued = backlog.running.get(key), backlog.queued.get(key)
         if began is None:
-            is_imminent = queued is not None and now < queued + _LONGEST_WAIT
+            is_imminent = queued is not None and now < queued + _MAX_QUEUE_TIME
         else:
-            is_imminent = now < began + _LONGEST_RUN
+            is_imminent = now < began + _MAX_RUN_TIME
         if is_imminent:
             # The end of a deployment cuts the longer pause short.
             is_slow = deps.deployment_slots.in_burst or (began is not None and _is_executing(deps.store.find(key)))
-            return (began or now) + _LONGEST_RUN if is_slow else now + _SOON
+            return (began or now) + _MAX_RUN_TIME if is_slow else now + _SOON
     return None
 
 
