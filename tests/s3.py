@@ -9,6 +9,8 @@ Written from the description of Signature Version 4; it shares no code with the 
 
 import hashlib
 import hmac
+import json
+import os
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -17,6 +19,10 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qsl, quote, unquote, urlsplit
 from xml.sax.saxutils import escape
+
+import pytest
+
+from lockflight.devcluster.external import ClusterLike
 
 PAGE = 3
 """The number of names in one response. It is small, so that tests read several pages."""
@@ -33,6 +39,15 @@ class Bucket:
         """Mode and end of the lock."""
         self.refused: list[str] = []
         self.url = ""
+        self.if_missing = (404, "NoSuchKey")
+        """Amazon S3 answers 403 instead to those who may not list the bucket."""
+
+    def chart_values(self, cluster: ClusterLike) -> dict[str, Any]:
+        """The value ``archive`` of the operator's chart. This creates its Secret."""
+        keys = {"accessKey": self.access, "secretKey": self.secret}
+        secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "archive-keys"}, "stringData": keys}
+        cluster.kubectl("apply", "-n", "lockflight-system", "-f", "-", stdin=json.dumps(secret))
+        return {"kind": "S3", "s3": {"endpoint": self.url, "bucket": self.name, "secretName": "archive-keys"}}
 
 
 @contextmanager
@@ -50,9 +65,20 @@ def served(bucket: Bucket) -> Iterator[Bucket]:
         thread.join()
 
 
+def log_in(monkeypatch: pytest.MonkeyPatch, url: str, access: str, secret: str) -> None:
+    """Give commands these keys and this store, and nothing of this machine's own login."""
+    for name in [name for name in os.environ if name.startswith("AWS_")]:
+        monkeypatch.delenv(name)
+    login = {"ENDPOINT_URL_S3": url, "ACCESS_KEY_ID": access, "SECRET_ACCESS_KEY": secret}
+    nothing_else = {"CONFIG_FILE": os.devnull, "SHARED_CREDENTIALS_FILE": os.devnull, "EC2_METADATA_DISABLED": "true"}
+    for name, value in (login | nothing_else).items():
+        monkeypatch.setenv(f"AWS_{name}", value)
+
+
 class _Handler(BaseHTTPRequestHandler):
     bucket: Bucket
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
 
     def log_message(self, *args: Any) -> None:
         """Log nothing."""
@@ -83,7 +109,7 @@ class _Handler(BaseHTTPRequestHandler):
             self._list(dict(parse_qsl(parts.query)))
         elif self.command == "GET":
             found = self.bucket.objects.get(key)
-            self._send(200, found) if found is not None else self._error(404, "NoSuchKey")
+            self._send(200, found) if found is not None else self._error(*self.bucket.if_missing)
         elif self.command == "PUT":
             self._put(key, body)
         elif self.command == "DELETE" and key and not parts.query:
@@ -101,7 +127,7 @@ class _Handler(BaseHTTPRequestHandler):
 
     def _list(self, query: dict[str, str]) -> None:
         after = query.get("continuation-token") or query.get("start-after", "")
-        found = sorted(k for k in self.bucket.objects if k.startswith(query.get("prefix", "")) and k > after)
+        found = sorted(k for k in list(self.bucket.objects) if k.startswith(query.get("prefix", "")) and k > after)
         page, more = found[:PAGE], len(found) > PAGE
         rows = "".join(
             f"<Contents><Key>{escape(quote(key))}</Key><Size>{len(self.bucket.objects[key])}</Size>"

@@ -107,7 +107,7 @@ secretsDigest:
 
 archive:
   # Where backups and audit records go: Directory (a volume), S3, or None. With None, nothing is backed up, and all records
-  # stay in the cluster. See docs/audit.md for what the archive needs.
+  # stay in the cluster. See docs/archive.md for what the archive needs.
   kind: None
   directory:
     # A PersistentVolumeClaim in the operator's namespace; its file system needs hard links.
@@ -129,6 +129,11 @@ archive:
     workloadIdentity: false
     # Object lock: Off, Governance, or Compliance. Needs a bucket that was created with object lock, and s3:PutObjectRetention.
     lock: "Off"
+  # Copies an archive on a volume, for its readers or in order to move it.
+  copyTo:
+    # S3 (the bucket above), Directory (the claim below, which you create), or None.
+    kind: None
+    claimName: ""
   # Days until records are removed from the cluster, and from the archive.
   clusterDays: 90
   archiveDays: 2557

@@ -13,6 +13,7 @@ import structlog
 
 from lockflight.adapters.api_client import KubeClient
 from lockflight.adapters.archive import FolderArchive, open_archive
+from lockflight.adapters.archive_copy import CopiedArchive
 from lockflight.adapters.charts import ChartCache
 from lockflight.adapters.clock import SystemClock
 from lockflight.adapters.cluster_tokens import ClusterTokens
@@ -132,6 +133,8 @@ class Operator:
     labeling: Callable[[], Coroutine[None, None, None]] = _do_nothing
     """Continuously labels the builds that are past."""
     lookout: Lookout | None = None
+    copying: Callable[[], Coroutine[None, None, None]] = _do_nothing
+    """Copies the archive; returns immediately if it has no copy."""
 
 
 @asynccontextmanager
@@ -306,6 +309,7 @@ async def operator(
             complete_audit_records=partial(queue_unsealed, deps, queue.add),
             checkpoints=_checkpoints(settings, deps, trail),
             pruning=_pruning(settings, deps),
+            copying=partial(archive.keep_copying, machine) if isinstance(archive, CopiedArchive) else _do_nothing,
             labeling=partial(keep_labeling, deps),
             figures=partial(keep_computing, Figures(deps)),
             notifications=partial(keep_delivering, Delivery(deps, trail)),
@@ -326,8 +330,18 @@ def _archive(settings: Settings) -> Archive | None:
     """Raises ValueError if the settings are invalid."""
     if not settings.archive:
         return None
+    if not settings.archive_copy:
+        return _open_archive(settings, settings.archive)
+    if not settings.archive.startswith("/"):
+        msg = "only an archive in a folder can be copied: unset LOCKFLIGHT_ARCHIVE_COPY"
+        raise ValueError(msg)
+    copy = _open_archive(settings, settings.archive_copy)
+    return CopiedArchive(Path(settings.archive), copy, _retention(settings).archive)
+
+
+def _open_archive(settings: Settings, location: str) -> Archive:
     return open_archive(
-        settings.archive,
+        location,
         endpoint=settings.archive_endpoint,
         region=settings.archive_region,
         credentials=settings.archive_credentials,

@@ -85,6 +85,7 @@ async def _work(operator: bootstrap.Operator, stopping: asyncio.Event) -> None:
         tasks.create_task(MemoryReturner().run(), name="memory")
         await operator.leader.acquired.wait()
         operator.vitals.leading = True
+        tasks.create_task(operator.copying(), name="copying")
         if operator.backups is not None:
             await wait_for_restore(operator.backups)
             tasks.create_task(keep_answering(operator.backups), name="backups")

@@ -103,6 +103,9 @@ class Settings(BaseSettings):
     cluster.
     """
 
+    archive_copy: Annotated[str, Field(pattern=r"^(|/.+|s3://[a-z0-9][-a-z0-9.]+(/.*)?)$")] = ""
+    """Another folder, or a bucket, that gets a copy of an archive in a folder."""
+
     archive_endpoint: str = "https://s3.amazonaws.com"
     """URL of the S3-compatible store."""
 

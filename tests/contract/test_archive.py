@@ -158,3 +158,8 @@ def test_a_folder_can_be_the_archive_without_the_library_for_s3(tmp_path: Path) 
     )
     ended = subprocess.run([sys.executable, "-c", script, tmp_path], capture_output=True, text=True, check=False)
     assert "ValueError: s3://audit: the library for S3 is not installed" in ended.stderr
+
+
+async def test_a_reader_with_a_policy_by_prefix_sees_that_a_file_is_missing(bucket: Bucket, keys: Path) -> None:
+    bucket.if_missing = (403, "AccessDenied")
+    assert await S3Archive(bucket.url, "eu-central-1", "trail", "", keys, personal_login=True).get(NAMES[0]) is None

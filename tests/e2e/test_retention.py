@@ -12,22 +12,21 @@ from tests.e2e.clocked import MovableClock
 from tests.e2e.conftest import Operator
 from tests.e2e.operators import CHART_VALUES
 from tests.e2e.stack import Stack, eventually
+from tests.s3 import Bucket, log_in, served
 
 pytestmark = pytest.mark.own_cluster
 
-RETAINED = {
-    "archive": {"kind": "Directory", "directory": {"claimName": "trail"}},
-    "retention": {"buildDays": 14, "releaseDays": 90},
-}
-
 
 @pytest.fixture
-def retained(operator: Operator):
-    install(operator.cluster, RETAINED)
-    assert operator.stop() == 0
-    operator.start()
-    yield operator.folder / "volumes" / "archive"
-    install(operator.cluster, CHART_VALUES)
+def retained(operator: Operator, monkeypatch: pytest.MonkeyPatch):
+    with served(Bucket("trail", "AKID", "s3cret")) as bucket:
+        retention = {"buildDays": 14, "releaseDays": 90}
+        install(operator.cluster, {"archive": bucket.chart_values(operator.cluster), "retention": retention})
+        log_in(monkeypatch, bucket.url, bucket.access, bucket.secret)
+        assert operator.stop() == 0
+        operator.start()
+        yield
+        install(operator.cluster, CHART_VALUES)
 
 
 def test_an_old_release_moves_to_the_archive_and_comes_back(clock: MovableClock, retained, stack: Stack) -> None:
@@ -56,7 +55,7 @@ def test_an_old_release_moves_to_the_archive_and_comes_back(clock: MovableClock,
 
     eventually(is_pruned, "retention")
 
-    restored = stack.lockflight("release", "restore", releases[0], "--archive", str(retained), person="jo")
+    restored = stack.lockflight("release", "restore", releases[0], person="jo")
     assert (restored.returncode, f"--env uat --to {releases[0]}" in restored.stderr) == (0, True), restored.stderr
     rollback = stack.lockflight("rollback", stack.name, "--env", "uat", "--to", releases[0], "--yes", person="jo")
     assert rollback.returncode == 0, rollback.stderr

@@ -211,4 +211,4 @@ async def test_the_past_of_production_and_of_deleted_releases(tmp_path: Path) ->
     for line in ("why web-1.0.1", "promote web-1.0.1 --env uat"):
         twin = await fleet.copy()
         prune(twin, "Release", "web-1.0.1")
-        assert "release restore web-1.0.1 --archive" in await twin.run("jo", line, exit_code=3)
+        assert "release restore web-1.0.1" in await twin.run("jo", line, exit_code=3)

@@ -276,7 +276,7 @@ async def test_one_command_brings_back_a_release_for_a_rollback(tested: FakeWorl
     await tested.restart()
     rollback = ["rollback", "payments", "--env", "uat", "--to", "payments-1.0.0", "--yes"]
     refused = await run_as(tested, "olga", rollback, "payments")
-    assert "release restore payments-1.0.0 --archive ARCHIVE" in " ".join(refused.output.split())
+    assert "release restore payments-1.0.0" in " ".join(refused.output.split())
 
     folder = as_folder(tested, tmp_path)
     restored = await run_as(

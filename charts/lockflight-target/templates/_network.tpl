@@ -83,7 +83,7 @@ that pod connects. dict root, pod (operator, web, connector, or webhook).
 {{- range $values.gitServers }}{{ $urls = append $urls (.apiUrl | default (print "https://" .host)) }}{{ end }}
 {{- end }}
 {{- if eq .pod "operator" }}
-{{- if eq $values.archive.kind "S3" }}{{ $urls = append $urls $values.archive.s3.endpoint }}{{ end }}
+{{- if has "S3" (list $values.archive.kind ($values.archive.copyTo).kind) }}{{ $urls = append $urls $values.archive.s3.endpoint }}{{ end }}
 {{- range $values.metricsServers }}{{ $urls = append $urls .url }}{{ end }}
 {{- range $values.settings.plainHttpRegistries }}{{ $urls = append $urls (print "http://" .) }}{{ end }}
 {{- range $values.settings.imageMirrors }}{{ $urls = append $urls (print "https://" .) }}{{ end }}

@@ -28,6 +28,19 @@ lockflight-secrets-digest
 {{- ((.).limits).memory | default 0 | quote }}
 {{- end }}
 
+{{/* The kind of the archive's copy; empty if it has none. With --reuse-values, archive.copyTo can be missing. */}}
+{{- define "lockflight.copyKind" -}}
+{{- $kind := (.Values.archive.copyTo).kind | default "None" }}
+{{- if ne $kind "None" }}{{ $kind }}{{ end }}
+{{- end }}
+
+{{/* The bucket of the archive or of its copy, as s3://bucket/prefix; empty if there is none. */}}
+{{- define "lockflight.bucket" -}}
+{{- if has "S3" (list .Values.archive.kind (include "lockflight.copyKind" .)) }}
+{{- printf "s3://%s/%s" (required "archive.s3.bucket: name the bucket" .Values.archive.s3.bucket) (trimAll "/" .Values.archive.s3.prefix) }}
+{{- end }}
+{{- end }}
+
 {{/* The claim of an archive on a volume. */}}
 {{- define "lockflight.claimName" -}}
 {{- $directory := .Values.archive.directory }}
@@ -81,7 +94,7 @@ lockflight-secrets-digest
 {{- end }}
 {{- $clouds = append $clouds .cloud }}
 {{- end }}
-{{- if and (eq .Values.archive.kind "S3") .Values.archive.s3.workloadIdentity }}
+{{- if and (include "lockflight.bucket" .) .Values.archive.s3.workloadIdentity }}
 {{- $clouds = append $clouds "AWS" }}
 {{- end }}
 {{- range .Values.metricsServers }}

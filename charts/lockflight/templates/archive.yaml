@@ -1,8 +1,15 @@
 {{- $directory := .Values.archive.directory }}
+{{- with include "lockflight.copyKind" . }}
+{{- if ne $.Values.archive.kind "Directory" }}
+{{- fail "archive.copyTo: only a volume is copied: keep archive.kind Directory until the copy is complete, and then remove archive.copyTo (docs/archive.md)" }}
+{{- else if and (eq . "Directory") (eq (toString $.Values.archive.copyTo.claimName) (include "lockflight.claimName" $)) }}
+{{- fail "archive.copyTo.claimName is the archive's own claim: name another one, or remove archive.copyTo if the archive has moved" }}
+{{- end }}
+{{- end }}
 {{- if and (eq .Values.archive.kind "Directory") $directory.size }}
 {{- $mode := $directory.accessMode | default "ReadWriteOnce" }}
 {{- if and (gt (dig "replicas" 1 .Values.AsMap | int) 1) (ne $mode "ReadWriteMany") }}
-{{- fail "replicas: the standby could not mount the archive on another node: set archive.directory.accessMode to ReadWriteMany for a new claim, or use archive.kind S3" }}
+{{- fail "replicas: the standby could not mount the archive on another node: use archive.kind S3, or set archive.directory.accessMode to ReadWriteMany for a new claim. If the archive exists, first move it with archive.copyTo (docs/archive.md)" }}
 {{- end }}
 apiVersion: v1
 kind: PersistentVolumeClaim
@@ -22,4 +29,17 @@ spec:
   {{- end }}
   resources:
     requests: {storage: {{ $directory.size | quote }}}
+{{- end }}
+{{- if eq .Values.archive.kind "S3" }}
+# Commands find the bucket here. What a person may read there is up to the bucket's policies.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: lockflight-archive
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "lockflight.labels" . | nindent 4 }}
+data:
+  location: {{ include "lockflight.bucket" . | quote }}
+  endpoint: {{ .Values.archive.s3.endpoint | quote }}
+  region: {{ .Values.archive.s3.region | quote }}
 {{- end }}

@@ -1,8 +1,10 @@
 {{- $replicas := dig "replicas" 1 .Values.AsMap | int }}
+{{- $bucket := include "lockflight.bucket" . }}
+{{- $copy := include "lockflight.copyKind" . }}
 {{- if and (gt $replicas 1) (eq .Values.archive.kind "Directory") }}
 {{- with lookup "v1" "PersistentVolumeClaim" .Release.Namespace (include "lockflight.claimName" .) }}
 {{- if and .spec (not (has "ReadWriteMany" .spec.accessModes)) }}
-{{- fail "replicas: the standby could not mount the archive on another node: use a claim with ReadWriteMany, or archive.kind S3" }}
+{{- fail "replicas: the standby could not mount the archive on another node: first move the archive to a bucket, or to a claim with ReadWriteMany, with archive.copyTo (docs/archive.md)" }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -118,8 +120,11 @@ spec:
         {{- end }}
         {{- if ne .Values.archive.kind "None" }}
         {{- with .Values.archive }}
-        {{- if eq .kind "S3" }}
-        - {name: LOCKFLIGHT_ARCHIVE, value: {{ printf "s3://%s/%s" (required "archive.s3.bucket: name the bucket" .s3.bucket) (trimAll "/" .s3.prefix) | quote }}}
+        - {name: LOCKFLIGHT_ARCHIVE, value: {{ eq .kind "S3" | ternary $bucket "/var/lib/lockflight/archive" | quote }}}
+        {{- if $copy }}
+        - {name: LOCKFLIGHT_ARCHIVE_COPY, value: {{ $bucket | default "/var/lib/lockflight/copy" | quote }}}
+        {{- end }}
+        {{- if $bucket }}
         - {name: LOCKFLIGHT_ARCHIVE_ENDPOINT, value: {{ .s3.endpoint | quote }}}
         - {name: LOCKFLIGHT_ARCHIVE_REGION, value: {{ .s3.region | quote }}}
         {{- if and .s3.workloadIdentity .s3.secretName }}
@@ -130,8 +135,8 @@ spec:
         - {name: LOCKFLIGHT_ARCHIVE_CREDENTIALS, value: /etc/lockflight/archive}
         {{- end }}
         - {name: LOCKFLIGHT_ARCHIVE_LOCK, value: {{ .s3.lock | quote }}}
-        {{- else }}
-        - {name: LOCKFLIGHT_ARCHIVE, value: /var/lib/lockflight/archive}
+        {{- end }}
+        {{- if eq .kind "Directory" }}
         - {name: LOCKFLIGHT_BACKUP_DAYS, value: {{ ($.Values.backups).days | default 0 | quote }}}
         {{- end }}
         - {name: LOCKFLIGHT_ARCHIVE_CLUSTER_DAYS, value: {{ .clusterDays | quote }}}
@@ -199,9 +204,12 @@ spec:
         {{- if include "lockflight.digestSecret" . }}
         - {name: secrets-digest, mountPath: /etc/lockflight/secrets-digest, readOnly: true}
         {{- end }}
-        {{- if and (eq .Values.archive.kind "S3") (not .Values.archive.s3.workloadIdentity) }}
-        - {name: archive, mountPath: /etc/lockflight/archive, readOnly: true}
-        {{- else if eq .Values.archive.kind "Directory" }}
+        {{- if and $bucket (not .Values.archive.s3.workloadIdentity) }}
+        - {name: {{ empty $copy | ternary "archive" "archive-copy" }}, mountPath: /etc/lockflight/archive, readOnly: true}
+        {{- else if eq $copy "Directory" }}
+        - {name: archive-copy, mountPath: /var/lib/lockflight/copy}
+        {{- end }}
+        {{- if eq .Values.archive.kind "Directory" }}
         - {name: archive, mountPath: /var/lib/lockflight/archive}
         {{- end }}
         {{- if .Values.checkpoints.secretName }}
@@ -238,12 +246,16 @@ spec:
           secretName: {{ . }}
           items: [{key: key, path: key}]
       {{- end }}
-      {{- if and (eq .Values.archive.kind "S3") (not .Values.archive.s3.workloadIdentity) }}
-      - name: archive
+      {{- if and $bucket (not .Values.archive.s3.workloadIdentity) }}
+      - name: {{ empty $copy | ternary "archive" "archive-copy" }}
         secret:
           secretName: {{ required "archive.s3.secretName: name the Secret with accessKey and secretKey, or set archive.s3.workloadIdentity" .Values.archive.s3.secretName }}
           items: [{key: accessKey, path: accessKey}, {key: secretKey, path: secretKey}]
-      {{- else if eq .Values.archive.kind "Directory" }}
+      {{- else if eq $copy "Directory" }}
+      - name: archive-copy
+        persistentVolumeClaim: {claimName: {{ required "archive.copyTo.claimName: name the claim that gets the copy" .Values.archive.copyTo.claimName | quote }}}
+      {{- end }}
+      {{- if eq .Values.archive.kind "Directory" }}
       - name: archive
         persistentVolumeClaim: {claimName: {{ include "lockflight.claimName" . | quote }}}
       {{- end }}

@@ -261,6 +261,13 @@ rules:
   resources: [leases]
   resourceNames: [lockflight]
   verbs: [get]
+{{- if eq .Values.archive.kind "S3" }}
+# They can also see where its archive is.
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [lockflight-archive]
+  verbs: [get]
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

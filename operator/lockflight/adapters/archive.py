@@ -4,15 +4,17 @@ import asyncio
 import os
 import tempfile
 from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from datetime import datetime
+from functools import partial
 from pathlib import Path
 from typing import ParamSpec, TypeVar
 from urllib.parse import urlsplit
 
 from lockflight.memory import MIB, files
 from lockflight.ports.audit import Archive
-from lockflight.ports.errors import TamperedError, UnreachableError
+from lockflight.ports.errors import RefusedError, TamperedError, UnreachableError
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -32,6 +34,8 @@ class FolderArchive:
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
+        # In the shared pool, a volume that hangs would take the threads that deployments need.
+        self._threads = ThreadPoolExecutor(8, "archive")
 
     async def put(self, name: str, content: bytes, until: datetime) -> None:
         """Write ``content`` to disk under ``name``, read it back and compare it. Raises TamperedError, PortError."""
@@ -48,17 +52,25 @@ class FolderArchive:
 
     async def delete(self, name: str) -> None:
         """Delete an old backup; no effect if it is gone. This is no part of the port. Raises PortError."""
-        await self._run_in_thread((self._folder / name).unlink, missing_ok=True)
+        await self._run_in_thread(self._path(name).unlink, missing_ok=True)
 
     async def _run_in_thread(self, action: Callable[P, T], *arguments: P.args, **kwargs: P.kwargs) -> T:
         try:
-            return await asyncio.to_thread(action, *arguments, **kwargs)
+            return await asyncio.get_running_loop().run_in_executor(
+                self._threads, partial(action, *arguments, **kwargs)
+            )
         except OSError as error:
             msg = f"cannot access the archive in {self._folder}: {error.strerror or error}"
             raise UnreachableError(msg) from error
 
+    def _path(self, name: str) -> Path:
+        if name.startswith("/") or ".." in name.split("/"):
+            msg = f"{name!r} is not a name in the archive"
+            raise RefusedError(msg)
+        return self._folder / name
+
     def _put(self, name: str, content: bytes) -> None:
-        path = self._folder / name
+        path = self._path(name)
         if self._read(name) is None:
             if not self._folder.is_dir():
                 # A folder created here would be lost with the pod.
@@ -71,12 +83,12 @@ class FolderArchive:
 
     def _read(self, name: str) -> bytes | None:
         try:
-            return files.read(self._folder / name, _MAX_FILE_BYTES)
+            return files.read(self._path(name), _MAX_FILE_BYTES)
         except FileNotFoundError:
             return None
 
     def _names(self, folder: str, after: str) -> list[str]:
-        directory = self._folder / folder
+        directory = self._path(folder)
         if not self._folder.is_dir():
             raise FileNotFoundError(2, "the volume is not mounted")
         if not directory.is_dir():
@@ -128,11 +140,13 @@ def open_archive(  # noqa: PLR0913
     lock: str = "Off",
     workload_identity: bool = False,
     personal_login: bool = False,
+    unattended: bool = False,
 ) -> Archive:
     """The archive at ``location``: the path of a folder, or s3://bucket/prefix with a folder that contains its keys.
 
     With ``workload_identity``, a bucket needs no keys: the pod's identity in AWS is used. With
-    ``personal_login``, missing keys are looked up as the AWS command line does.
+    ``personal_login``, missing keys are looked up as the AWS command line does; ``PersonalAwsLogin`` explains
+    ``unattended``.
     Raises ValueError if it is neither, or if the library for S3 is not installed.
     """
     if not location.startswith("s3://"):
@@ -150,4 +164,13 @@ def open_archive(  # noqa: PLR0913
         msg = f"{lock}: the lock must be Off, Governance or Compliance"
         raise ValueError(msg)
     folder = None if workload_identity else credentials
-    return S3Archive(endpoint, region, parts.netloc, parts.path, folder, lock, personal_login=personal_login)  # type: ignore[arg-type]
+    return S3Archive(
+        endpoint,
+        region,
+        parts.netloc,
+        parts.path,
+        folder,
+        lock,  # type: ignore[arg-type]
+        personal_login=personal_login,
+        unattended=unattended,
+    )

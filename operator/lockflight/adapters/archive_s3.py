@@ -3,6 +3,8 @@
 import asyncio
 import io
 from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from datetime import datetime
 from functools import partial
 from http import HTTPStatus
@@ -36,6 +38,7 @@ _MODES = {"Governance": GOVERNANCE, "Compliance": COMPLIANCE}
 _BAD_KEYS = ("AccessDenied", "InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken")
 _REFUSED = (*_BAD_KEYS, "NoSuchBucket", "InvalidRequest")
 _SECONDS = 10.0
+_THREADS = 8
 
 
 class FolderCredentials(Provider):
@@ -60,8 +63,8 @@ class _RoleCredentials(Provider):
 
 
 class _PersonalCredentials(Provider):
-    def __init__(self) -> None:
-        self._login = PersonalAwsLogin()
+    def __init__(self, *, unattended: bool) -> None:
+        self._login = PersonalAwsLogin(unattended=unattended)
 
     def retrieve(self) -> Credentials:
         keys = self._login.keys()
@@ -107,13 +110,14 @@ def _new_pool(proxy: str | None) -> urllib3.PoolManager:
     )
     timeout = urllib3.Timeout(connect=_SECONDS, read=_SECONDS)
     if proxy is None:
-        return urllib3.PoolManager(timeout=timeout, retries=retries, ssl_context=context)
+        return urllib3.PoolManager(timeout=timeout, retries=retries, ssl_context=context, maxsize=_THREADS)
     return urllib3.ProxyManager(
         network.without_passwords(proxy),
         proxy_headers=network.proxy_headers(proxy),
         proxy_ssl_context=context,
         timeout=timeout,
         retries=retries,
+        maxsize=_THREADS,
         ssl_context=context,
     )
 
@@ -136,6 +140,7 @@ class S3Archive:
         *,
         clock: Clock | None = None,
         personal_login: bool = False,
+        unattended: bool = False,
     ) -> None:
         """Without ``credentials``, it uses the pod's identity in AWS or, for a command, the ``personal_login``.
 
@@ -148,7 +153,9 @@ class S3Archive:
         self._bucket, self._lock = bucket, lock
         self._prefix = f"{prefix.strip('/')}/" if prefix.strip("/") else ""
         self._where = f"s3://{bucket}/{self._prefix} at {parts.netloc}"
-        self._endpoint = endpoint
+        self._endpoint, self._is_personal = endpoint, personal_login
+        # In the shared pool, a store that hangs would take the threads that deployments need.
+        self._threads = ThreadPoolExecutor(_THREADS, "archive")
         self._clock = clock or SystemClock()
         self._limited: tuple[datetime, BusyError] | None = None
         self._role = _RoleCredentials()
@@ -156,7 +163,9 @@ class S3Archive:
         self._settings = "archive.s3, proxy.url, and networkPolicy in the operator's chart"
         provider: Provider
         if personal_login:
-            provider = _PersonalCredentials() if credentials is None else FolderCredentials(credentials)
+            provider = (
+                _PersonalCredentials(unattended=unattended) if credentials is None else FolderCredentials(credentials)
+            )
             self._settings = "--archive-endpoint and HTTPS_PROXY"
             self._login = "your login for AWS or --archive-keys, and the right to read the bucket"
         elif credentials is None:
@@ -185,21 +194,30 @@ class S3Archive:
         """The names that start with ``folder`` and follow ``after``, sorted. Raises PortError."""
         return await self._run_in_thread(self._names, folder, after)
 
+    def check_connection(self) -> None:
+        """Find a person's login, and wait for any answer of the store, in the calling thread. Raises PortError."""
+        try:
+            # Which names the person may list is not known here, so a refusal is an answer, too.
+            with suppress(S3Error):
+                self._names("records/.none/", "")
+        except (MinioException, urllib3.exceptions.HTTPError, OSError) as error:
+            raise self._silence(error) from None
+
     async def _run_in_thread(self, action: Callable[P, T], *arguments: P.args, **kwargs: P.kwargs) -> T:
         if self._limited is not None and self._clock.now() < self._limited[0]:
             raise self._limited[1].with_traceback(None)
         await self._log_in()
         try:
-            return await asyncio.to_thread(action, *arguments, **kwargs)
+            return await asyncio.get_running_loop().run_in_executor(
+                self._threads, partial(action, *arguments, **kwargs)
+            )
         except BusyError as limit:
             self._limited = (self._clock.now() + (limit.retry_after or DEFAULT_PAUSE), limit)
             raise
         except S3Error as error:
             raise self._refusal(error) from None
         except (MinioException, urllib3.exceptions.HTTPError, OSError) as error:
-            explanation = network.explain(error, self._endpoint) or f"{type(error).__name__}: check {self._settings}"
-            msg = f"the archive {self._where} does not answer: {explanation}"
-            raise UnreachableError(msg) from None
+            raise self._silence(error) from None
         except ValueError as error:
             msg = f"the archive {self._where}: {error}"
             raise PortError(msg) from error
@@ -213,6 +231,10 @@ class S3Archive:
             msg = f"no login for the archive {self._where} (archive.s3.workloadIdentity): {error}"
             raise (RefusedError if isinstance(error, RefusedError) else UnreachableError)(msg) from None
 
+    def _silence(self, error: Exception) -> UnreachableError:
+        explanation = network.explain(error, self._endpoint) or f"{type(error).__name__}: check {self._settings}"
+        return UnreachableError(f"the archive {self._where} does not answer: {explanation}")
+
     def _refusal(self, error: S3Error) -> PortError:
         msg = f"the archive {self._where} returned {error.code}: {error.message}"
         if error.code in _BAD_KEYS:
@@ -222,7 +244,7 @@ class S3Archive:
         return RefusedError(msg) if error.code in _REFUSED else UnreachableError(msg)
 
     def _put(self, name: str, content: bytes, until: datetime) -> None:
-        if self._read(name) is None:
+        if (stored := self._read(name)) is None:
             mode = _MODES.get(self._lock)
             self._client.put_object(
                 self._bucket,
@@ -232,7 +254,8 @@ class S3Archive:
                 content_type="application/jsonl",
                 retention=Retention(mode, until) if mode else None,
             )
-        if self._read(name) != content:
+            stored = self._read(name)
+        if stored != content:
             msg = f"{name} in the archive {self._where} has different content than the sealed record"
             raise TamperedError(msg)
 
@@ -241,6 +264,9 @@ class S3Archive:
             answer = self._client.get_object(self._bucket, self._prefix + name)
         except S3Error as error:
             if error.code == "NoSuchKey":
+                return None
+            # Whoever may list only some prefixes can get a refusal for a missing object, which would hide a gap.
+            if error.code == "AccessDenied" and self._is_personal and name not in self._names(name, ""):
                 return None
             raise
         try:

@@ -83,7 +83,9 @@ def aws_keys(region: str) -> Token[AwsKeys]:
 class PersonalAwsLogin:
     """The login of whoever runs a command, found as AWS's own tools do: variables, profiles, single sign-on, roles."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, unattended: bool = False) -> None:
+        """An ``unattended`` login asks neither the person for a code, nor the network for the role of this machine."""
+        self._unattended = unattended
         self._credentials: Any = None
         self._finding = threading.Lock()
 
@@ -98,7 +100,7 @@ class PersonalAwsLogin:
             raise RefusedError(msg) from None
         try:
             with self._finding:
-                self._credentials = self._credentials or botocore.session.Session().get_credentials()
+                self._credentials = self._credentials or self._find(botocore.session.Session())
             keys = self._credentials.get_frozen_credentials() if self._credentials else None
         except (BotoCoreError, ClientError, RuntimeError) as error:
             msg = f"your login for AWS cannot be used ({error}): {fix}"
@@ -107,6 +109,39 @@ class PersonalAwsLogin:
             msg = f"no login for AWS was found: {fix}"
             raise RefusedError(msg)
         return AwsKeys(keys.access_key, keys.secret_key, keys.token or "")
+
+    def _find(self, session: Any) -> Any:
+        if self._unattended:
+            if _needs_code(session):
+                msg = "your profile for AWS asks for a code: to enter it, name the bucket with --archive"
+                raise RefusedError(msg)
+            session.get_component("credential_provider").remove("iam-role")
+        return session.get_credentials()
+
+
+def _needs_code(session: Any) -> bool:
+    """Whether the profile, or one from which it gets its keys, assumes a role with a second factor."""
+    profile, others = session.get_scoped_config(), dict(session.full_config["profiles"])
+    while "role_arn" in profile:
+        if "mfa_serial" in profile:
+            return True
+        profile = others.pop(profile.get("source_profile"), {})
+    return False
+
+
+def personal_s3_endpoint() -> str | None:
+    """The store that whoever runs a command has chosen for AWS's own tools, in a variable or in their profile."""
+    if endpoint := os.environ.get("AWS_ENDPOINT_URL_S3") or os.environ.get("AWS_ENDPOINT_URL"):
+        return endpoint
+    try:
+        import botocore.session
+        from botocore.exceptions import BotoCoreError
+    except ImportError:
+        return None
+    try:
+        return botocore.session.Session().get_scoped_config().get("endpoint_url") or None
+    except BotoCoreError:
+        return None
 
 
 def _assume_role(region: str) -> Token[AwsKeys]:

@@ -4,6 +4,7 @@ import shlex
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from datetime import date, datetime, time, timedelta
+from functools import partial
 from typing import Any
 from zoneinfo import ZoneInfo
 
@@ -259,7 +260,7 @@ def _check_other_stacks(app: App, items: view.Agenda, selector: str | None, role
 @click.option("--present", multiple=True, metavar="NAME", help="Who attended; repeat.")
 @click.option("--absent", multiple=True, metavar="NAME", help="Who was invited and did not attend; repeat.")
 @document_options
-@archive_options
+@partial(archive_options, unless="selector")
 @root_option
 @command_options
 @pass_app
@@ -278,7 +279,7 @@ def minutes(
     """Write the minutes of a day: who decided, decisions, conditions, and deferred items.
 
     Prints Markdown, or writes a document that can be signed: --file minutes.pdf. Attendance is listed only if you
-    give it. For a day whose changes have left the cluster, add --archive.
+    give it. Changes that have left the cluster come from the archive.
     """
     if archive is not None and selector:
         msg = "--selector cannot choose among archived changes: leave out --selector or --archive"

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from datetime import timedelta
+from functools import partial
 from typing import Final
 
 import click
@@ -68,7 +69,7 @@ def retention(app: App, *, application: str | None, build_days: int, release_day
 
 @click.command(cls=Command)
 @click.argument("release")
-@archive_options
+@partial(archive_options, is_needed=True)
 @timeout_option
 @command_options
 @pass_app
@@ -78,7 +79,7 @@ def restore(app: App, *, release: str, archive: Archive | None, timeout: timedel
     Its bases come back with it. To be promoted, it has to pass each environment again.
     """
     if archive is None:
-        msg = "give the archive with --archive: a folder, or s3://bucket/prefix"
+        msg = "this hub has no bucket: give the archive with --archive, such as a copy of its volume (docs/archive.md)"
         raise click.UsageError(msg)
     *bases, (manifest, result) = restore_release(app, archive, release)
     for base, _ in bases:

@@ -134,7 +134,7 @@ def if_archived(app: Session, name: str) -> str:
 
     with suppress(CliError):
         if any(each.status.pruned for each in list_all(app, Environment, app.namespace)):
-            command = app.command(f"release restore {name} --archive ARCHIVE")
+            command = app.command(f"release restore {name}")
             return f"if it is a release that retention has archived, run {command}"
     return ""
 

@@ -236,7 +236,7 @@ def release_to_return_to(app: Session, name: str) -> Release:
 
 
 def _how_to_restore(app: Session, name: str) -> str:
-    command = app.command(f"release restore {name} --archive ARCHIVE")
+    command = app.command(f"release restore {name}")
     return f"create it again with the same version and content, or if retention has archived it, run {command}"
 
 

@@ -28,6 +28,7 @@ from lockflight.insight.views.audit import Checked, Observed, check_chain
 from lockflight.operations.errors import (
     CliError,
     ForbiddenError,
+    NotFoundError,
     UnreachableError,
 )
 from lockflight.operations.manifests import Manifest
@@ -171,8 +172,17 @@ def _stream(  # noqa: PLR0913
     chosen = app.chosen_namespace
     for stack in sorted(wanted or ({chosen, root} if chosen else {*chains, *archived_stacks(archive)})):
         own = _of_stack(stack, archived_records(archive, stack, unreadable), unreadable)
-        yield from map(whole, joined_records(stack, own, chains.pop(stack, ()), unreadable))
+        differences: list[Finding] = []
+        yield from map(whole, joined_records(stack, own, chains.pop(stack, ()), differences))
+        unreadable += (each for each in differences if not _was_sealed_meanwhile(app, root, each))
     yield from (whole(record) for chain in chains.values() for record in chain)
+
+
+def _was_sealed_meanwhile(app: Session, root: str, difference: Finding) -> bool:
+    """Whether the archive only seems to be ahead of the cluster, because it was read later."""
+    with suppress(NotFoundError, ForbiddenError):
+        return difference.flaw is Flaw.CUT_OFF and bool(app.api.get(AUDIT_RECORD, root, difference.record))
+    return False
 
 
 def _of_stack(stack: str, archived: Iterable[AuditRecord], findings: list[Finding]) -> Iterator[AuditRecord]:

@@ -514,7 +514,7 @@ def needs_release_and_environment(gate: Callable[[GateInput, datetime], Verdict]
                 return waiting(reasons.RELEASE_MISSING, _unreadable("release", name, s.unreadable["Release"]))
             advice = "create it, or promote another"
             if s.promotion.rolls_back:
-                advice = f"create it again, or run lockflight -n {s.stack} release restore {name} --archive ARCHIVE"
+                advice = f"create it again, or run lockflight -n {s.stack} release restore {name}"
             return waiting(
                 reasons.RELEASE_MISSING,
                 f"spec.releaseRef: release {name} does not exist in {s.stack}: {advice}",

@@ -13,14 +13,43 @@ from .helm import ROOT, ChartError, find, names, template
 from .test_monitoring import RULES
 from .test_operator_chart import environment
 
+VOLUME, COPYING, MOVED = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/archive.md").read_text(), re.DOTALL)
 
-def documented() -> dict[str, Any]:
+
+def documented(changes: str = "{}") -> dict[str, Any]:
     block = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/install.md").read_text(), re.DOTALL)[0]
-    return {key: value for key, value in yaml.safe_load(block).items() if key != "image"}
+    return {key: value for key, value in yaml.safe_load(block).items() if key != "image"} | yaml.safe_load(changes)
 
 
-def test_the_documented_values_give_the_operator_a_claim_that_stays(monkeypatch: pytest.MonkeyPatch) -> None:
-    objects = template("lockflight", documented())
+def test_the_documented_installation_has_a_bucket_that_commands_find_and_takes_a_standby() -> None:
+    assert documented() == documented(MOVED)
+    assert find(template("lockflight", documented() | {"replicas": 2}), "ConfigMap", "lockflight-archive")["data"] == {
+        "location": "s3://lockflight-archive/",
+        "endpoint": "https://s3.amazonaws.com",
+        "region": "eu-central-1",
+    }
+
+
+def test_readers_are_not_sent_to_a_copy_which_may_be_unfinished() -> None:
+    assert environment(documented(COPYING))["LOCKFLIGHT_ARCHIVE_COPY"] == "s3://lockflight-archive/"
+    assert "lockflight-archive" not in names(template("lockflight", documented(COPYING)), "ConfigMap")
+
+
+@pytest.mark.parametrize(
+    ("change", "problem"),
+    [
+        ({"kind": "S3"}, "until the copy is complete"),
+        ({"copyTo": {"kind": "Directory"}}, "name the claim"),
+        ({"copyTo": {"kind": "Directory", "claimName": "lockflight-archive"}}, "own claim"),
+    ],
+)
+def test_a_copy_that_would_copy_nothing_is_refused(change: dict[str, Any], problem: str) -> None:
+    with pytest.raises(ChartError, match=problem):
+        template("lockflight", {"archive": documented(COPYING)["archive"] | change})
+
+
+def test_the_documented_volume_gives_the_operator_a_claim_that_stays(monkeypatch: pytest.MonkeyPatch) -> None:
+    objects = template("lockflight", documented(VOLUME))
     claim = find(objects, "PersistentVolumeClaim", "lockflight-archive")
     assert claim["metadata"]["annotations"]["helm.sh/resource-policy"] == "keep"
     assert claim["spec"] == {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "100Gi"}}}
@@ -28,7 +57,7 @@ def test_the_documented_values_give_the_operator_a_claim_that_stays(monkeypatch:
     assert {"name": "archive", "persistentVolumeClaim": {"claimName": "lockflight-archive"}} in pod["volumes"]
     assert pod["securityContext"]["fsGroupChangePolicy"] == "OnRootMismatch"
 
-    for name, value in environment(documented()).items():
+    for name, value in environment(documented(VOLUME)).items():
         if name.endswith(("_DAYS", "_LIMIT", "_BYTES")):
             monkeypatch.setenv(name, value)
     settings = Settings()
@@ -43,8 +72,8 @@ def test_earlier_values_create_no_claim_and_delete_no_backup(values: dict[str, A
 
 
 def test_a_standby_needs_a_claim_that_two_nodes_can_mount() -> None:
-    values = documented() | {"replicas": 2}
-    with pytest.raises(ChartError, match="accessMode to ReadWriteMany"):
+    values = documented(VOLUME) | {"replicas": 2}
+    with pytest.raises(ChartError, match=r"accessMode to ReadWriteMany.*archive\.copyTo"):
         template("lockflight", values)
     values["archive"]["directory"] |= {"accessMode": "ReadWriteMany", "storageClassName": "files"}
     spec = find(template("lockflight", values), "PersistentVolumeClaim", "lockflight-archive")["spec"]

@@ -66,6 +66,14 @@ def test_the_archive_completes_the_chain(pruned: FakeApi, archive: Path) -> None
     assert data(result)["stacks"][0]["to"] == 5
 
 
+def test_a_record_that_is_sealed_while_the_archive_is_read_is_no_finding(api: FakeApi, archive: Path, monkeypatch):
+    last, names = api.objects.pop(("AuditRecord", ROOT, record(4))), FolderArchive.names
+    command = ("audit", "verify", "--chain-only", "--archive", str(archive))
+    assert "CutOff" in run(api, *command).output
+    monkeypatch.setattr(FolderArchive, "names", lambda *arguments: (api.put(last), names(*arguments))[1])
+    assert run(api, *command).exit_code == 0
+
+
 def test_the_archive_can_be_a_bucket(pruned: FakeApi, tmp_path: Path) -> None:
     keys = tmp_path / "keys"
     keys.mkdir()

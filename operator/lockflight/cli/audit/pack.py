@@ -215,7 +215,7 @@ def export(
     """Write a self-contained evidence pack: the chains, the objects as they are, and a report.
 
     Contains all stacks with records, or only the one given with -n. The operator's own chain, with calendars and
-    baselines, is always included. With --archive, archived records are included as well. To verify the pack without a
+    baselines, is always included. So are archived records, if you can read the archive. To verify the pack without a
     cluster, use `lockflight audit verify-pack`.
 
     With a period, in UTC, it has the overview and the list of its changes, and only that part of each chain.

@@ -4,6 +4,7 @@ from collections import deque
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
 from typing import Final
 from zoneinfo import ZoneInfo
@@ -84,7 +85,7 @@ def verify(
 
     Reports gaps, edited records, deployments without a record, records without a deployment, and objects that
     contradict a record. The exit code is 1 if there is a problem, or if something could not be compared. With
-    --archive, chains are verified from their first record on, and so are the objects that have moved to the archive.
+    the archive, chains are verified from their first record on, and so are the objects that have moved there.
     With --checkpoint, truncated and rewritten chains are detected.
     """
     heads = heads_of(checkpoints, key)
@@ -445,7 +446,7 @@ def unhold(app: App, stack: str | None, root: str, *, everything: bool) -> None:
 )
 @key_option
 @click.option("--dry-run", is_flag=True, help="Only verify the archive.")
-@archive_options
+@partial(archive_options, is_needed=True)
 @root_option
 @command_options
 @pass_app

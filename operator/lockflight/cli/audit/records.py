@@ -9,12 +9,10 @@ from zoneinfo import ZoneInfo
 
 import click
 
-from lockflight.adapters.archive import open_archive
 from lockflight.api.common import Tier
 from lockflight.cli.app import App
-from lockflight.cli.commands import CliError
+from lockflight.cli.audit.archive_access import ArchiveChoice
 from lockflight.cli.options import parse_time
-from lockflight.memory import files
 from lockflight.operations.reports import quarter_period
 from lockflight.operations.trail import T as T
 from lockflight.operations.trail import archived as archived
@@ -22,7 +20,6 @@ from lockflight.operations.trail import archived_stacks as archived_stacks
 from lockflight.operations.trail import check as check
 from lockflight.operations.trail import records as records
 from lockflight.operations.trail import stacks as stacks
-from lockflight.ports.audit import Archive
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -54,43 +51,38 @@ def quarter_or_days(
     return parse_period(start, end) if start and end else quarter_period(quarter, app.now(), zone)
 
 
-def archive_options(command: F) -> F:
-    """Add the options for an archive. The command receives it as ``archive``, which may be None."""
+def archive_options(command: F, *, is_needed: bool = False, unless: str = "") -> F:
+    """Add the options for an archive. The command receives it as ``archive``, which may be None.
+
+    Without --archive, that is the hub's bucket. It is left out if the caller cannot read it, except where it
+    ``is_needed``. ``unless`` names a parameter with which the command cannot use an archive.
+    """
 
     @wraps(command)
-    def wrapped(*args: Any, archive: str | None, endpoint: str, region: str, keys: Path | None, **kwargs: Any) -> Any:
-        return command(*args, archive=_opened(archive, endpoint, region, keys) if archive else None, **kwargs)
+    def wrapped(*args: Any, archive: str | None, keys: Path | None, no_archive: bool = False, **kwargs: Any) -> Any:
+        app = click.get_current_context().ensure_object(App)
+        choice = ArchiveChoice(archive, kwargs.pop("endpoint"), kwargs.pop("region"), keys)
+        if archive and no_archive:
+            msg = "give either --archive or --no-archive"
+            raise click.UsageError(msg)
+        if archive or is_needed:
+            return command(*args, archive=choice.open(app), **kwargs)
+        if no_archive or kwargs.get(unless):
+            return command(*args, archive=None, **kwargs)
+        return choice.run_with_bucket(app, lambda found: command(*args, archive=found, **kwargs))
 
+    without = click.option("--no-archive", is_flag=True, help="Read only what is in the cluster.")
     for option in (
+        *(() if is_needed else (without,)),
         click.option(
             "--archive-keys",
             "keys",
             type=click.Path(path_type=Path, exists=True, file_okay=False),
             help="A folder with the files accessKey and secretKey. [default: your login for AWS, as in AWS_PROFILE]",
         ),
-        click.option("--archive-region", "region", default="us-east-1", show_default=True, help="The bucket's region."),
-        click.option(
-            "--archive-endpoint",
-            "endpoint",
-            default="https://s3.amazonaws.com",
-            show_default=True,
-            metavar="URL",
-            help="URL of the S3-compatible store.",
-        ),
-        click.option("--archive", metavar="PLACE", help="The archive: a folder, or s3://bucket/prefix."),
+        click.option("--archive-region", "region", help="The bucket's region. [default: the hub's, or us-east-1]"),
+        click.option("--archive-endpoint", "endpoint", metavar="URL", help="URL of a store other than Amazon S3."),
+        click.option("--archive", metavar="PLACE", help="A folder, or s3://bucket/prefix. [default: the hub's bucket]"),
     ):
         wrapped = option(wrapped)
     return wrapped  # type: ignore[return-value]
-
-
-def _opened(location: str, endpoint: str, region: str, keys: Path | None) -> Archive:
-    for file in (keys / "accessKey", keys / "secretKey") if keys else ():
-        try:
-            files.check(file, files.MAX_KEY_BYTES)
-        except OSError as error:
-            msg = f"--archive-keys {file}: {error.strerror}"
-            raise CliError(msg) from error
-    try:
-        return open_archive(location, endpoint=endpoint, region=region, credentials=keys, personal_login=True)
-    except ValueError as error:
-        raise CliError(str(error)) from error

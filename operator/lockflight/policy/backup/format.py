@@ -10,7 +10,7 @@ import json
 import zlib
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from hashlib import sha256
 from itertools import accumulate, pairwise
 from typing import Any, Final
@@ -22,6 +22,8 @@ from lockflight.policy.backup.serialized import Serialized as Serialized  # Rele
 
 FORMAT: Final = "lockflight.dev/backup/v2"
 _FIRST_FORMAT: Final = "lockflight.dev/backup/v1"
+LOCKED_FOR: Final = timedelta(days=35)
+"""How long a bucket with object lock keeps a backup."""
 FOLDER: Final = "backups/"
 SUFFIX: Final = ".json.gz"
 SNAPSHOT_PREFIX: Final = "snapshot-"

@@ -8,8 +8,6 @@ import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import timedelta
-from typing import Final
 
 from lockflight.api.auditrecord import AuditRecord, record_name
 from lockflight.api.common import Manifest
@@ -25,6 +23,7 @@ from lockflight.policy.audit.archive import (
 )
 from lockflight.policy.backup.format import (
     FOLDER,
+    LOCKED_FOR,
     Backup,
     BackupError,
     ChainRange,
@@ -40,9 +39,6 @@ from lockflight.ports.audit import Archive, ChainStore, Span, read_archive, stac
 from lockflight.ports.backup import Manifests, SigningKey
 from lockflight.workflow.audit.reading import stream_records
 from lockflight.workflow.runtime.deps import Deps
-
-_LOCKED_FOR: Final = timedelta(days=35)
-"""How long a bucket with object lock keeps a backup."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,7 +121,7 @@ class BackupStore:
     async def save(self, backup: Backup) -> int:
         """Sign the backup, and put it into the archive. Returns its unpacked size."""
         packed = await asyncio.to_thread(pack, backup, self.key.sign)
-        await self.archive.put(backup_path(backup.name), packed, backup.at + _LOCKED_FOR)
+        await self.archive.put(backup_path(backup.name), packed, backup.at + LOCKED_FOR)
         return Serialized(backup.objects).unpacked_size
 
     async def load(self, name: str) -> Backup:

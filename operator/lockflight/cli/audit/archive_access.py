@@ -1,0 +1,169 @@
+"""Opens the archive for a command: the one that its options name, or else the bucket of the hub.
+
+The operator's chart names the bucket in a ConfigMap. That says where to look, but never where a login may go: whoever
+administers the cluster could otherwise collect its auditors' signed requests. So a store other than Amazon S3 is only
+asked at an address that the reader has given.
+"""
+
+import re
+import threading
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import Future
+from dataclasses import dataclass
+from datetime import datetime
+from pathlib import Path
+from typing import TYPE_CHECKING, Final, TypeVar, cast
+
+from lockflight.adapters.archive import AWS, open_archive
+from lockflight.cli.app import App
+from lockflight.memory import files
+from lockflight.operations.errors import CliError, ForbiddenError, UnreachableError
+from lockflight.ports.audit import Archive
+from lockflight.ports.errors import PortError
+
+if TYPE_CHECKING:
+    from lockflight.adapters.archive_s3 import S3Archive
+
+_T = TypeVar("_T")
+
+_DEFAULT_REGION: Final = "us-east-1"
+_CONFIG_MAP: Final = "lockflight-archive"
+_BUCKET: Final = re.compile(r"s3://[a-z0-9][-a-z0-9.]+(/.*)?")
+_REGION: Final = re.compile(r"[-\w]+", re.ASCII)
+_AMAZON_S3: Final = re.compile(r"https://s3(-fips)?(\.dualstack)?(\.[a-z]{2}(-[a-z]+)+-[0-9])?\.amazonaws\.com(\.cn)?")
+_PATIENCE_SECONDS: Final = 10.0
+"""For the login and the first answer of a bucket that nobody has asked for."""
+
+
+@dataclass(frozen=True, slots=True)
+class ArchiveChoice:
+    """What the options of a command say about the archive. None stands for an option that was not given."""
+
+    location: str | None
+    endpoint: str | None
+    region: str | None
+    keys: Path | None
+
+    def open(self, app: App) -> Archive | None:
+        """The archive that was named, or else the hub's bucket; None if there is neither. Raises CliError."""
+        if self.location:
+            return self._open_named(app, self.location)
+        bucket = _bucket_of_hub(app)
+        return self._open_found(bucket, unattended=False) if bucket else None
+
+    def run_with_bucket(self, app: App, command: Callable[[Archive | None], _T]) -> _T:
+        """Run a command with the hub's bucket. If the caller cannot use that, say why, and run it without an archive.
+
+        Commands read all that they need before they write anything, so the first attempt leaves nothing behind.
+        """
+        if not (bucket := _bucket_of_hub(app)):
+            return command(None)
+        try:
+            return command(_OptionalArchive(self._open_in_time(bucket)))
+        except _UnusableError as error:
+            problem = str(error)
+        except ForbiddenError as error:
+            # With an archive, some reports need the records in the cluster, which few people may read.
+            problem = error.problem
+        app.note(f"this leaves out the archive {bucket['location']}: {problem}")
+        return command(None)
+
+    def _open_in_time(self, bucket: Mapping[str, str]) -> Archive:
+        """Raises _UnusableError, also if a helper program for the login or the network does not answer."""
+        result = Future[Archive]()
+
+        def connect() -> None:
+            try:
+                archive = self._open_found(bucket, unattended=True)
+                cast("S3Archive", archive).check_connection()
+                result.set_result(archive)
+            except Exception as error:  # noqa: BLE001 - the command works without it, whatever is wrong with a login
+                result.set_exception(_UnusableError(error))
+
+        # Unlike the thread of a pool, a daemon does not keep the command from ending.
+        threading.Thread(target=connect, daemon=True).start()
+        try:
+            return result.result(_PATIENCE_SECONDS)
+        except TimeoutError:
+            msg = f"no answer within {_PATIENCE_SECONDS:.0f} s: name it with --archive to wait, or give --no-archive"
+            raise _UnusableError(msg) from None
+
+    def _open_named(self, app: App, location: str) -> Archive:
+        try:
+            bucket = _bucket_of_hub(app) if location.startswith("s3://") and not self.endpoint else {}
+        except UnreachableError:
+            bucket = {}
+        is_hubs = bucket.get("location", "").rstrip("/") == location.rstrip("/")
+        endpoint = self._endpoint_for(bucket) if is_hubs else self.endpoint
+        region = self.region or (bucket["region"] if is_hubs else _DEFAULT_REGION)
+        return self._open_at(location, endpoint or AWS, region, unattended=False)
+
+    def _open_found(self, bucket: Mapping[str, str], *, unattended: bool) -> Archive:
+        if (endpoint := self._endpoint_for(bucket)) is None:
+            msg = (
+                f"the cluster says that the archive is at {bucket['endpoint']!r}, but your login only goes where you "
+                "send it: if that is your store, name it in AWS_ENDPOINT_URL_S3 or --archive-endpoint"
+            )
+            raise CliError(msg)
+        return self._open_at(bucket["location"], endpoint, self.region or bucket["region"], unattended=unattended)
+
+    def _endpoint_for(self, bucket: Mapping[str, str]) -> str | None:
+        from lockflight.adapters.cloud_identity import personal_s3_endpoint
+
+        is_amazon = _AMAZON_S3.fullmatch(bucket["endpoint"])
+        return self.endpoint or (bucket["endpoint"] if is_amazon else personal_s3_endpoint())
+
+    def _open_at(self, location: str, endpoint: str, region: str, *, unattended: bool) -> Archive:
+        keys = self.keys
+        for file in (keys / "accessKey", keys / "secretKey") if keys else ():
+            try:
+                files.check(file, files.MAX_KEY_BYTES)
+            except OSError as error:
+                msg = f"--archive-keys {file}: {error.strerror}"
+                raise CliError(msg) from error
+        try:
+            return open_archive(
+                location, endpoint=endpoint, region=region, credentials=keys, personal_login=True, unattended=unattended
+            )
+        except ValueError as error:
+            raise CliError(str(error)) from error
+
+
+def _bucket_of_hub(app: App) -> Mapping[str, str]:
+    """Its location, endpoint, and region; empty if the hub names none. Raises UnreachableError."""
+    try:
+        data = app.api.config("ConfigMap", app.root, _CONFIG_MAP).get("data") or {}
+    except UnreachableError:
+        raise
+    except CliError:
+        return {}
+    bucket = {key: str(data.get(key, "")) for key in ("location", "endpoint", "region")}
+    # Any other location would be a folder of the reader. In Amazon S3, the region becomes a part of the host's name.
+    is_valid = _BUCKET.fullmatch(bucket["location"]) and _REGION.fullmatch(bucket["region"])
+    return bucket if is_valid and bucket["location"].isprintable() else {}
+
+
+class _UnusableError(Exception):
+    """The caller cannot read the hub's bucket. It is no PortError, so that no report takes it for a finding."""
+
+
+@dataclass(frozen=True, slots=True)
+class _OptionalArchive:
+    """An archive whose first failure ends the attempt to use it."""
+
+    archive: Archive
+
+    async def put(self, name: str, content: bytes, until: datetime) -> None:
+        await self.archive.put(name, content, until)
+
+    async def get(self, name: str) -> bytes | None:
+        try:
+            return await self.archive.get(name)
+        except PortError as error:
+            raise _UnusableError(error) from error
+
+    async def names(self, folder: str, after: str = "") -> Sequence[str]:
+        try:
+            return await self.archive.names(folder, after)
+        except PortError as error:
+            raise _UnusableError(error) from error
