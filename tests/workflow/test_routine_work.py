@@ -11,7 +11,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import TIER_LABEL
 from lockflight.handlers.controller import reconcile
 from lockflight.policy.access.grants import permanent_grants, until_text, without_revoked
-from lockflight.policy.access.guard import BreakGlassSession, guard_settings
+from lockflight.policy.access.guard import BreakGlassSession, guard_settings, with_closed_session
 from lockflight.policy.access.selftest import AdmissionStatus
 from lockflight.policy.changes.routine import job_problem
 from lockflight.policy.live.facts import ref_of
@@ -88,6 +88,26 @@ class Production:
         await self.change_namespace(break_glass=session)
         for namespace in self.world.process.deps.comparisons.take_requests():
             await compare_namespace(self.world.process.deps, namespace)
+
+    def work_unseen(self, reason, *names, change=""):
+        """The guard is opened for an hour, and closed after ten minutes, while no operator looks."""
+        opened = self.entry("lockflight", {"f:metadata": {"f:annotations": {f"f:{MARK}-until": {}}}})
+        namespace = self.world.cluster.namespaces[TARGET]
+        since = namespace.break_glass.since if namespace.break_glass else self.world.clock.now()
+        opened["time"], until = until_text(since), until_text(since + timedelta(hours=1))
+        session = {
+            MARK: "ines",
+            f"{MARK}-reason": reason,
+            f"{MARK}-until": until,
+            f"{MARK}-change": f"{change} {until}",
+        }
+        self.world.clock.advance(timedelta(minutes=5))
+        for name in names:
+            self.create(name)
+        self.world.clock.advance(timedelta(minutes=5))
+        metadata = {"labels": namespace.labels, "annotations": session, "managedFields": [opened]}
+        noted = with_closed_session(namespace.guard_changed, metadata)
+        self.world.cluster.namespaces[TARGET] = replace(namespace, break_glass=None, guard_changed=noted)
 
     def entry(self, manager, fields, **more):
         return {"manager": manager, "time": until_text(self.world.clock.now()), "fieldsV1": fields, **more}
@@ -342,6 +362,56 @@ async def test_what_emergency_access_wrote_is_listed_when_it_closes_even_after_a
         None,
     )
     assert "ConfigMap certificate" not in findings
+
+
+@pytest.mark.parametrize("hours", [0, 9])
+async def test_openings_during_an_outage_are_recorded_each_with_its_writes(production, hours):
+    production.work_unseen("INC-1", "first")
+    later = production.world.clock.now() + timedelta(minutes=1)
+    written = production.entry("kubectl-set", {"f:spec": {}}, time=until_text(later))
+    production.edits.append(lambda obj: obj["metadata"].setdefault("managedFields", []).append(written))
+    production.set_image()
+    production.work_unseen("+INC-2\t=\nclosed", "second")
+    production.world.clock.advance(timedelta(hours=hours))
+    await production.world.restart()
+    await production.reconcile()
+    assert [each["reason"] for each in production.facts(AuditAction.GUARD_OPENED)] == ["INC-1", "+INC-2 = closed"]
+    objects = [{write["object"] for write in each["writes"]} for each in production.facts(AuditAction.GUARD_CLOSED)]
+    assert objects == [{"ConfigMap first"}, {"ConfigMap second", "Deployment payments-app"}]
+    status = await production.world.status("ChangeRequest", RECORD)
+    assert (status["phase"], [each["gate"] for each in status["debts"]]) == ("Review", ["Review"])
+    assert production.world.cluster.namespaces[TARGET].guard_changed == ""
+
+
+async def test_an_opening_that_was_seen_is_not_recorded_again_from_its_note(production):
+    await production.open_guard()
+    production.work_unseen("INC-1")
+    noted = production.world.cluster.namespaces[TARGET].guard_changed
+    await production.reconcile()
+    await production.world.review(RECORD)
+    await production.change_namespace(guard_changed=noted)
+    assert len(production.facts(AuditAction.GUARD_OPENED)) == len(production.unauthorized()) == 1
+
+
+async def test_a_review_during_an_outage_does_not_cover_a_later_opening(production):
+    production.work_unseen("INC-1")
+    await production.reconcile()
+    await production.world.review(RECORD)
+    production.work_unseen("INC-2")
+    await production.reconcile()
+    phases = [(await production.world.status("ChangeRequest", name))["phase"] for name in (RECORD, f"{RECORD}-2")]
+    assert phases == ["Closed", "Review"]
+
+
+async def test_an_activity_covers_its_opening_during_an_outage_but_no_later_emergency(production):
+    await production.plan_activity()
+    production.work_unseen("repair", "planned", change="repair")
+    production.work_unseen("INC-1")
+    production.set_image()
+    await production.reconcile()
+    (opening,) = (await production.world.status("ChangeRequest", "repair"))["openings"]
+    assert [write["object"] for write in opening["writes"]] == ["ConfigMap planned"]
+    assert any("Deployment" in each for each in production.unauthorized())
 
 
 async def test_scaling_while_the_guard_is_open_is_listed_there(production):

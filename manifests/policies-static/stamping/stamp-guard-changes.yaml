@@ -6,7 +6,8 @@ metadata:
   labels:
     app.kubernetes.io/part-of: lockflight
   annotations:
-    lockflight.dev/about: Keeps changes to labels and writers of a guarded namespace in an annotation until they are recorded.
+    lockflight.dev/about: |-
+      Keeps changes and openings of a namespace's guard in an annotation until they are recorded.
 spec:
   failurePolicy: Fail
   reinvocationPolicy: IfNeeded
@@ -57,13 +58,30 @@ spec:
       [variables.user.replace('\n', ' ').replace('\t', ' ')]
       + variables.was.filter(m, !(m in variables.becomes)).map(m, '-' + m)
       + variables.becomes.filter(m, !(m in variables.was)).map(m, '+' + m)
-  - name: expected
+  - name: withChange
     expression: |-
       !variables.guarded
           || sets.equivalent(variables.was, variables.becomes)
-          || size(variables.before) > 8192
+          || size(variables.before.split('\n').filter(l, !l.startsWith('closed\t=')).join('\n')) > 8192
         ? variables.before
       : (variables.before == '' ? '' : variables.before + '\n') + variables.change.join('\t')
+  - name: closes
+    expression: |-
+      oldObject.metadata.?annotations[?'lockflight.dev/break-glass-until'].orValue('') != ''
+      && object.metadata.?annotations[?'lockflight.dev/break-glass-until'].orValue('') == ''
+      && ['lockflight.dev/stack', 'lockflight.dev/environment'].all(k, k in oldObject.metadata.?labels.orValue({}))
+  - name: since
+    expression: |-
+      dyn(oldObject).metadata.?managedFields.orValue([]).filter(m, 'f:lockflight.dev/break-glass-until' in m.?fieldsV1[?'f:metadata'][?'f:annotations'].orValue({})).map(m, string(m.?time.orValue('')))[?0].orValue('')
+  - name: session
+    expression: |-
+      ['lockflight.dev/break-glass', 'lockflight.dev/break-glass-reason', 'lockflight.dev/break-glass-until', 'lockflight.dev/break-glass-change'].map(k, string(oldObject.metadata.?annotations[?k].orValue(''))).map(v, size(v) > 1024 ? v.substring(0, 1024) : v).map(v, '\t=' + v.replace('\n', ' ').replace('\t', ' ')).join('')
+  - name: expected
+    expression: |-
+      [
+        string(variables.withChange), variables.closes ? 'closed\t=' + variables.since + variables.session
+        : ''
+      ].filter(l, l != '').join('\n')
   mutations:
   - patchType: JSONPatch
     jsonPatch:
@@ -96,6 +114,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: lockflight
   annotations:
-    lockflight.dev/about: Keeps changes to labels and writers of a guarded namespace in an annotation until they are recorded.
+    lockflight.dev/about: |-
+      Keeps changes and openings of a namespace's guard in an annotation until they are recorded.
 spec:
   policyName: lockflight-stamp-guard-changes.static.k8s.io

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:aeedba3f4e57ad818f454549dde7dfb9da7ec62a112f49b537874527f1fbb16c '
+      'sha256:ec98b016878164f0057b50a2136844049e726a8572c926d41b64dd82bb0c130c '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

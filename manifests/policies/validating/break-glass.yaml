@@ -139,6 +139,14 @@ spec:
       + '\'. This sets it: lockflight guard open ' + variables.name + ' --reason WHY'
     message: refused by lockflight-break-glass
     reason: Forbidden
+  - expression: |-
+      !variables.opens
+      || size(bytes(variables.before[?'lockflight.dev/guard-changed'].orValue(''))) <= 131072
+    messageExpression: |-
+      'namespace ' + variables.name
+      + ' has no room to note another opening: start the operator, which records the earlier ones'
+    message: refused by lockflight-break-glass
+    reason: Invalid
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

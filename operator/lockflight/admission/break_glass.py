@@ -32,9 +32,21 @@ from lockflight.api.common import (
     TIER_LABEL,
 )
 from lockflight.api.deployer import TOOL_NAMESPACE_ANNOTATION
+from lockflight.policy.access.guard import CLOSED_SESSION, MAX_SESSION_VALUE, SESSION_ANNOTATIONS
 from lockflight.policy.backup.orders import BACKUP_ANSWER, RESTORE_ANSWER
 
 _NAMESPACES = Match(["namespaces", "namespaces/*"], ["CREATE", "UPDATE"], group="")
+_MAX_UNRECORDED_BYTES = 128 * 1024
+"""About a thousand openings. Annotations can have twice as much, so the last one can always be closed."""
+
+
+def _opening_entries(namespace: str) -> str:
+    """CEL: the entries of managedFields that have written the end of the session."""
+    return (
+        f"{namespace}.metadata.?managedFields.orValue([]).filter(m, "
+        f"{literal('f:' + BREAK_GLASS_UNTIL_ANNOTATION)} in "
+        "m.?fieldsV1[?'f:metadata'][?'f:annotations'].orValue({}))"
+    )
 
 
 def _session_of(namespace: str) -> str:
@@ -64,11 +76,7 @@ _VARIABLES = {
     "variables.until != ''",
     "reason": f"variables.annotations[?{literal(BREAK_GLASS_REASON_ANNOTATION)}].orValue('')",
     # The writer of a field becomes its only owner, with a timestamp from the server, whatever the client sends.
-    "written": (
-        "object.metadata.?managedFields.orValue([]).filter(m, "
-        f"{literal('f:' + BREAK_GLASS_UNTIL_ANNOTATION)} in "
-        "m.?fieldsV1[?'f:metadata'][?'f:annotations'].orValue({}))"
-    ),
+    "written": _opening_entries("object"),
 }
 
 _CHECKS = (
@@ -116,6 +124,12 @@ _CHECKS = (
         f"'annotation {BREAK_GLASS_ANNOTATION} must be the user who opens the access: \\'' + variables.user + '\\'. "
         "This sets it: lockflight guard open ' + variables.name + ' --reason WHY'",
         "Forbidden",
+    ),
+    Check(
+        f"!variables.opens || size(bytes(variables.before[?{literal(GUARD_CHANGED_ANNOTATION)}].orValue(''))) <= "
+        f"{_MAX_UNRECORDED_BYTES}",
+        "'namespace ' + variables.name + ' has no room to note another opening: start the operator, which records "
+        "the earlier ones'",
     ),
 )
 
@@ -207,7 +221,7 @@ def policies(guard: Guard = DEFAULT) -> Iterator[tuple[str, list[dict[str, Any]]
     )
 
 
-# Who changed the guard of a namespace: kept on the Namespace until the operator has recorded it.
+# Who changed or opened the guard of a namespace: kept on the Namespace until the operator has recorded it.
 
 
 GUARD_LABELS = (STACK_LABEL, ENVIRONMENT_LABEL, TIER_LABEL, GUARD_LABEL)
@@ -228,6 +242,7 @@ def _marks(namespace: str) -> str:
     )
 
 
+_CLOSED = "'" + CLOSED_SESSION.replace("\t", "\\t") + "'"
 _GUARD_CHANGE_VARIABLES = {
     "user": "request.userInfo.?username.orValue('')",
     "was": _marks("oldObject"),
@@ -240,10 +255,27 @@ _GUARD_CHANGE_VARIABLES = {
         "variables.was.filter(m, !(m in variables.becomes)).map(m, '-' + m) + "
         "variables.becomes.filter(m, !(m in variables.was)).map(m, '+' + m)"
     ),
-    "expected": (
+    "withChange": (
         "!variables.guarded || sets.equivalent(variables.was, variables.becomes) || "
-        f"size(variables.before) > {MAX_GUARD_CHANGES} ? variables.before : "
+        f"size(variables.before.split('\\n').filter(l, !l.startsWith({_CLOSED})).join('\\n')) > "
+        f"{MAX_GUARD_CHANGES} ? variables.before : "
         "(variables.before == '' ? '' : variables.before + '\\n') + variables.change.join('\\t')"
+    ),
+    "closes": (
+        f"oldObject.metadata.?annotations[?{literal(BREAK_GLASS_UNTIL_ANNOTATION)}].orValue('') != '' && "
+        f"object.metadata.?annotations[?{literal(BREAK_GLASS_UNTIL_ANNOTATION)}].orValue('') == '' && "
+        f"[{literal(STACK_LABEL)}, {literal(ENVIRONMENT_LABEL)}].all(k, k in oldObject.metadata.?labels.orValue({{}}))"
+    ),
+    "since": f"{_opening_entries('dyn(oldObject)')}.map(m, string(m.?time.orValue('')))[?0].orValue('')",
+    "session": (
+        f"[{', '.join(map(literal, SESSION_ANNOTATIONS))}]"
+        ".map(k, string(oldObject.metadata.?annotations[?k].orValue('')))"
+        f".map(v, size(v) > {MAX_SESSION_VALUE} ? v.substring(0, {MAX_SESSION_VALUE}) : v)"
+        ".map(v, '\\t=' + v.replace('\\n', ' ').replace('\\t', ' ')).join('')"
+    ),
+    "expected": (
+        f"[string(variables.withChange), variables.closes ? {_CLOSED} + variables.since + variables.session : '']"
+        ".filter(l, l != '').join('\\n')"
     ),
 }
 
@@ -259,7 +291,7 @@ _STAMP = (
 def guard_change_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
     """File name and objects. Without the stamp, the operator compares the Namespace with its previous state."""
     match = Match(["namespaces", "namespaces/*"], ["UPDATE"], group="")
-    description = "Keeps changes to labels and writers of a guarded namespace in an annotation until they are recorded."
+    description = "Keeps changes and openings of a namespace's guard in an annotation until they are recorded."
     yield "stamp-guard-changes", mutating("stamp-guard-changes", description, match, _GUARD_CHANGE_VARIABLES, _STAMP)
     yield (
         "guard-changes",

@@ -254,7 +254,7 @@ def installed(
 
 _BEFORE_PROFILES = ("24fd139f", "528bad91", "77e34312")
 """These versions have no profiles, but lines without limits for some platforms."""
-_SAME_PROFILES = {"b823e655": "6e548e18", "d3469b3c": "6e548e18"}
+_SAME_PROFILES = {"b823e655": "6e548e18", "d3469b3c": "6e548e18", "48178674": "998f29ad"}
 """Every other version has a JSON file of its own, with the lines of each built-in profile."""
 
 

@@ -28,7 +28,7 @@ from lockflight.api.common import (
 )
 from lockflight.api.deployer import tool_account
 from lockflight.api.routine import RESTARTED_ANNOTATION, RESTARTED_BY_ANNOTATION, STARTED_BY_ANNOTATION
-from lockflight.policy.access.guard import tool_settings
+from lockflight.policy.access.guard import guard_change_lines, tool_settings, with_closed_session
 from lockflight.policy.terms.persons import Kind, Persons
 
 Patch = list[dict[str, Any]]
@@ -227,13 +227,15 @@ def _guard_changes(request: Request, installation: Installation) -> Patch:
     was, becomes = _guard_of(request.old), _guard_of(request.new)
     changes = _annotation(request.old, GUARD_CHANGED_ANNOTATION)
     guarded = _at(request.old, "metadata", "labels", TIER_LABEL, default="") in {"UAT", "Production"}
-    if guarded and set(was) != set(becomes) and len(changes) <= MAX_GUARD_CHANGES:
+    if guarded and set(was) != set(becomes) and len("\n".join(guard_change_lines(changes))) <= MAX_GUARD_CHANGES:
         change = [
             request.user.replace("\n", " ").replace("\t", " "),
             *(f"-{mark}" for mark in was if mark not in becomes),
             *(f"+{mark}" for mark in becomes if mark not in was),
         ]
         changes += ("\n" if changes else "") + "\t".join(change)
+    if not _annotation(request.new, BREAK_GLASS_UNTIL_ANNOTATION):
+        changes = with_closed_session(changes, _at(request.old, "metadata", default={}))
     return _annotate(request.new, {GUARD_CHANGED_ANNOTATION: changes})
 
 

@@ -19,6 +19,7 @@ from lockflight.api.common import (
     BREAK_GLASS_CHANGE_ANNOTATION,
     BREAK_GLASS_REASON_ANNOTATION,
     BREAK_GLASS_UNTIL_ANNOTATION,
+    GUARD_CHANGED_ANNOTATION,
     GUARD_LABEL,
     GUARD_WRITERS_ANNOTATION,
     STATIC_SUFFIX,
@@ -34,7 +35,7 @@ from lockflight.cli.objects import list_all
 from lockflight.cli.openings import covering_activity, show_writes
 from lockflight.cli.options import root_option
 from lockflight.memory import MIB, files
-from lockflight.policy.access.guard import namespace_of
+from lockflight.policy.access.guard import SESSION_ANNOTATIONS, closed_sessions, namespace_of, with_closed_session
 
 POLICIES = ("lockflight-guard", "lockflight-guard-root")
 _FAILURE = "validation.policy.admission.k8s.io/validation_failure"
@@ -282,12 +283,26 @@ def close(app: App, target: str, hub_context: str | None = None) -> None:
         click.echo(f"emergency access to namespace {target} was not open")
         return
     hub = _on_hub(app, hub_context)
-    removed = {key: None for key in (*BREAK_GLASS_ANNOTATIONS, BREAK_GLASS_CHANGE_ANNOTATION) if key in annotations}
-    app.api.annotate_namespace(target, removed)
+    closed = _end_session(app, namespace["metadata"])
     session = namespace_of(namespace["metadata"]).break_glass
     access = f"access under change {session.change}" if session and session.change else "emergency access"
     click.echo(f"{access} to namespace {target} has ended")
-    show_writes(hub, namespace)
+    noted = closed_sessions(namespace_of(closed["metadata"]).guard_changed)
+    show_writes(hub, namespace, is_noted=any(session and each.until == session.until for each in noted))
+
+
+def _end_session(app: App, metadata: Manifest) -> Manifest:
+    """Remove the session from a Namespace, and leave a note of it for the operator. Returns the changed Namespace.
+
+    The API server adds the note itself, unless it is too old for that and the webhook is down. It then refuses the note
+    if its policies are those of an earlier version, which must not keep the guard open.
+    """
+    name, annotations = metadata["name"], metadata["annotations"]
+    removed = {key: None for key in SESSION_ANNOTATIONS if key in annotations}
+    if changes := with_closed_session(annotations.get(GUARD_CHANGED_ANNOTATION, ""), metadata):
+        with suppress(CliError):
+            return app.api.annotate_namespace(name, {**removed, GUARD_CHANGED_ANNOTATION: changes})
+    return app.api.annotate_namespace(name, removed)
 
 
 def _on_hub(app: App, context: str | None) -> App:

@@ -17,7 +17,7 @@ from lockflight.cli.client import Manifest
 from lockflight.cli.commands import CliError
 from lockflight.cli.objects import list_all
 from lockflight.policy.access.guard import BreakGlassSession, namespace_of
-from lockflight.policy.changes.openings import why_not_covered
+from lockflight.policy.changes.openings import has_times_of, why_not_covered
 
 _WAIT_SECONDS: Final = 20
 
@@ -46,8 +46,11 @@ def covering_activity(hub: App, namespace: Manifest, name: str, latest: datetime
     return change, until
 
 
-def show_writes(hub: App, namespace: Manifest) -> None:
-    """Wait until the operator has listed what was written in the session of ``namespace``, and print that."""
+def show_writes(hub: App, namespace: Manifest, *, is_noted: bool = True) -> None:
+    """Wait until the operator has listed what was written in the session of ``namespace``, and print that.
+
+    ``is_noted`` says whether the Namespace keeps the session until the operator has recorded it.
+    """
     target = namespace_of(namespace["metadata"])
     stack, session = target.labels.get(STACK_LABEL), target.break_glass
     if stack is None or session is None:
@@ -62,6 +65,11 @@ def show_writes(hub: App, namespace: Manifest) -> None:
     except CliError:
         cause = f"you cannot read the changes of stack {stack} here"
     output.note(f"what was written is not shown, because {cause}: see {hub.command_in(stack, 'audit show')}")
+    if not is_noted:
+        output.note(
+            "this cluster has kept no note of the opening, so it gets no record if the operator was down all the time: "
+            "tell your change manager, and upgrade Lockflight's chart in this cluster"
+        )
 
 
 def _closed_openings(
@@ -69,8 +77,8 @@ def _closed_openings(
 ) -> Iterator[tuple[ChangeRequest, Opening]]:
     for change in list_all(hub, ChangeRequest, stack):
         for opening in change.status.openings or ():
-            is_same = opening.until == session.until and session.since in (None, opening.since)
-            if is_same and namespace_in(opening.namespace) == namespace and opening.closed_at is not None:
+            is_same = has_times_of(opening, session) and namespace_in(opening.namespace) == namespace
+            if is_same and opening.closed_at is not None:
                 yield change, opening
 
 

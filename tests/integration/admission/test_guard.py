@@ -10,6 +10,7 @@ import pytest
 
 from lockflight.devcluster.external import ClusterLike
 from lockflight.devcluster.state import CommandFailedError
+from lockflight.policy.access.guard import closed_sessions, guard_change_lines, with_closed_session
 
 from .attacks_guard import (
     DELETE_POD,
@@ -287,6 +288,39 @@ def test_guard_changes_stay_on_the_namespace_until_recorded(world: World) -> Non
     assert got(world, path)["metadata"]["annotations"][CHANGED] == said
     annotate(world, "operator", {CHANGED: None})
     assert CHANGED not in got(world, path)["metadata"]["annotations"]
+
+
+def test_closed_openings_stay_on_the_namespace_until_recorded(world: World) -> None:
+    path, expected = f"/api/v1/namespaces/{TARGET}", ""
+    annotate(world, "operator", {CHANGED: None})
+    for reason in ("INC-1\t+writer=x\nmore", *["ü" * 1024] * 9):
+        annotate(world, "incident", {UNTIL: instant(minutes=5), REASON: reason})
+        expected = with_closed_session(expected, got(world, path)["metadata"])
+        annotate(world, "incident", {UNTIL: None, REASON: None, CHANGED: None})
+    close_glass(world)
+    annotations = got(world, path)["metadata"]["annotations"]
+    assert annotations[CHANGED] == expected
+    first, *others = closed_sessions(expected)
+    assert (first.by, first.reason, len(others)) == ("incident", "INC-1 +writer=x more", 9)
+    assert first.since is not None
+
+    # They leave room for changes to the guard.
+    annotate(world, "super", {WRITERS: None})
+    annotate(world, "super", {WRITERS: annotations[WRITERS]})
+    assert len(guard_change_lines(got(world, path)["metadata"]["annotations"][CHANGED])) == 2
+    annotate(world, "operator", {CHANGED: None})
+
+
+def test_an_opening_that_could_not_be_noted_is_refused(world: World) -> None:
+    def open_and_close() -> None:
+        for _ in range(40):
+            annotate(world, "incident", {UNTIL: instant(minutes=5), REASON: "🔥" * 1024})
+            annotate(world, "incident", {UNTIL: None, REASON: None})
+
+    with pytest.raises(RefusedError, match="no room to note another opening"):
+        open_and_close()
+    annotate(world, "operator", {CHANGED: None})
+    close_glass(world)
 
 
 def test_the_namespace_of_the_tools_account_is_part_of_the_guard(world: World) -> None:

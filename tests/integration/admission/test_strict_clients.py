@@ -6,10 +6,12 @@ from dataclasses import dataclass, replace
 import pytest
 
 from lockflight.devcluster.external import ClusterLike
+from lockflight.policy.access.guard import with_closed_session
 from tests.printed import commands_in, problem_of
 from tests.scans import SCAN_REPORT
 
 from .attacks_governance import EDITS
+from .attacks_guard import annotate, instant
 from .conftest import SHIPPED, apply, await_policies
 from .world import API, MERGE_PATCH, ObjectWithEntries, RefusedError, World, attempts, digest, entry
 
@@ -139,6 +141,18 @@ def test_recorded_guard_changes_cannot_be_removed_or_forged(strict: World) -> No
         strict.send(
             "super", "PATCH", path, {"metadata": {"annotations": {"lockflight.dev/guard-changed": "jo"}}}, MERGE_PATCH
         )
+
+
+def test_whoever_closes_the_guard_can_note_the_opening_but_only_as_it_was(strict: World) -> None:
+    mark, changed = "lockflight.dev/break-glass", "lockflight.dev/guard-changed"
+    session = {mark: "incident", f"{mark}-until": instant(minutes=5), f"{mark}-reason": "INC-1"}
+    annotate(strict, "operator", {changed: None})
+    annotate(strict, "incident", session)
+    note = with_closed_session("", strict.send("admin", "GET", f"/api/v1/namespaces/{strict.target}")["metadata"])
+    with pytest.raises(RefusedError, match="contains who changed the guard"):
+        annotate(strict, "incident", dict.fromkeys(session) | {changed: note.replace("incident", "jo")})
+    annotate(strict, "incident", dict.fromkeys(session) | {changed: note})
+    annotate(strict, "operator", {changed: None})
 
 
 def test_objects_created_by_the_operator_need_no_creator(strict: World) -> None:

@@ -83,7 +83,7 @@ def test_a_target_cluster_that_is_not_upgraded_yet_has_the_lines_of_its_version(
 
 def test_writers_that_a_profile_has_gained_are_not_expected_in_a_cluster_that_is_not_upgraded_yet() -> None:
     guard = json.dumps({"platforms": ["OpenShift", "ArgoCDOperator", "Reloader"], "namespaces": {"Reloader": "tools"}})
-    released = known(earlier_target_policies(ACCOUNT, guard)[2])
+    released = known(earlier_target_policies(ACCOUNT, guard)[3])
     gained = known(installed(ACCOUNT, guard, hub=False)).keys() - released.keys()
     assert {subject.split(":")[1] for subject in gained} == {
         "argocd-operator-system",

@@ -1,12 +1,13 @@
 """Target namespaces: who may write there, break-glass sessions, and changes to the guard."""
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from typing import Any, Final
 
 from lockflight.api.common import (
     BREAK_GLASS_ANNOTATION,
+    BREAK_GLASS_ANNOTATIONS,
     BREAK_GLASS_CHANGE_ANNOTATION,
     BREAK_GLASS_REASON_ANNOTATION,
     BREAK_GLASS_UNTIL_ANNOTATION,
@@ -88,7 +89,7 @@ class TargetNamespace:
     settings: frozenset[str] = frozenset()
     """The labels that bind the namespace, and the users who may write there."""
     guard_changed: str = ""
-    """Changes to the guard that are not in the audit trail yet, as recorded by the API server."""
+    """Changes to the guard and closed sessions that may not be in the audit trail yet, as noted by the API server."""
     restricted: frozenset[str] = frozenset()
     """Of a stack's own namespace: the environments to which only certain people may promote."""
 
@@ -100,6 +101,11 @@ _LABELS: Final = (STACK_LABEL, ENVIRONMENT_LABEL, TIER_LABEL, GUARD_LABEL)
 _WRITER: Final = "writer"
 _PERMISSIONS: Final = (_WRITER, GUARD_LABEL, TOOL_NAMESPACE_ANNOTATION)
 """Settings whose removal tightens the guard."""
+CLOSED_SESSION: Final = "closed\t="
+"""How the line about a closed session begins. Its fields begin with "=", so that none looks like a changed setting."""
+SESSION_ANNOTATIONS: Final = (*BREAK_GLASS_ANNOTATIONS, BREAK_GLASS_CHANGE_ANNOTATION)
+"""Their values follow the time of the opening in that line."""
+MAX_SESSION_VALUE: Final = 1024
 
 
 @dataclass(frozen=True, slots=True)
@@ -155,10 +161,37 @@ def tool_settings(annotations: Mapping[str, str]) -> list[str]:
 
 def recorded_guard_changes(text: str) -> Iterator[GuardChange]:
     """The changes that the API server recorded on the Namespace, oldest first."""
-    for line in filter(None, text.split("\n")):
+    for line in guard_change_lines(text):
         user, *marks_ = line.split("\t")
         removed = tuple(setting[1:] for setting in marks_ if setting.startswith("-"))
         yield GuardChange(user, removed, tuple(setting[1:] for setting in marks_ if setting.startswith("+")))
+
+
+def guard_change_lines(text: str) -> list[str]:
+    """The lines of the annotation that are not about a closed session."""
+    return [line for line in text.split("\n") if line and not line.startswith(CLOSED_SESSION)]
+
+
+def with_closed_session(changes: str, metadata: Mapping[str, Any]) -> str:
+    """The annotation with a line for the session of a Namespace that is being closed, as the admission policy adds it.
+
+    Only a target namespace gets one, because the operator would never remove it from any other.
+    """
+    labels, annotations = metadata.get("labels") or {}, metadata.get("annotations") or {}
+    if not annotations.get(BREAK_GLASS_UNTIL_ANNOTATION) or not {STACK_LABEL, ENVIRONMENT_LABEL} <= labels.keys():
+        return changes
+    since = next((entry.get("time", "") for entry in metadata.get("managedFields") or () if _has_opened(entry)), "")
+    values = (annotations.get(name, "")[:MAX_SESSION_VALUE] for name in SESSION_ANNOTATIONS)
+    fields = (since, *(value.replace("\n", " ").replace("\t", " ") for value in values))
+    return "\n".join(filter(None, (changes, CLOSED_SESSION + "\t=".join(fields))))
+
+
+def closed_sessions(text: str) -> Iterator[BreakGlassSession]:
+    """The sessions that the API server noted on the Namespace when they were closed, oldest first."""
+    for line in (each for each in text.split("\n") if each.startswith(CLOSED_SESSION)):
+        since, *values = line.removeprefix(CLOSED_SESSION).split("\t=")
+        if session := break_glass_session(dict(zip(SESSION_ANNOTATIONS, values, strict=False))):
+            yield replace(session, since=_instant(since))
 
 
 def is_guarded(settings: frozenset[str]) -> bool:

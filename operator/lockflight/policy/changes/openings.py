@@ -51,9 +51,17 @@ def was_opened_early(change: ChangeRequest, session: BreakGlassSession) -> bool:
 
 def is_opening_of(opening: Opening, session: BreakGlassSession | None) -> bool:
     """Whether the opening is the record of this session."""
-    if session is None or opening.closed_at is not None:
-        return False
+    return session is not None and opening.closed_at is None and has_times_of(opening, session)
+
+
+def has_times_of(opening: Opening, session: BreakGlassSession) -> bool:
+    """The same, also if the opening has been closed since."""
     return session.until == opening.until and session.since in (None, opening.since)
+
+
+def latest_end(opening: Opening, openings: Iterable[Opening]) -> datetime:
+    """Nothing says when a guard was closed, but it was before the next of the namespace's ``openings`` began."""
+    return min([opening.until, *(each.since for each in openings if each.since > opening.since)])
 
 
 def opening_key(opening: Opening) -> str:

@@ -132,12 +132,17 @@ def repeats_alert(record: ChangeRequest, index: int, changes: Iterable[ChangeReq
     if finding.object.startswith("Namespace/"):
         same = ((row, c) for c in changes for row in c.status.findings if _key(row) == _key(finding))
         return any(_recording_order(*other) < _recording_order(finding, record) for other in same)
-    owner = finding.object.removeprefix(_PODS_OF)
+    owner = owner_of(finding)
     within = _ROLLOUT if owner != finding.object else timedelta()
     return any(
         earlier.object in (finding.object, owner) and finding.first_seen - earlier.first_seen <= within
         for earlier in findings[:index]
     )
+
+
+def owner_of(finding: FindingStatus) -> str:
+    """Return the object of a finding, or the workload if it is about pods."""
+    return finding.object.removeprefix(_PODS_OF)
 
 
 def _recording_order(finding: FindingStatus, record: ChangeRequest) -> tuple[datetime, str]:

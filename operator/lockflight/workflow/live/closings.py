@@ -1,17 +1,17 @@
 """When the guard of a namespace has closed, list what was written while it was open."""
 
 from collections.abc import Iterator, Sequence
-from datetime import datetime
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.change_records import FindingStatus
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import Manifest
 from lockflight.api.environment import Environment
 from lockflight.api.routine import MAX_WRITES, Opening, Write
 from lockflight.policy.access.grants import until_text
 from lockflight.policy.access.guard import TargetNamespace
-from lockflight.policy.changes.openings import is_opening_of, with_opening, writes_between
-from lockflight.policy.changes.unauthorized import WRITTEN_UNTIL, Finding
+from lockflight.policy.changes.openings import is_opening_of, latest_end, with_opening, writes_between
+from lockflight.policy.changes.unauthorized import WRITTEN_UNTIL, Finding, owner_of
 from lockflight.ports.errors import RefusedError
 from lockflight.workflow.live.compare import compare_namespace
 from lockflight.workflow.live.openings import environment_of, openings_in, seal_opening
@@ -46,10 +46,17 @@ async def _close(
     deps: Deps, environment: Environment, namespace: TargetNamespace, change: ChangeRequest, opening: Opening
 ) -> None:
     now, next_session = deps.clock.now(), namespace.break_glass
-    end = min(opening.until, next_session.since) if next_session and next_session.since else opening.until
-    written, lacks = await _read_writes(deps, opening, end)
+    openings = [each for _, each in openings_in(deps, environment.metadata.namespace, namespace.name)]
+    end = min(filter(None, (latest_end(opening, openings), next_session.since if next_session else None)))
+    objects, lacks = await _read_objects(deps, namespace.name)
+    written = list(writes_between(objects, opening.since, end))
     record = change.spec.unauthorized
     found = [row for row in _findings(deps, environment, opening) if row.first_seen >= opening.since] if record else []
+    # After an outage, the differences of several openings are found at once. Their objects tell them apart.
+    for other in (each for each in openings if each.closed_at is None or each.closed_at > opening.since):
+        theirs = {write.object for write in writes_between(objects, other.since, latest_end(other, openings))}
+        theirs -= {write.object for write in written}
+        found = [row for row in found if row.first_seen < other.since or owner_of(row) not in theirs]
     differences = (
         *opening.writes,
         *(Write(object=row.object, what=row.what, changed_by=row.changed_by) for row in found),
@@ -65,9 +72,8 @@ async def _close(
     await seal_opening(deps, AuditAction.GUARD_CLOSED, environment, change, closed)
     if record is not None:
         # What has no mark was written by somebody whom the guard lets in anyway.
-        revision = f"{WRITTEN_UNTIL}{until_text(opening.until)}"
         findings = [
-            Finding(write.object, f"{write.what} with emergency access", write.changed_by, revision)
+            Finding(write.object, f"{write.what} with emergency access", write.changed_by, _revision(opening))
             for write in new
             if write.changed_by
         ]
@@ -78,17 +84,15 @@ async def _close(
     await write_status(deps, change, status, guarded=True)
 
 
-async def _read_writes(deps: Deps, opening: Opening, end: datetime) -> tuple[Sequence[Write], list[str]]:
-    """The objects that were written, and the kinds that could not be read."""
-    writes, lacks = list[Write](), []
-    for api_version, kind in await deps.target.listable_kinds(opening.namespace):
+async def _read_objects(deps: Deps, namespace: str) -> tuple[Sequence[Manifest], list[str]]:
+    """The metadata of all objects, and the kinds that could not be read."""
+    objects, lacks = list[Manifest](), []
+    for api_version, kind in await deps.target.listable_kinds(namespace):
         try:
-            objects = await deps.target.all_metadata(opening.namespace, api_version, kind)
+            objects += await deps.target.all_metadata(namespace, api_version, kind)
         except RefusedError:
             lacks.append(f"objects of kind {kind}, which the deployer may not list")
-        else:
-            writes += writes_between(objects, opening.since, end)
-    return writes, lacks
+    return objects, lacks
 
 
 def _findings(deps: Deps, environment: Environment, opening: Opening) -> Iterator[FindingStatus]:
@@ -96,7 +100,14 @@ def _findings(deps: Deps, environment: Environment, opening: Opening) -> Iterato
     for target in environment.status.targets:
         record = open_record(deps, environment, target.application) if target.namespace == opening.namespace else None
         rows = record.status.findings if record is not None else ()
-        yield from (row for row in rows if not row.object.startswith("Namespace/"))
+        for row in rows:
+            is_of_other = row.revision.startswith(WRITTEN_UNTIL) and row.revision != _revision(opening)
+            if not is_of_other and not row.object.startswith("Namespace/"):
+                yield row
+
+
+def _revision(opening: Opening) -> str:
+    return f"{WRITTEN_UNTIL}{until_text(opening.until)}"
 
 
 def _with_writes(finding: FindingStatus, opening: Opening) -> FindingStatus:

@@ -9,7 +9,7 @@ from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL
 from lockflight.api.environment import Environment
 from lockflight.api.routine import MAX_WRITES, Opening
 from lockflight.policy.access.grants import until_text
-from lockflight.policy.access.guard import BreakGlassSession, TargetNamespace
+from lockflight.policy.access.guard import BreakGlassSession, TargetNamespace, closed_sessions
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.changes.openings import (
     is_opening_of,
@@ -69,7 +69,7 @@ async def note_opening(
     """Add the session to the change and the audit trail. Raises PortError."""
     if session.until is None:
         return change
-    since = session.since or deps.clock.now().replace(microsecond=0)
+    since = session.since or min(deps.clock.now().replace(microsecond=0), session.until)
     opening = Opening(namespace=namespace, opened_by=session.by[:253] or None, since=since, until=session.until)
     await seal_opening(deps, AuditAction.GUARD_OPENED, environment, change, opening, reason=session.reason)
     return await write_opening(deps, change, opening)
@@ -104,9 +104,10 @@ async def without_work_of_activities(
     target = environment.target_of(application)
     if target is None or not differences:
         return differences
+    recorded_openings = openings_in(deps, environment.metadata.namespace, target.namespace)
     openings = [
         (change, opening)
-        for change, opening in openings_in(deps, environment.metadata.namespace, target.namespace)
+        for change, opening in recorded_openings
         if change.spec.activity is not None and application in (change.spec.activity.applications or (application,))
     ]
     # A later deployment has undone the work, but leaves the mark on objects that it did not apply.
@@ -118,9 +119,13 @@ async def without_work_of_activities(
     }
     namespace = deps.store.namespace(target.namespace)
     session = namespace.break_glass if namespace is not None else None
+    closed = list(closed_sessions(namespace.guard_changed)) if namespace is not None else []
     for change, opening in openings:
-        # It is compared once more after the session has ended.
-        if opening.closed_at is None and (session is None or is_opening_of(opening, session)):
+        # It is compared once more after the session has ended, unless a later one may have made the difference.
+        is_last = not any(each.since > opening.since for _, each in recorded_openings) and not any(
+            each.since and each.since > opening.since for each in closed
+        )
+        if opening.closed_at is None and (is_opening_of(opening, session) if session else is_last):
             unrecorded = (each for each in differences if continued_finding(each, recorded) not in recorded)
             unknown = [each for each in unrecorded if write_of(each).difference not in known]
             new = {write.difference: write for write in map(write_of, await _made_in_time(deps, opening, unknown))}

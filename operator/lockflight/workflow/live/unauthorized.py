@@ -2,6 +2,7 @@
 
 import itertools
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import datetime
 from typing import Final
 
@@ -15,11 +16,14 @@ from lockflight.policy.access.guard import (
     BreakGlassSession,
     GuardChange,
     TargetNamespace,
+    closed_sessions,
+    guard_change_lines,
     guard_difference,
     is_guarded,
     recorded_guard_changes,
 )
-from lockflight.policy.changes.openings import why_not_covered
+from lockflight.policy.approvals.decisions import reviews
+from lockflight.policy.changes.openings import has_times_of, why_not_covered
 from lockflight.policy.changes.unauthorized import (
     Finding,
     is_record_of,
@@ -30,12 +34,19 @@ from lockflight.policy.changes.unauthorized import (
     record_name,
 )
 from lockflight.policy.environments.waves import removed_targets
+from lockflight.policy.terms.rights import AssumedRights
 from lockflight.ports.errors import ConflictError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.gather.passages import current_targets_and_copies
-from lockflight.workflow.live.openings import change_of_session, covering_activity, environment_of, note_opening
+from lockflight.workflow.live.openings import (
+    change_of_session,
+    covering_activity,
+    environment_of,
+    note_opening,
+    openings_in,
+)
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.keys import Index
+from lockflight.workflow.runtime.keys import Index, Key
 from lockflight.workflow.runtime.status import write_status
 
 _MAX_APPLICATION_CHARACTERS: Final = 40
@@ -77,7 +88,7 @@ async def record_findings(
         deps.store.put(record)
         if not is_record_of(record, environment, application):
             continue
-        if _has_ended(record):
+        if _is_finished(deps, record):
             if record_has_findings(record, findings, deps.clock.now()):
                 return
             continue
@@ -91,7 +102,7 @@ def _is_recorded(deps: Deps, environment: Environment, application: str, finding
     if newest is None:
         return False
     return record_has_findings(newest, findings, deps.clock.now()) or (
-        record_is_full(newest) and not _has_ended(newest)
+        record_is_full(newest) and not _is_finished(deps, newest)
     )
 
 
@@ -108,8 +119,10 @@ def newest_record(deps: Deps, environment: Environment, application: str) -> Cha
     return newest
 
 
-def _has_ended(change: ChangeRequest) -> bool:
-    return change.status.phase is not None and change.status.phase.ended
+def _is_finished(deps: Deps, record: ChangeRequest) -> bool:
+    """Whether it has ended, or is about to. A review from the time of an outage must not cover what is found later."""
+    counted, _ = reviews(record, None).evaluate_entries(AssumedRights(persons=deps.options.persons))
+    return bool(counted) or (record.status.phase is not None and record.status.phase.ended)
 
 
 async def _add_findings(
@@ -127,15 +140,18 @@ async def _add_findings(
 
 
 async def reconcile_guard_changes(deps: Deps, name: str) -> None:
-    """Record changes that weakened the guard of a target namespace, then clear their annotation. Raises PortError."""
+    """Record closed sessions and changes that weakened a guard, then clear their annotation. Raises PortError."""
     namespace = deps.store.namespace(name)
     if namespace is None:
         deps.last_seen.forget_guard(name)
         return
     before = deps.last_seen.guard(namespace)
     if namespace.guard_changed:
-        deps.last_seen.record_guard(name, await _record_annotated_changes(deps, namespace, before))
-        return
+        settings = await _record_annotated_changes(deps, namespace, before)
+        # Without stamps, only ``guard close`` writes the annotation, and changes are still found by comparing.
+        if guard_change_lines(namespace.guard_changed):
+            deps.last_seen.record_guard(name, settings)
+            return
     if before != namespace.settings and is_guarded(before):
         await _record_guard_changes(deps, namespace, before, [guard_difference(before, namespace.settings)])
     deps.last_seen.record_guard(name, namespace.settings)
@@ -152,8 +168,27 @@ async def _record_annotated_changes(deps: Deps, namespace: TargetNamespace, befo
         changes = tuple(recorded_guard_changes(current.guard_changed))
         await _record_guard_changes(deps, current, before, changes[recorded:])
         recorded = len(changes)
+        if _has_unreadable_environment(deps, current):
+            break
+        await _record_closed_sessions(deps, current)
         await deps.target.forget_guard_changes(current.name, current.guard_changed)
     return current.settings if current is not None else namespace.settings
+
+
+def _has_unreadable_environment(deps: Deps, namespace: TargetNamespace) -> bool:
+    """Whether nothing can be recorded for now, so that the annotation has to stay."""
+    key = Key(Environment.__name__, namespace.labels.get(STACK_LABEL, ""), namespace.labels.get(ENVIRONMENT_LABEL, ""))
+    return key in deps.store.unreadable_objects
+
+
+async def _record_closed_sessions(deps: Deps, namespace: TargetNamespace) -> None:
+    """Record those that were closed before the operator saw them open. Their writes are then listed as usual."""
+    stack, environment = namespace.labels.get(STACK_LABEL, ""), environment_of(deps, namespace)
+    for session in closed_sessions(namespace.guard_changed):
+        if any(has_times_of(opening, session) for _, opening in openings_in(deps, stack, namespace.name)):
+            continue
+        if environment is not None:
+            await _record_session(deps, environment, replace(namespace, break_glass=session), session)
 
 
 async def _record_guard_changes(
