@@ -72,6 +72,7 @@ from lockflight.workflow.audit.archive import (
     keep_pruning,
 )
 from lockflight.workflow.audit.helm_comparison import RecordComparer, keep_comparing_records
+from lockflight.workflow.audit.signatures import DocumentFetcher
 from lockflight.workflow.audit.trail import AuditTrail, queue_unsealed
 from lockflight.workflow.backup.old_backups import OldBackups
 from lockflight.workflow.backup.orders import BackupOrders
@@ -458,7 +459,14 @@ def _chart_values(settings: Settings, secrets_key: bytes) -> dict[str, str]:
 def _archiving(settings: Settings, archiver: Archiver | None) -> Callable[[], Coroutine[None, None, None]]:
     if archiver is None:
         return _do_nothing
-    return partial(keep_archiving, archiver, timedelta(seconds=settings.archive_seconds))
+    documents = DocumentArchive(archiver.archive, archiver.retention.archive)
+
+    async def archive_everything() -> None:
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(keep_archiving(archiver, timedelta(seconds=settings.archive_seconds)))
+            tasks.create_task(DocumentFetcher(archiver.deps, archiver.trail, documents).keep_fetching())
+
+    return archive_everything
 
 
 def _pruning(settings: Settings, deps: Deps) -> Callable[[], Coroutine[None, None, None]]:

@@ -135,16 +135,11 @@ async def test_what_a_deployment_relied_on_outlives_its_release(world: FakeWorld
         await read_document(archive, "payments", digests[0])
 
 
-async def test_a_signature_that_cannot_be_archived_does_not_count_yet(world: FakeWorld) -> None:
+async def test_a_signature_that_cannot_be_archived_counts(world: FakeWorld) -> None:
     archive = FakeArchive()
     archive.problem = UnreachableError("the bucket does not answer")
     world.process.deps.documents = DocumentArchive(archive, timedelta(days=1))
     promotion = await promote(world, await signed_release(world))
-    assert await world.gate(promotion, "Provenance") == "SignaturesUnreadable"
-    assert "the bucket does not answer" in await world.succeeded_message(promotion)
-
-    archive.problem = None
-    await world.advance(seconds=30)
     assert await world.phase(promotion) == "Succeeded"
 
 

@@ -1,10 +1,10 @@
 """The audit trail, its archive, and its checkpoints."""
 
 import asyncio
-from collections.abc import AsyncIterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Any, Final, Protocol
+from typing import Any, Final, Protocol, TypeVar
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.policy.artifacts.facts import document_path
@@ -14,7 +14,7 @@ from lockflight.policy.audit.deliveries import DeliveryRecords
 from lockflight.policy.audit.release_records import ReleaseRecords
 from lockflight.policy.retention.archived import ArchivedObjects, archived_path, read_archived_file
 from lockflight.policy.signatures.trust import content_digest
-from lockflight.ports.errors import TamperedError
+from lockflight.ports.errors import TamperedError, UnreachableError
 
 
 class Archive(Protocol):
@@ -60,16 +60,42 @@ async def read_files(archive: Archive, paths: Sequence[str]) -> AsyncIterator[tu
             yield path, content or b""
 
 
+_PATIENCE_SECONDS: Final = 10.0
+_PAUSE_SECONDS: Final = 120.0
+_T = TypeVar("_T")
+
+
+class TimeLimit:
+    """For calls to the archive on the way to a deployment. After one has timed out, all fail at once for a while."""
+
+    def __init__(self) -> None:
+        self._paused_until = 0.0
+
+    async def call(self, request: Callable[[], Awaitable[_T]]) -> _T:
+        """The answer to the request. Raises PortError."""
+        now = asyncio.get_running_loop().time
+        if now() >= self._paused_until:
+            try:
+                async with asyncio.timeout(_PATIENCE_SECONDS):
+                    return await request()
+            except TimeoutError:
+                self._paused_until = now() + _PAUSE_SECONDS
+        msg = f"the archive has not answered within {_PATIENCE_SECONDS:.0f} seconds: check its volume or bucket"
+        raise UnreachableError(msg)
+
+
 @dataclass(frozen=True, slots=True)
 class DocumentArchive:
     """Keeps signed documents and pruned objects beside the audit records, under their digests."""
 
     archive: Archive
     retention: timedelta
+    limit: TimeLimit = field(default_factory=TimeLimit, init=False, compare=False)
 
     async def keep(self, stack: str, document: bytes, now: datetime) -> None:
-        """Store it; no effect if it is already stored. Raises PortError."""
-        await self.archive.put(document_path(stack, content_digest(document)), document, now + self.retention)
+        """Store it; no effect if it is already stored. Raises PortError, also if that takes too long."""
+        path = document_path(stack, content_digest(document))
+        await self.limit.call(lambda: self.archive.put(path, document, now + self.retention))
 
     async def keep_pruned(self, stack: str, name: str, content: bytes, now: datetime) -> None:
         """The same for a file with objects about the release of this name."""

@@ -113,3 +113,8 @@ def _size(objects: Iterable[Schema]) -> int:
 def document_path(stack: str, digest: str) -> str:
     """Return the name of a signed document in the archive."""
     return f"signatures/{stack}/{digest.removeprefix('sha256:')}.json"
+
+
+def missing_documents_folder(stack: str) -> str:
+    """Return the folder with a note for each document that was not in the archive when its deployment's record was."""
+    return f"signatures/{stack}/missing/"

@@ -480,7 +480,14 @@ def chart_values_changed(
     old: Mapping[str, Any] = before.spec.facts if before is not None else {}
     if spec == (old.get("spec") or {}):
         return None
-    generation = int(old.get("generation", 0)) + 1
+    entry = chart_values_entry(subject, spec, int(old.get("generation", 0)) + 1, baselines)
+    return replace(entry, facts={**entry.facts, "diff": list(json_differences(old.get("spec") or {}, spec))})
+
+
+def chart_values_entry(
+    subject: AuditSubject, spec: Mapping[str, Any], generation: int, baselines: Iterable[tuple[Living, str]]
+) -> AuditEntry:
+    """That entry without the difference from the earlier values."""
     return AuditEntry(
         AuditAction.RULES_CHANGED,
         subject,
@@ -489,7 +496,6 @@ def chart_values_changed(
             "generation": generation,
             "digest": canonical_digest(spec),
             "spec": spec,
-            "diff": list(json_differences(old.get("spec") or {}, spec)),
             "baselines": [
                 {"uid": baseline.metadata.uid, "generation": baseline.metadata.generation, "planDigest": digest}
                 for baseline, digest in baselines

@@ -49,6 +49,7 @@ from lockflight.ports.audit import Archive, ChainStore, Checkpoints, Span
 from lockflight.ports.errors import PortError, TamperedError
 from lockflight.workflow.audit import trail
 from lockflight.workflow.audit.reading import stream_records
+from lockflight.workflow.audit.signatures import note_missing_documents
 from lockflight.workflow.audit.unsealed import recorded_late_decisions
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.status import write_status
@@ -165,6 +166,7 @@ class Archiver:
         record = await self._record(stack, archived.sequence + 1)
         head = verify_next(archived, record.spec)
         until = record.spec.instant + self.retention.archive
+        await note_missing_documents(self.archive, record.spec, until)
         await self.archive.put(record_path(stack, head.sequence), record_line(record), until)
         return head
 

@@ -18,12 +18,14 @@ from lockflight.policy.audit.chain import (
     TRUST_ROOTS_KIND,
     TRUST_ROOTS_NAME,
     chart_values_changed,
+    chart_values_entry,
     identities_changed,
 )
 from lockflight.policy.gates.rules import baseline_digest, with_metrics_servers
 from lockflight.policy.signatures.trust import content_digest
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import short_digest
+from lockflight.ports.errors import PortError
 from lockflight.workflow.runtime.deps import Deps
 
 
@@ -76,9 +78,16 @@ async def _seal_values(
     # The key names the content, because the record may only be in the archive, for which no deployment waits.
     content = short_digest(canonical_digest(values))
     if last is None or not last.key.endswith(content):
-        before = await deps.audit.rule(kind, root, name)
         spec: Mapping[str, object] = values if isinstance(values, dict) else {"servers": values}
-        if entry := chart_values_changed(subject, spec if values else {}, before, _baselines_with_digests(deps)):
+        spec, baselines = spec if values else {}, _baselines_with_digests(deps)
+        try:
+            before = await deps.audit.rule(kind, root, name)
+        except PortError:
+            before = None
+        entry = chart_values_changed(subject, spec, before, baselines)
+        if last is not None and before is None:
+            entry = chart_values_entry(subject, spec, int(last.key.split("/")[1]) + 1, baselines)
+        if entry is not None:
             await deps.audit.seal(root, replace(entry, key=f"{entry.key}/{content}"))
     return True
 

@@ -144,8 +144,10 @@ async def _recorded_pruned(deps: Deps, release: Release) -> Release | None:
 
 
 async def _read_pruned(deps: Deps, stack: str, name: str, file: str) -> Release | None:
+    if (documents := deps.documents) is None:
+        return None
     try:
-        archived = await read_pruned(deps.documents.archive, stack, name, file) if deps.documents else None
+        archived = await documents.limit.call(lambda: read_pruned(documents.archive, stack, name, file))
     except (TamperedError, ValueError) as error:
         log.error("a pruned release proves nothing", release=name, problem=str(error))
         return None

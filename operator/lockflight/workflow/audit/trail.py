@@ -14,6 +14,7 @@ from collections import defaultdict
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
+from functools import partial
 from typing import Any
 
 from lockflight.api.auditrecord import (
@@ -70,7 +71,7 @@ from lockflight.policy.records import (
     rule_entries,
 )
 from lockflight.policy.terms.persons import BUILT_IN, Persons
-from lockflight.ports.audit import Archive, Span
+from lockflight.ports.audit import Archive, Span, TimeLimit
 from lockflight.ports.errors import PortError, UnreachableError
 from lockflight.ports.kubernetes import Hub
 from lockflight.ports.operator import Clock
@@ -173,6 +174,7 @@ class AuditTrail:
     ) -> None:
         """``root`` is the operator's namespace."""
         self._archive = archive
+        self._limit, self._listing_limit = TimeLimit(), TimeLimit()
         self._persons = persons
         self._hub = hub
         self._clock = clock
@@ -277,7 +279,7 @@ class AuditTrail:
         record = await self._record(record_name(namespace, sealed.sequence))
         if record is None and self._archive is not None:
             called = record_path(namespace, sealed.sequence)
-            content = await self._archive.get(called)
+            content = await self._limit.call(partial(self._archive.get, called))
             try:
                 return read_record(called, content) if content is not None else None
             except ValueError as error:
@@ -314,7 +316,7 @@ class AuditTrail:
         """
         while self._archive is not None:
             try:
-                later_records = await self._archive.names(stack_folder(stack), record_path(stack, chain.head.sequence))
+                later_records = await self._archived_after(self._archive, stack, chain.head.sequence)
             except PortError as error:
                 if chain.head.sequence:
                     # A conflict is found later, when the next record is archived.
@@ -332,6 +334,19 @@ class AuditTrail:
                 raise UnreachableError(msg)
             chain.add(following_.spec)
         chain.compared = True
+
+    async def _archived_after(self, archive: Archive, stack: str, sequence: int) -> Sequence[str]:
+        """The paths of later records. A chain that has begun does not wait long for them. Raises PortError.
+
+        Listing a large folder can be slow without any fault. The next record alone then tells whether there are any.
+        """
+        listing = partial(archive.names, stack_folder(stack), record_path(stack, sequence))
+        if not sequence or await self._limit.call(partial(archive.get, record_path(stack, sequence + 1))) is not None:
+            return await listing()
+        try:
+            return await self._listing_limit.call(listing)
+        except PortError:
+            return ()
 
     async def _chain(self, stack: str) -> _Chain:
         await self._read_until(stack)

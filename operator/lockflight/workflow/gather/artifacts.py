@@ -259,10 +259,17 @@ class _Reading:
         for document in found.documents:
             signatures = await self._verify(document, platform, anchors, root_digests)
             signatures = [each for each in signatures if self._counts(each, trust)]
-            if signatures and self.deps.documents is not None:
-                # Before it counts, so that an auditor finds whatever a deployment has relied on.
-                await self.deps.documents.keep(self.order.release.metadata.namespace, document, self.deps.clock.now())
             self.signatures += signatures
+            if signatures:
+                await self._keep(document)
+
+    async def _keep(self, document: bytes) -> None:
+        """If the archive fails, the document counts anyway, and follows the record of the deployment later."""
+        try:
+            if self.deps.documents is not None:
+                await self.deps.documents.keep(self.order.release.metadata.namespace, document, self.deps.clock.now())
+        except PortError as error:
+            log.warning("could not archive a signed document yet", problem=str(error))
 
     async def _verify(
         self, document: bytes, platform: str | None, anchors: Anchors, root_digests: Mapping[str, str]
