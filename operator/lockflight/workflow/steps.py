@@ -17,6 +17,7 @@ from lockflight.api.promotion import Promotion, PromotionStatus
 from lockflight.api.release import Release, ReleaseStatus
 from lockflight.policy.calendar.meetings import MEETING_LENGTH
 from lockflight.policy.changes.rest import seems_at_rest
+from lockflight.policy.changes.route_status import leads_its_train
 from lockflight.policy.steps.order import for_status
 from lockflight.policy.steps.walk import Subject
 from lockflight.workflow.gather.steps import next_steps_of
@@ -75,7 +76,7 @@ async def refresh(deps: Deps, stack: str, name: str) -> datetime | None:
     store, now = deps.store, deps.clock.now()
     release = store.get(Release, stack, name)
     promotions, changes = _open_objects(deps, stack, name)
-    if release is not None and not release.status.next_steps and seems_at_rest(release, promotions, changes, now):
+    if release is not None and seems_at_rest(release, promotions, changes, now) and _stays_without_steps(deps, release):
         # It has read no rules, so it does not run again for each old build when one of them changes.
         return None
     keys = [key_of(each) for each in (*promotions, *changes, release) if each is not None]
@@ -99,6 +100,13 @@ async def refresh(deps: Deps, stack: str, name: str) -> datetime | None:
             await write_status(deps, obj, status, guarded=True)
         times += (time for each in steps or () for time in _turning_points(each))
     return min((each for each in times if each > now), default=None)
+
+
+def _stays_without_steps(deps: Deps, release: Release) -> bool:
+    """For a release at rest. A candidate that has lost its place to a late fix may get it back."""
+    with deps.store.without_tracking():
+        siblings = deps.store.siblings(release.metadata.namespace, release.spec.application)
+    return not release.status.next_steps and not leads_its_train(release, siblings.values(), deps.clock.now())
 
 
 def _open_objects(deps: Deps, stack: str, release: str) -> tuple[list[Promotion], list[ChangeRequest]]:

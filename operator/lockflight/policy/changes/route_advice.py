@@ -9,6 +9,7 @@ from lockflight.policy.changes.base_release import is_behind_production, running
 from lockflight.policy.changes.expected_route import destination_name, is_built_for_a_route, lacks_only_a_change
 from lockflight.policy.changes.replacement import current_train, replaced_by, replacement_of, why_it_cannot_replace
 from lockflight.policy.changes.route import Route, requested_route
+from lockflight.policy.changes.route_status import progress_order
 from lockflight.policy.snapshot import Destination, Snapshot
 from lockflight.policy.terms.commands import create_change_command, create_release_command
 from lockflight.policy.terms.versions import parse_version, version_order
@@ -80,7 +81,7 @@ def _place_to_take(s: Snapshot, release: Release, destination: Destination, now:
         and train.cut_off <= now < train.production_until < own_train.production_until
         and version_order(other.spec.version) < own
     ]
-    candidate = max(earlier, key=_progress, default=None)
+    candidate = max(earlier, key=progress_order, default=None)
     if candidate is None or (place := replacement_of(candidate, destination.calendar, now)) is None:
         return None
     successor = replaced_by(s, candidate)
@@ -88,10 +89,6 @@ def _place_to_take(s: Snapshot, release: Release, destination: Destination, now:
     if is_taken or is_behind_production(s, candidate):
         return None
     return None if why_it_cannot_replace(s, release, place, destination.calendar, now) else place
-
-
-def _progress(release: Release) -> tuple[int, object]:
-    return len(release.status.environments), version_order(release.spec.version)
 
 
 def how_to_go_as_standard(s: Snapshot) -> str | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from datetime import datetime
 from typing import TYPE_CHECKING
 
 from lockflight.api.promotion import Action, Promotion
@@ -30,6 +31,26 @@ def successor_of(release: Release, releases: Iterable[Release]) -> Release | Non
         if replaces is not None and replaces.release in place and version_order(other.spec.version) > own:
             return other
     return None
+
+
+def progress_order(release: Release) -> tuple[int, object]:
+    """Sorts releases by how many environments they have entered, and then by version."""
+    return len(release.status.environments), version_order(release.spec.version)
+
+
+def leads_its_train(release: Release, releases: Iterable[Release], now: datetime) -> bool:
+    """Whether it came furthest of the ``releases`` of its application that were built for a train which has not left.
+
+    Late fixes do not count, because the candidate gets its place back if they lose it.
+    """
+
+    def trains_of(each: Release) -> set[tuple[str, str]]:
+        own = (train for train in each.status.trains if not train.missed and train.replaces is None)
+        return {(train.calendar, train.name) for train in own if now < train.production_until}
+
+    trains = trains_of(release)
+    rivals = (each for each in releases if each.metadata.name != release.metadata.name and trains & trains_of(each))
+    return bool(trains) and all(progress_order(each) < progress_order(release) for each in rivals)
 
 
 def places_behind(release: Release, wanted: Replacement, releases: Mapping[str, Release]) -> tuple[Replacement, ...]:

@@ -26,6 +26,7 @@ from lockflight.policy.changes.lifecycle import asked_to_sign_off
 from lockflight.policy.changes.replacement import replaced_by
 from lockflight.policy.changes.rest import waits_for_train
 from lockflight.policy.changes.review import review_command_for, reviewing_role
+from lockflight.policy.changes.route_status import leads_its_train
 from lockflight.policy.environments.remedies import causes, change_key, remedy
 from lockflight.policy.gates import soak
 from lockflight.policy.gates.evidence import evidence_steps
@@ -76,6 +77,9 @@ class Objects(Protocol):
 
     def freezes(self, stack: str) -> Sequence[FreezeWindow]:
         """Those of the stack, and those for all stacks."""
+
+    def siblings(self, release: Release) -> Iterable[Release]:
+        """All releases of its application."""
 
     def follower(self, release: Release) -> Follower:
         """The release with its promotions and changes."""
@@ -227,7 +231,7 @@ class _Walk:
         if _is_unrecorded(follower, destination, self._now):
             yield _catching_up(release, destination)
             return
-        if any(each.spec.removes for each in unused) or not (unused or _may_be_wanted(follower, self._now)):
+        if any(each.spec.removes for each in unused) or not (unused or self._may_be_wanted(follower)):
             return
         inputs = self._objects.planned(release, destination)
         if inputs is None:
@@ -254,6 +258,18 @@ class _Walk:
         has_prospects = all(each.action not in (StepAction.END, StepAction.RAISE_CHANGE) for each in steps)
         if not unused and has_prospects and inputs.effective.spec.change_control and _is_candidate(follower):
             yield self._dated(raise_step(inputs, destination, follower.changes, self._now), release)
+
+    def _may_be_wanted(self, follower: Follower) -> bool:
+        """Without a change, nobody is asked for a build that has given way to others, or that the rules keep back."""
+        release = follower.release
+        if release.status.refusals:
+            return False
+        # A fix takes no train, and may have lost its change before it got anywhere.
+        is_asked_fix = release.spec.based_on is not None and bool(follower.changes)
+        if is_asked_fix or release.status.in_use or waits_for_train(release, follower.environments, self._now):
+            return True
+        # After the cut-off, the builds for the next train take over the environments in which it ran.
+        return _is_candidate(follower) and leads_its_train(release, self._objects.siblings(release), self._now)
 
     def _pass(
         self, follower: Follower, name: str, destination: str, inputs: GateInput | None = None
@@ -623,15 +639,6 @@ def _destinations(follower: Follower) -> list[str]:
     passed = {each.name for each in release.status.environments if each.verified_at is not None}
     ahead = (each for each in in_use if each.spec.tier.rank == last_tier and each.name not in passed)
     return [each.name for each in sorted(ahead, key=lambda each: (len(leading_to(each, environments)), each.name))[:1]]
-
-
-def _may_be_wanted(follower: Follower, now: datetime) -> bool:
-    """Without a change, nobody is asked for a build that runs nowhere anymore, or that the rules keep back."""
-    release = follower.release
-    # A fix takes no train, and may have lost its change before it got anywhere.
-    is_asked_fix = release.spec.based_on is not None and bool(follower.changes)
-    is_current = release.status.in_use or waits_for_train(release, follower.environments, now)
-    return (is_current or is_asked_fix) and not release.status.refusals
 
 
 def _is_candidate(follower: Follower) -> bool:

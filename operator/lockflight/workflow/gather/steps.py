@@ -1,6 +1,6 @@
 """Hands the objects of a store to the function that works out next steps. Does no I/O."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from lockflight.api.changerequest import ChangeRequest
@@ -84,6 +84,9 @@ class _StoredObjects:
 
     def freezes(self, stack: str) -> tuple[FreezeWindow, ...]:
         return self._context.store.list_cached(FreezeWindow, self.root, stack)
+
+    def siblings(self, release: Release) -> Iterable[Release]:
+        return self._context.store.siblings(release.metadata.namespace, release.spec.application).values()
 
     def follower(self, release: Release) -> Follower:
         stack, name = key = release.metadata.namespace, release.metadata.name

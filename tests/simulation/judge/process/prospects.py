@@ -49,9 +49,16 @@ def is_live(facts: Facts, release: Release) -> bool:
 
 def open_changes(facts: Facts, release: Release, now: datetime) -> list[Change]:
     reading = Reading(facts, now, is_strict=False)
-    return [
-        each for each in facts.changes_for(release) if not reading.why_ended(each) and not _was_rejected(each, reading)
-    ]
+    standing = (each for each in facts.changes_for(release) if not reading.why_ended(each))
+    return [each for each in standing if not _was_rejected(each, reading) and not _has_expired(each, reading)]
+
+
+def _has_expired(change: Change, reading: Reading) -> bool:
+    """An approved emergency that nobody carries out ends with its approval."""
+    is_unused_emergency = change.type == "Emergency" and not change.uses
+    approvals = [each for each in change.words if (each.entry["role"], each.decision) == ("ecab", "Approved")]
+    is_approved = bool(approvals) and approvals[-1].edition == change.edition
+    return is_unused_emergency and is_approved and reading.has_passed(reading.end_of(change, approvals[-1]))
 
 
 def _was_rejected(change: Change, reading: Reading) -> bool:
