@@ -100,7 +100,7 @@ def explain_in_detail(app: App, name: str, root: str, *, everything: bool) -> No
 
 def _leads_on(steps: Sequence[NextStep]) -> bool:
     """Whether they are about the way of a release, and not only about closing a change that was carried out."""
-    return bool(steps) and steps[0].action not in (StepAction.REVIEW, StepAction.RATIFY)
+    return bool(steps) and (steps[0].gate is not None or steps[0].action not in (StepAction.REVIEW, StepAction.RATIFY))
 
 
 def _steps_of(app: App, obj: Promotion | Release | ChangeRequest, root: str) -> Sequence[NextStep]:
@@ -190,7 +190,8 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
     if not any(each.status.route for each in shown) and not open_promotions and route is not None:
         output.line(f"{release} {route.message}")
     if is_brief:
-        shown = _nearest(open_promotions) or [each for each in shown if each.status.phase is not Phase.SUCCEEDED]
+        failed = (each for each in shown if each.status.execution and each.status.phase is not Phase.SUCCEEDED)
+        shown = _nearest(open_promotions, steps[0]) or list(failed)
     for index, each in enumerate(shown):
         if index:
             click.echo()
@@ -221,10 +222,15 @@ def _where_it_is(release: Release) -> str:
     return f"it runs in {max(running)[1]}" if running else "it runs nowhere, and no change asks for it"
 
 
-def _nearest(promotions: Sequence[Promotion]) -> list[Promotion]:
-    """The open promotion that waits for none of the others."""
-    behind = [each for each in promotions if any(gate.reason == UPSTREAM_NOT_PASSED for gate in each.status.gates)]
-    return [*(each for each in promotions if each not in behind), *behind][:1]
+def _nearest(promotions: Sequence[Promotion], first: NextStep) -> list[Promotion]:
+    """The open promotion that waits for the ``first`` step, and for none of the other promotions."""
+
+    def distance(promotion: Promotion) -> tuple[bool, bool]:
+        status = promotion.status
+        waits_for_it = any(each.what == first.what for each in status.next_steps or ())
+        return not waits_for_it, any(gate.reason == UPSTREAM_NOT_PASSED for gate in status.gates)
+
+    return sorted(promotions, key=distance)[:1]
 
 
 def _fates_around(app: App, promotion: Promotion) -> Fates:

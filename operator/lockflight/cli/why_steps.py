@@ -26,8 +26,10 @@ def show_steps(name: str, steps: Sequence[NextStep], now: datetime) -> None:
     if not steps:
         return
     first, *others = steps
-    people = dict.fromkeys(who_is_next(each) for each in others if each.who not in (None, first.who))
-    output.heading(answer(name, steps, now) + (f"; also needed: {', '.join(people)}" if people else ""))
+    people: dict[str | None, str] = {}
+    for step in (each for each in others if each.who not in (None, first.who)):
+        people.setdefault(step.who, who_is_next(step))
+    output.heading(answer(name, steps, now) + (f"; also needed: {', '.join(people.values())}" if people else ""))
     if first.command:
         output.line(f"next: {first.command}", 2)
     if first.why:

@@ -158,7 +158,7 @@ class _Journey:
             return False
         self._told += json.dumps([{**each, "command": "", "kubectl": ""} for each in user.steps()])
         tested, due = prospects.under_test(model, self._stage.now()), user.due()
-        if due and due[0]["action"] == "End":
+        if due and (due[0]["action"] == "End" or asks_for_another_release(due[0])):
             # Whether that is right is judged by what was said beforehand.
             if not asks_for_another_release(due[0]):
                 await self._actions.aside(user.do(due[0]))

@@ -110,3 +110,70 @@ async def test_a_setting_can_be_changed_back_without_the_board(company):
     said = await company.run("jo", f"why {second}-production")
     assert first in said
     assert re.search(r"\bset\w* .{0,40}replicaCount", said), said
+
+
+async def emergency(company: Company) -> str:
+    fix = await company.build("payments", "1.0.1", **HOTFIX)
+    await company.run("jo", f"emergency deploy {fix} --env production --incident INC-1 --name inc")
+    return fix
+
+
+async def test_a_ready_release_names_what_its_group_lacks_before_the_train(tmp_path):
+    company = Company(tmp_path, "2027-02-01T09:00", "--first-release", "2027-01-26", teams=["payments=payments,ledger"])
+    await company.settle()
+    await company.approve_rules()
+    pair = await company.build("payments", "1.1.0"), await company.build("ledger", "1.0.0")
+    await company.run("quinn", "train sign-off --role qa")
+    await company.run("jo", "train raise --assessment small --security-impact none --together")
+    await company.until("2027-02-16")
+    await company.run("bea", "train sign-off --role business")
+    for person in ("carl", "cora"):
+        await company.run(person, f"approve {pair[0]}-production --role cab")
+    await company.run("carl", f"reject {pair[1]}-production --role cab --reason Unclear")
+    first, then = await steps(company, "Release", pair[0])
+    assert (first["action"], first["object"]["name"], then["action"]) == ("RaiseChange", pair[1], "Wait")
+
+
+async def test_nobody_is_asked_to_approve_a_release_that_cannot_go_on(company):
+    release = await company.tested("1.1.0")
+    await company.run("jo", f"{NEW} {release}")
+    await company.until("2027-02-16")
+    await company.run("bea", f"sign-off {release}-uat --role business --reject --comment Wrong")
+    assert [each["action"] for each in await steps(company, "Release", release)] == ["End"]
+
+
+async def test_an_emergency_asks_for_a_skipped_sign_off_only_as_a_debt(company):
+    fix = await emergency(company)
+    assert [each["who"] for each in await steps(company, "Release", fix)] == ["ecab"]
+    await company.run("erin", "approve inc --role ecab")
+    (owed,) = (each for each in await steps(company, "Release", fix) if each["action"] == "SignOff")
+    assert owed["why"] == "change inc was carried out in production, and still owes SignOffs of system-test"
+
+
+async def test_an_emergency_overrides_a_freeze_instead_of_waiting_for_its_end(company):
+    await company.run("petra", "freeze now --tier Production --reason Audit --name audit --end 48h --override ecab=1")
+    fix = await emergency(company)
+    for person, action in (("jo", "EditChange"), ("erin", "Approve")):
+        first, *others = await steps(company, "Release", fix)
+        assert first["action"] == action
+        assert all(each.get("later") and each["action"] != "Wait" for each in others)
+        await company.run(person, first["command"].replace("WHY", "Outage"))
+    assert await company.running("production") == {"app": "1.0.1"}
+
+
+async def test_lifting_a_freeze_names_the_approvals_that_will_follow(company):
+    release = await accepted_candidate(company)
+    await company.run("petra", "freeze now --tier Production --reason Outage")
+    first, *_ = await steps(company, "Release", release)
+    assert first["why"].endswith("lifting it needs the approval of 2 cab")
+    await company.run("petra", first["command"].replace("WHY", "Over"))
+    first, *_ = await steps(company, "Release", release)
+    assert (first["action"], first["who"], first["count"]) == ("Approve", "cab", 2)
+
+
+async def test_a_release_that_will_miss_its_train_says_so(company):
+    release = await accepted_candidate(company)
+    await company.run("petra", "freeze now --tier Production --reason Audit --end 240h")
+    (wait,) = await steps(company, "Release", release)
+    assert wait["what"] == "a later train, because it will miss train 2027.02"
+    assert "has to be approved again" in wait["why"]

@@ -32,7 +32,7 @@ async def test_an_emergency_is_promoted_before_the_sign_off_that_it_may_skip(com
     company.decide("ChangeRequest", company.stack, "inc-77", "erin", role="ecab")
     first, *others = await steps(company, "ChangeRequest", "inc-77")
     assert first["what"] == f"promote {fix} to production"
-    assert [each.get("later") for each in others if each["action"] == "SignOff"] == [True]
+    assert not [each for each in others if each["action"] == "SignOff"]
 
     await company.create("Promotion", "fix", *specs_in(first))
     await company.settle()

@@ -17,10 +17,12 @@ def describe_closed_gates(change: ChangeRequest) -> Iterator[tuple[str, tuple[st
         if not gate.freezes:
             yield f"{gate.environment}: gate {gate.gate}: {gate.message}", ()
         for freeze in gate.freezes:
-            yield f"{gate.environment}: {_freeze(change, freeze)}", (*_override(change, freeze), *_lift(change, freeze))
+            ways = (*_override(change, freeze), *ways_to_lift(change, freeze))
+            yield f"{gate.environment}: {describe_freeze(change, freeze)}", ways
 
 
-def _freeze(change: ChangeRequest, freeze: BlockingFreeze) -> str:
+def describe_freeze(change: ChangeRequest, freeze: BlockingFreeze) -> str:
+    """Its name, its reason, and how long it lasts."""
     scope = "" if freeze.namespace == change.metadata.namespace else "company-wide "
     start = f"from {format_utc(freeze.start)} " if freeze.start else ""
     end = format_utc(freeze.end) if freeze.end else "it is lifted"
@@ -33,23 +35,24 @@ def _override(change: ChangeRequest, freeze: BlockingFreeze) -> Iterator[str]:
         return
     command, name = f"lockflight -n {change.metadata.namespace}", change.metadata.name
     if freeze.override_requested:
-        yield f"The change asks to override it, which needs the approval of {_people(freeze.override)}."
+        yield f"The change asks to override it, which needs the approval of {describe_people(freeze.override)}."
     else:
         # Whoever edits the change cannot approve it, and the edit voids earlier approvals.
         yield (
-            f"{_people(freeze.override)} can override it. Before anybody approves, the requester runs: "
+            f"{describe_people(freeze.override)} can override it. Before anybody approves, the requester runs: "
             f"{command} change override {name} --freeze {freeze.name} --reason {_reason(change)}"
         )
     for need in freeze.override:
         yield f"To approve the override: {command} approve {name} --role {need.role}"
 
 
-def _lift(change: ChangeRequest, freeze: BlockingFreeze) -> Iterator[str]:
+def ways_to_lift(change: ChangeRequest, freeze: BlockingFreeze) -> Iterator[str]:
+    """A sentence on who can end the freeze, and then one for each role that has to approve that."""
     command = f"lockflight -n {freeze.namespace}"
     if not freeze.liftable:
         yield f"It is a critical date: to remove it, edit the ReleaseCalendar in {freeze.namespace}."
         return
-    approved = f", with the approval of {_people(freeze.lift)}" if freeze.lift else ""
+    approved = f", with the approval of {describe_people(freeze.lift)}" if freeze.lift else ""
     yield (
         f"Whoever may edit freezes in {freeze.namespace} can lift it for everybody{approved}: "
         f"{command} freeze lift {freeze.name} --reason {_reason(change)}"
@@ -58,7 +61,8 @@ def _lift(change: ChangeRequest, freeze: BlockingFreeze) -> Iterator[str]:
         yield f"To approve lifting it: {command} rule approve lffw/{freeze.name} --role {need.role}"
 
 
-def _people(needs: Iterable[RoleCount]) -> str:
+def describe_people(needs: Iterable[RoleCount]) -> str:
+    """Such as "2 cab and 1 ciso"."""
     return " and ".join(f"{need.count} {need.role}" for need in needs)
 
 

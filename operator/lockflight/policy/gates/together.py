@@ -30,6 +30,11 @@ def wait_for_companions(s: Snapshot, verdicts: Mapping[str, Verdict], now: datet
     is_ready = all(each.open for gate, each in verdicts.items() if gate != reasons.REQUIRES)
     if group is None or s.release is None or not is_ready or own.reason == reasons.CANNOT_EVALUATE:
         return None
+    return obstacle_in_group(s, group, now) or _turn(s.release, group, now)
+
+
+def obstacle_in_group(s: Snapshot, group: Companions, now: datetime) -> Verdict | None:
+    """What keeps another release of the group from starting; None if all of them may."""
     for name, change in group.unknown.items():
         message = f"it belongs together with {name}, which does not exist in {s.stack}"
         advice = f"create it, or correct the list with lockflight -n {s.stack} change edit {change} --together RELEASE"
@@ -40,7 +45,7 @@ def wait_for_companions(s: Snapshot, verdicts: Mapping[str, Verdict], now: datet
         first = max(obstacles, key=lambda v: (v.reason == reasons.COMPANION_FAILED, not v.opens_at, v.opens_at or now))
         more = f" ({len(obstacles) - 1} more cannot start either)" if len(obstacles) > 1 else ""
         return replace(first, message=first.message + more)
-    return _turn(s.release, group, now)
+    return None
 
 
 def _obstacle(s: Snapshot, companion: Companion, now: datetime) -> Verdict | None:

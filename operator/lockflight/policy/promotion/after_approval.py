@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from datetime import datetime
 
+from lockflight.api.common import RoleCount
 from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.obstacles import BlockingFreeze, ClosedGate
 from lockflight.policy.approvals.required import merge_role_counts, required_rule_approvals
@@ -17,7 +18,7 @@ from lockflight.policy.changes.override import (
     promotion_target,
 )
 from lockflight.policy.gates import evaluate_as_approved
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.gate_traits import TRAITS
 from lockflight.policy.terms.verdicts import Verdict
 
@@ -53,9 +54,7 @@ def _blocking_freezes(s: Snapshot, verdict: Verdict, now: datetime) -> Iterator[
 
 
 def _blocking_freeze(s: Snapshot, freeze: FreezeWindow, span: Span | None, now: datetime) -> BlockingFreeze:
-    change, override = s.change, freeze.spec.override
-    # Lifting is an edit, so the environment's governance applies to it, too.
-    governance = required_rule_approvals(s.effective) if s.effective else ()
+    change = s.change
     return BlockingFreeze(
         namespace=freeze.metadata.namespace,
         name=freeze.metadata.name,
@@ -65,5 +64,11 @@ def _blocking_freeze(s: Snapshot, freeze: FreezeWindow, span: Span | None, now: 
         override=override_approvals(change, freeze) if change else (),
         override_requested=change is not None and bool(freezes_to_override(change, (freeze,))),
         liftable=freeze in versions_in_force(s.freezes),
-        lift=merge_role_counts([override.approvals if override else (), governance]),
+        lift=approvals_for_lifting(freeze, s.effective),
     )
+
+
+def approvals_for_lifting(freeze: FreezeWindow, effective: EffectiveEnvironment | None) -> tuple[RoleCount, ...]:
+    """What lifting the freeze would need. That is an edit, so the environment's governance applies to it, too."""
+    override, governance = freeze.spec.override, required_rule_approvals(effective) if effective else ()
+    return merge_role_counts([override.approvals if override else (), governance])

@@ -101,7 +101,8 @@ def deadlines_of(
     )
     acceptance = start if is_approved else approval
     # The soak time begins when the release enters UAT.
-    tests = min(acceptance, start - parse_duration(production.spec.soak or "0s"))
+    soak = parse_duration(production.spec.soak or "0s")
+    tests = min(acceptance, start - soak if now <= start - soak else closes - _MARGIN - soak)
     return Deadlines(
         start, approval, change, acceptance, min(tests, train.candidate) if train and now <= train.candidate else tests
     )

@@ -6,7 +6,6 @@ from datetime import datetime
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType, find
-from lockflight.api.in_force import as_written
 from lockflight.api.next_steps import DELIVERY_TEAM, REQUESTER, NextStep, StepAction
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release, ReleaseType
@@ -22,11 +21,11 @@ from lockflight.policy.changes.route_advice import change_command, how_to_go_as_
 from lockflight.policy.changes.strategies import advised_strategy, reversal_of
 from lockflight.policy.changes.two_lines import displaced_release
 from lockflight.policy.environments.queue import creation_order, superseded_by
-from lockflight.policy.environments.settings import hold_in_force
 from lockflight.policy.forecast.path import is_promoted_automatically
 from lockflight.policy.promotion.refusals import change_refusal, release_refusal
-from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
+from lockflight.policy.snapshot import GateInput, Snapshot
 from lockflight.policy.steps.changes import cancel_step
+from lockflight.policy.steps.stops import unhold_step
 from lockflight.policy.terms.commands import create_release_command, promote_command
 from lockflight.policy.terms.progress import failed_watch
 from lockflight.policy.terms.steps import create_change, create_object, patch_spec, rollback_plan, step, under_way
@@ -206,38 +205,6 @@ def raise_step(inputs: GateInput, environment: str, earlier: Sequence[ChangeRequ
         command=command,
         kubectl=create_change(stack, name, environment, spec),
     )
-
-
-def unhold_step(release: Release) -> NextStep:
-    """Ending the hold of a release."""
-    meta, kubectl = release.metadata, patch_spec(release, {"hold": None})
-    if release.spec.hold is None:
-        # Only an edit ends the hold of a deleted release, so the release makes it its own first.
-        kubectl = f"{patch_spec(release, {'hold': {'reason': 'inherited from a deleted release'}})} && {kubectl}"
-    return step(
-        StepAction.UNHOLD,
-        DELIVERY_TEAM,
-        f"end the hold of {meta.name}, once its cause is settled",
-        release,
-        why=f"it is on hold: {release.hold.reason}" if release.hold else None,
-        command=f"lockflight -n {meta.namespace} unhold {meta.name}",
-        kubectl=kubectl,
-    )
-
-
-def with_end_of_hold(found: NextStep, effective: EffectiveEnvironment, release: Release) -> NextStep:
-    """The step with the commands that end the hold of an environment, or of the release's application there."""
-    hold = hold_in_force(effective, release)
-    held = effective.baseline if hold and hold.baseline else effective.environment
-    if hold is None or held is None:
-        return found
-    command = f"lockflight -n {held.metadata.namespace} unhold --env {held.metadata.name}"
-    if not hold.application:
-        return found.with_fields(command=command, kubectl=patch_spec(held, {"hold": None}))
-    # An entry without values and without a hold is invalid.
-    entry = (as_written(held).spec.applications or {}).get(hold.application)
-    spec = {"applications": {hold.application: {"hold": None} if entry and entry.values is not None else None}}
-    return found.with_fields(command=f"{command} --application {hold.application}", kubectl=patch_spec(held, spec))
 
 
 def end_step(release: Release, unused: Sequence[ChangeRequest], why: str, *, has_place: bool = True) -> NextStep:

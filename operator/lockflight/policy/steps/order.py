@@ -14,7 +14,8 @@ _MAX_WHAT, _MAX_WHY, _MAX_COMMAND, _MAX_KUBECTL, _MAX_NAME = 512, 1024, 2048, 40
 def in_order(steps: Iterable[NextStep], now: datetime) -> tuple[NextStep, ...]:
     """Each step once, with its earliest deadline: what people can do now, then the present wait, then what comes later.
 
-    Within each group, causes stay before their consequences. What would be void after another step comes later.
+    Within each group, causes stay before their consequences. What would be void after another step comes later,
+    and nothing comes after an end.
     """
     unique: dict[object, NextStep] = {}
     for each in steps:
@@ -41,7 +42,10 @@ def in_order(steps: Iterable[NextStep], now: datetime) -> tuple[NextStep, ...]:
         place = _STOPS.index(each.action) if each.action in _STOPS else len(_STOPS)
         return False, place, not is_due, now if is_due else each.at or now
 
-    return tuple(sorted(map(marked, unique.values()), key=rank))
+    ordered = sorted(map(marked, unique.values()), key=rank)
+    if ordered and ordered[0].action is StepAction.END and not ordered[0].later:
+        return tuple(each for each in ordered if each.action.needs_people and not each.later)
+    return tuple(ordered)
 
 
 def for_status(steps: Iterable[NextStep]) -> tuple[NextStep, ...] | None:

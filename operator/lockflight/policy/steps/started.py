@@ -32,15 +32,16 @@ def sign_off_step(promotion: Promotion, request: DecisionRequest, release: Relea
     """The sign-off of one role. It says who has answered "not yet", and what else whoever signs has to know."""
     meta = promotion.metadata
     last = {entry.by: entry for entry in promotion.status.sign_offs if entry.role == request.role}
-    doubts = (f"{each.by} says not yet: {each.comment}" for each in last.values() if each.choice == "Deferred")
+    doubts = [f"{each.by} says not yet: {each.comment}" for each in last.values() if each.choice == "Deferred"]
+    condition = ", once the delivery team has settled what is missing" if doubts else ""
     warnings = (f"warning: {each}" for each in route_warnings(release, promotion))
     replaced = map(describe_replacement, replaced_failures(release, (promotion,)) if release else ())
     return step(
         StepAction.SIGN_OFF,
         request.role,
-        f"sign off {promotion.spec.release_ref.name} in {promotion.spec.environment_ref.name}",
+        f"sign off {promotion.spec.release_ref.name} in {promotion.spec.environment_ref.name}{condition}",
         promotion,
-        why="; ".join((*doubts, *replaced, *warnings)) or "it is deployed there, and cannot go on without that",
+        why="; ".join((*doubts, *replaced, *warnings)) or "it is deployed there, and has not passed without that",
         count=request.missing,
         barred=request.excluded,
         command=f"lockflight -n {meta.namespace} sign-off {meta.name} --role {request.role}",

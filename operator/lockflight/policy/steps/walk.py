@@ -11,7 +11,6 @@ from lockflight.api.common import Tier, find
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import RATIFICATION, Debt
 from lockflight.api.freezewindow import FreezeWindow
-from lockflight.api.in_force import as_written
 from lockflight.api.kinds import AnyObject, Rule
 from lockflight.api.next_steps import DELIVERY_TEAM, PLATFORM_TEAM, NextStep, StepAction, StepObject
 from lockflight.api.promotion import Action, GateStatus, Phase, Promotion
@@ -20,16 +19,18 @@ from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.routes import RouteKind
 from lockflight.policy.changes.base_release import has_reached_production, is_behind_production
 from lockflight.policy.changes.decision_request import DecisionRequest
+from lockflight.policy.changes.emergency import is_emergency
 from lockflight.policy.changes.following import Follower, leading_to
 from lockflight.policy.changes.lapses import same_debts
 from lockflight.policy.changes.lifecycle import asked_to_sign_off
 from lockflight.policy.changes.replacement import replaced_by
 from lockflight.policy.changes.rest import waits_for_train
 from lockflight.policy.changes.review import review_command_for, reviewing_role
-from lockflight.policy.changes.route_status import leads_its_train
+from lockflight.policy.changes.route_status import leads_its_train, takes_train
 from lockflight.policy.environments.remedies import causes, change_key, remedy
 from lockflight.policy.gates import soak
 from lockflight.policy.gates.evidence import evidence_steps
+from lockflight.policy.gates.together import obstacle_in_group
 from lockflight.policy.gates.way_ahead import environments_ahead
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput
 from lockflight.policy.steps.changes import (
@@ -40,9 +41,10 @@ from lockflight.policy.steps.changes import (
     steps_to_authorize,
 )
 from lockflight.policy.steps.deadlines import Deadlines, deadlines_of, train_to_take
-from lockflight.policy.steps.entering import end_step, raise_step, steps_to_enter, unhold_step, with_end_of_hold
+from lockflight.policy.steps.entering import end_step, raise_step, steps_to_enter
 from lockflight.policy.steps.order import in_order
 from lockflight.policy.steps.started import sign_off_step, steps_while_running, work_of
+from lockflight.policy.steps.stops import approvals_that_open, past_freezes, unhold_step, with_end_of_hold
 from lockflight.policy.terms.companions import has_ended
 from lockflight.policy.terms.debts import debt_title, in_working_order, open_debts
 from lockflight.policy.terms.internal_errors import internal_error_of
@@ -208,12 +210,17 @@ class _Walk:
         promotions = [each for each in follower.promotions if not has_ended(each)]
         destinations = _destinations(follower)
         leading = [each for each in promotions if each.spec.environment_ref.name in destinations]
+        if not destinations:
+            # It is live, so whatever is open upstream only matters because a change owes it.
+            yield from (found for each in follower.changes if open_debts(each) for found in self.change(each))
         # A promotion to the destination names what it needs from the others. What its route skips is not urgent.
         for each in leading:
             yield from self.promotion(each)
         lacking = [name for name in destinations if all(each.spec.environment_ref.name != name for each in promotions)]
         ways = [found for name in lacking for found in self._way_to(follower, name, is_moving=bool(promotions))]
         is_ahead = bool(leading) or any(each.action is StepAction.PROMOTE and not each.later for each in ways)
+        if is_ahead and any(is_emergency(each) and _unused_in(each) for each in follower.changes):
+            promotions = [each for each in promotions if each.status.phase is not Phase.AWAITING_SIGN_OFF]
         for each in sorted(promotions, key=lambda each: tiers.get(each.spec.environment_ref.name, 0)):
             yield from (_postponed(found) if is_ahead else found for found in self.promotion(each))
         yield from ways
@@ -319,9 +326,14 @@ class _Walk:
             promotion = promotion.with_fields(
                 status=promotion.status.with_fields(change=f"{meta.namespace}/{meta.name}")
             )
-        if any(remedy(each, promotion).action is StepAction.WAIT for each in gates):
+        if release is not None:
+            promotion = promotion.with_fields(status=promotion.status.with_fields(application=release.spec.application))
+        timed = [each for each in gates if remedy(each, promotion).action is StepAction.WAIT]
+        if timed:
             # Whatever is ahead of it today says nothing about the queue at its own time.
             gates = [each for each in gates if each.reason not in _QUEUED]
+        if timed and timed == gates and release is not None:
+            gates += self._gate_of_group(promotion, release)
         route, waits, number_of_causes = promotion.status.route, [], len(gates)
         if route is not None and route.requested and of_changes:
             # With the approval, it takes another route, so what keeps it back on this one says nothing.
@@ -341,10 +353,25 @@ class _Walk:
         if waits:
             last = max(waits, key=lambda each: each.at or self._now)
             if start is not None and last.at is not None and start > last.at:
-                last = last.with_fields(what=f"{last.what}, and then its next train or window")
+                last = _waiting_until(start, last, release, changes)
             yield self._dated(
                 last.with_fields(at=max(filter(None, (last.at, start))), later=len(waits) < number_of_causes or None),
                 release,
+            )
+
+    def _gate_of_group(self, promotion: Promotion, release: Release) -> Iterator[GateStatus]:
+        """What gate Requires will say of the group when the promotion's time has come. That is too late to help."""
+        inputs = self._objects.planned(release, promotion.spec.environment_ref.name, promotion.spec.action)
+        if inputs is None or (group := inputs.snapshot.companions) is None:
+            return
+        verdict = obstacle_in_group(inputs.snapshot, group, self._now)
+        if verdict is not None and verdict.waiting_for:
+            yield GateStatus.model_construct(
+                name=reasons.REQUIRES,
+                outcome=verdict.outcome,
+                reason=verdict.reason,
+                message=verdict.message,
+                blockers=verdict.blockers,
             )
 
     def _opening(
@@ -371,6 +398,12 @@ class _Walk:
         effective = self._objects.environments(promotion.metadata.namespace).get(name)
         if release and effective and gate.reason in (reasons.ENVIRONMENT_HELD, reasons.APPLICATION_HELD):
             general = with_end_of_hold(general, effective, release)
+        if effective and gate.name == reasons.FREEZE:
+            change = next(iter(self._changes_behind(promotion, release)), None)
+            past = past_freezes(general, self._objects.freezes(promotion.metadata.namespace), effective, change)
+            if past is None and of_changes:
+                return of_changes
+            general = past or general
         if (
             release is not None
             and gate.reason in (reasons.EVIDENCE_MISSING, reasons.EVIDENCE_UNSIGNED)
@@ -404,7 +437,7 @@ class _Walk:
         if isinstance(blocker, Release) and gate.name == reasons.HOLD:
             steps = [self._dated(unhold_step(blocker), release)]
         elif isinstance(blocker, Release) and gate.name == reasons.REQUIRES:
-            steps = self.release(blocker)
+            steps = map(_as_repair, self.release(blocker))
         elif isinstance(blocker, Promotion):
             steps = self.promotion(blocker)
         elif isinstance(blocker, ChangeRequest) and gate.name == reasons.REVIEW_DEBT:
@@ -415,7 +448,7 @@ class _Walk:
             incident = self.release_of(blocker) if gate.reason == reasons.INCIDENT_GOES_FIRST else None
             steps = self.release(incident) if incident else self.change(blocker)
         elif isinstance(blocker, Rule):
-            steps = _approvals_that_open(blocker, gate)
+            steps = approvals_that_open(blocker, gate)
         # Its own gate says why the steps of another object concern this one.
         return [each.with_fields(why=gate.message) for each in in_order(steps, self._now) if not each.later]
 
@@ -483,7 +516,7 @@ class _Walk:
         release = self._find("Release", change.metadata.namespace, debt.release or change.spec.release)
         if not isinstance(release, Release) or debt.environment is None:
             return ()
-        why = f"change {change.metadata.name} owes {debt_title(debt)}"
+        why = f"change {change.metadata.name} was carried out in {debt.environment}, and still owes {debt_title(debt)}"
         steps: Sequence[NextStep] = ()
         if (successor := self._successor(release, debt.environment)) is not None:
             return self._owed_by(successor, debt)
@@ -700,6 +733,24 @@ def _catching_up(release: Release, environment: str) -> NextStep:
     return under_way(f"the operator to record that {release.metadata.name} has passed {environment}", release)
 
 
+def _waiting_until(
+    start: datetime, wait: NextStep, release: Release | None, changes: Sequence[ChangeRequest]
+) -> NextStep:
+    """When the wait ends, something else will keep the promotion back until ``start``."""
+    trains = release.status.trains if release is not None and takes_train(release) else ()
+    missed = next((each for each in trains if each.production_until <= start), None)
+    if missed is None or wait.reason == reasons.DROPPED_FROM_TRAIN:
+        return wait.with_fields(what=f"{wait.what}, and then the next time that the calendar allows")
+    are_bound_to_train = any(each.status.train is not None and each.spec.schedule is None for each in changes)
+    again = f"once {missed.name} has left, its change has to be approved again; " if are_bound_to_train else ""
+    return wait.with_fields(what=f"a later train, because it will miss train {missed.name}", why=f"{again}{wait.why}")
+
+
+def _as_repair(found: NextStep) -> NextStep:
+    """The end of a release is not the end of those that wait for it."""
+    return found.with_fields(action=StepAction.REPAIR) if found.action is StepAction.END else found
+
+
 def _postponed(found: NextStep) -> NextStep:
     return found.with_fields(later=True)
 
@@ -724,20 +775,3 @@ def _blockers(gate: GateStatus) -> Sequence[StepObject]:
     return gate.blockers or [
         StepObject(kind="FreezeWindow", namespace=namespace, name=name) for namespace, _, name in freezes
     ]
-
-
-def _approvals_that_open(rule: Rule, gate: GateStatus) -> Iterator[NextStep]:
-    """A rule that is in force only opens the gate with an edit that lifts it, or that ends its hold."""
-    written = as_written(rule)
-    if gate.name in (reasons.RULES, reasons.STANDARD_PATTERN):
-        yield from rule_steps(rule)
-    elif isinstance(written, FreezeWindow) and written.spec.lift is not None:
-        yield from rule_steps(rule, "lifting ")
-    elif isinstance(written, Environment) and isinstance(rule, Environment) and _holds(rule) - _holds(written):
-        yield from rule_steps(rule, "the edit of ")
-
-
-def _holds(environment: Environment) -> set[str]:
-    """The applications that are on hold there. An empty name stands for all."""
-    held = {name for name, each in (environment.spec.applications or {}).items() if each.hold}
-    return held | {""} if environment.spec.hold else held
