@@ -27,6 +27,7 @@ from lockflight.adapters.kube_middleware import KubeMiddleware
 from lockflight.adapters.kubeconfig_files import load_kubeconfig
 from lockflight.api.schema import read_json
 from lockflight.policy.access.api_answers import NO_ANSWER, Failure, Meaning, pause_before_retry, read_failure
+from lockflight.policy.access.paging import Paging
 from lockflight.policy.plans.values_file import write_values_file
 from lockflight.ports.errors import ConflictError, GoneError, PortError, RefusedError, UnreachableError
 
@@ -35,7 +36,6 @@ T = TypeVar("T")
 MERGE_PATCH = "application/merge-patch+json"
 _APPLY: Final = "application/apply-patch+yaml"
 _JSON = "application/json"
-_PAGE = "500"
 _LONG_LIST_SECONDS = 60.0
 """As long as the API server allows."""
 _ITEMS_PER_TURN = 20
@@ -280,17 +280,20 @@ class KubeClient:
                 yield item
 
     async def pages(
-        self, path: str, query: Mapping[str, str] | None = None, *, accept: str = _JSON
+        self, path: str, query: Mapping[str, str] | None = None, *, accept: str = _JSON, impersonate: str | None = None
     ) -> AsyncIterator[dict[str, Any]]:
         """The pages of a list. Raises PortError."""
-        page_query = {"limit": _PAGE, **(query or {})}
-        while True:
-            page = await self.get(path, page_query, accept=accept)
-            yield page
-            next_page = page.get("metadata", {}).get("continue")
-            if not next_page:
-                return
-            page_query["continue"] = next_page
+        paging = Paging(path, query or {}, UnreachableError)
+        while paging.query is not None:
+            try:
+                page = paging.take(await self.get(path, paging.query, accept=accept, impersonate=impersonate))
+            except _BusyError as error:
+                if error.failure.meaning is not Meaning.EXPIRED:
+                    raise
+                paging.resume(error.failure.continue_token)
+            else:
+                if page is not None:
+                    yield page
 
     async def write(
         self,

@@ -15,7 +15,6 @@ from lockflight.ports.errors import PortError, RefusedError
 
 log = structlog.get_logger()
 
-_PAGE: Final = "500"
 _WATCH: Final = 300
 """Seconds after which the server ends a watch."""
 _OVERDUE: Final = 30.0
@@ -54,18 +53,15 @@ async def list_into(
 ) -> str:
     """Pass on all objects, page by page, and return the version from which to watch. Raises PortError."""
     names: set[tuple[str, str]] = set()
-    query = {"limit": _PAGE}
-    while True:
-        async with limits.requests or nullcontext():
-            page = await client.get(_path(kind, namespace), query)
-        for item in items_of(page):
-            names.add((item["metadata"]["namespace"], item["metadata"]["name"]))
-            receiver.put(kind, item)
-        meta = page.get("metadata", {})
-        if not meta.get("continue"):
-            receiver.keep_only(kind, namespace, names)
-            return str(meta.get("resourceVersion", ""))
-        query = {"limit": _PAGE, "continue": meta["continue"]}
+    version = ""
+    async with limits.requests or nullcontext():
+        async for page in client.pages(_path(kind, namespace)):
+            version = str(page.get("metadata", {}).get("resourceVersion", ""))
+            for item in items_of(page):
+                names.add((item["metadata"]["namespace"], item["metadata"]["name"]))
+                receiver.put(kind, item)
+    receiver.keep_only(kind, namespace, names)
+    return version
 
 
 async def follow(

@@ -54,13 +54,11 @@ class LiveObjects:
         """The warning events, and all events of claims. Raises PortError."""
         path, events = path_of("api", "v1", "namespaces", namespace, "events"), list[Mapping[str, Any]]()
         for selector in _EVENT_SELECTORS:
-            query = {"fieldSelector": selector, "limit": "500"}
+            pages = self._client.pages(path, {"fieldSelector": selector}, impersonate=deployer_user(namespace))
             for _ in range(_MAX_EVENT_PAGES):
-                page = await self._client.get(path, query, impersonate=deployer_user(namespace))
-                events += items_of(page)
-                query["continue"] = (page.get("metadata") or {}).get("continue") or ""
-                if not query["continue"]:
+                if (page := await anext(pages, None)) is None:
                     break
+                events += items_of(page)
         return events
 
     async def reapplied(self, namespace: str, obj: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -12,6 +12,7 @@ from lockflight.api.kinds import Kind
 from lockflight.api.schema import METADATA_LIST, read_json
 from lockflight.cli.commands import AlreadyExistsError, CliError, ForbiddenError, NotFoundError, UnreachableError
 from lockflight.policy.access.api_answers import Failure, Meaning, read_failure
+from lockflight.policy.access.paging import Paging
 
 Manifest = dict[str, Any]
 """Unlike ``api.common.Manifest``, it may be edited."""
@@ -29,6 +30,14 @@ class Identity:
     user: str
     groups: tuple[str, ...]
     extra: Mapping[str, Sequence[str]] = field(default_factory=dict, hash=False)
+
+
+class _ExpiredError(CliError):
+    """The API server has forgotten the version of a list."""
+
+    def __init__(self, message: str, continue_token: str) -> None:
+        super().__init__(message)
+        self.continue_token = continue_token
 
 
 class Api(Protocol):
@@ -127,15 +136,9 @@ class Server:
 
     def stream(self, kind: Kind, namespace: str | None, selector: str | None = None) -> Iterator[Manifest]:
         """The same, with only one page in memory at a time."""
-        query = {"limit": str(PAGE), **({"labelSelector": selector} if selector else {})}
-        while True:
-            page = self._call("GET", f"{_path(kind, namespace)}?{urlencode(query)}")
-            # The API server may omit apiVersion and kind for items in a list.
-            yield from ({"apiVersion": API_VERSION, "kind": kind.name, **item} for item in page.get("items", []))
-            token = page.get("metadata", {}).get("continue")
-            if not token:
-                return
-            query["continue"] = token
+        # The API server may omit apiVersion and kind for items in a list.
+        for item in self._listed(_path(kind, namespace), selector):
+            yield {"apiVersion": API_VERSION, "kind": kind.name, **item}
 
     def create(self, kind: Kind, namespace: str, body: Manifest) -> Manifest:
         """Create an object. Raises AlreadyExistsError."""
@@ -227,13 +230,13 @@ class Server:
 
     def bound_namespaces(self, stack: str) -> Sequence[str]:
         """The target namespaces that are bound to a stack, by their label."""
-        query = urlencode({"labelSelector": f"{STACK_LABEL}={stack},{ENVIRONMENT_LABEL}"})
-        return [meta["name"] for meta in self._metadata(f"/api/v1/namespaces?{query}")]
+        selector = f"{STACK_LABEL}={stack},{ENVIRONMENT_LABEL}"
+        return [item["metadata"]["name"] for item in self._listed("/api/v1/namespaces", selector, METADATA_LIST)]
 
     def helm_secrets(self, namespace: str) -> Sequence[Mapping[str, Any]]:
         """The metadata of the Secrets in which Helm stores its releases, without their contents."""
-        query = urlencode({"labelSelector": "owner=helm"})
-        return self._metadata(f"/api/v1/namespaces/{quote(namespace, safe='')}/secrets?{query}")
+        path = f"/api/v1/namespaces/{quote(namespace, safe='')}/secrets"
+        return [item["metadata"] for item in self._listed(path, "owner=helm", METADATA_LIST)]
 
     def token(self, namespace: str, name: str, seconds: int) -> str:
         """A new token of a service account. Raises NotFoundError."""
@@ -249,16 +252,15 @@ class Server:
         """The URL of the API server, and its CA certificates in PEM format; empty if the kubeconfig has none."""
         return self._connection.server, self._connection.authority
 
-    def _metadata(self, path: str) -> Sequence[Mapping[str, Any]]:
-        items: list[Mapping[str, Any]] = []
-        token = ""
-        while True:
-            query = "&" + urlencode({"limit": str(PAGE), **({"continue": token} if token else {})})
-            page = self._parse(self._send("GET", path + query, accept=METADATA_LIST))
-            items += (item["metadata"] for item in page.get("items") or ())
-            token = page.get("metadata", {}).get("continue") or ""
-            if not token:
-                return items
+    def _listed(self, path: str, selector: str | None, accept: str = "application/json") -> Iterator[Manifest]:
+        paging = Paging(path, {"limit": str(PAGE), **({"labelSelector": selector} if selector else {})}, CliError)
+        while paging.query is not None:
+            try:
+                page = paging.take(self._parse(self._send("GET", f"{path}?{urlencode(paging.query)}", accept=accept)))
+            except _ExpiredError as error:
+                paging.resume(error.continue_token)
+            else:
+                yield from (page or {}).get("items") or ()
 
     def _call(self, method: str, path: str, body: object = None, content: str = "application/json") -> Manifest:
         return self._parse(self._send(method, path, body, content))
@@ -324,6 +326,8 @@ def refusal(status: int, text: bytes) -> CliError:
             return AlreadyExistsError(f"{message}: choose another name")
         case Meaning.CONFLICT:
             return CliError(f"{message}; the object was changed in the meantime: check it, then repeat the command")
+        case Meaning.EXPIRED:
+            return _ExpiredError(message, failure.continue_token)
         case Meaning.THROTTLED | Meaning.UNAVAILABLE | Meaning.SCHEMA_MISMATCH | Meaning.INTERCEPTED:
             return UnreachableError(f"the API server is unavailable ({message}): try again")
     return CliError(message)

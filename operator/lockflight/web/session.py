@@ -71,8 +71,12 @@ class PersonApi:
     def stream(self, kind: Kind, namespace: str | None, selector: str | None = None) -> Iterator[Manifest]:
         """The same, with only one page in memory at a time."""
         count, query = 0, {"limit": _PAGE, **({"labelSelector": selector} if selector else {})}
-        while True:
-            page = self._wait(self._person.client.get(_path(kind, namespace), query))
+        pages = self._person.client.pages(_path(kind, namespace), query)
+
+        async def next_page() -> Manifest | None:
+            return await anext(pages, None)
+
+        while (page := self._wait(next_page())) is not None:
             count += len(items_of(page))
             if count > MAX_LISTED:
                 msg = (
@@ -80,9 +84,6 @@ class PersonApi:
                 )
                 raise ForbiddenError(msg)
             yield from ({"apiVersion": API_VERSION, "kind": kind.name, **item} for item in items_of(page))
-            if not (token := page.get("metadata", {}).get("continue")):
-                return
-            query["continue"] = token
 
     def items(self, path: str) -> Sequence[Manifest]:
         """All objects at an API path, for kinds that are not Lockflight's."""

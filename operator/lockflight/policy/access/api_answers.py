@@ -30,6 +30,8 @@ class Meaning(Enum):
     UNAVAILABLE = auto()
     """The request may have been carried out."""
     UNKNOWN = auto()
+    EXPIRED = auto()
+    """The server has forgotten the version of a list or a watch."""
 
 
 _BY_STATUS: Final = {
@@ -39,10 +41,19 @@ _BY_STATUS: Final = {
     404: Meaning.NOT_SERVED,
     407: Meaning.INTERCEPTED,
     409: Meaning.CONFLICT,
+    410: Meaning.EXPIRED,
     429: Meaning.THROTTLED,
 }
 _FINAL: Final = frozenset(
-    {Meaning.FORBIDDEN, Meaning.REFUSED, Meaning.INVALID, Meaning.NOT_FOUND, Meaning.ALREADY_EXISTS, Meaning.CONFLICT}
+    {
+        Meaning.FORBIDDEN,
+        Meaning.REFUSED,
+        Meaning.INVALID,
+        Meaning.NOT_FOUND,
+        Meaning.ALREADY_EXISTS,
+        Meaning.CONFLICT,
+        Meaning.EXPIRED,
+    }
 )
 
 
@@ -57,6 +68,8 @@ class Failure:
     names_object: bool = False
     invalid_fields: tuple[str, ...] = ()
     retry_after: float | None = None
+    continue_token: str = ""
+    """With which an expired list could go on."""
 
 
 NO_ANSWER: Final = Failure(meaning=Meaning.UNAVAILABLE)
@@ -90,6 +103,7 @@ def read_failure(status: int, headers: Mapping[str, str], body: bytes) -> Failur
         names_object=bool(details.get("name")),
         invalid_fields=_invalid_fields(details.get("causes")),
         retry_after=retry_after,
+        continue_token=str(_mapping(answer.get("metadata")).get("continue") or ""),
     )
 
 
