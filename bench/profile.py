@@ -1,5 +1,6 @@
-"""Where the API server spends its CPU time, from its pprof endpoint."""
+"""Where the API server spends its CPU time, and how much memory it needs, from its pprof endpoint."""
 
+import re
 import shutil
 import subprocess
 import threading
@@ -11,6 +12,7 @@ from pathlib import Path
 from tests.apiserver import connected
 
 from lockflight.devcluster import Cluster
+from lockflight.memory import MIB
 
 PROFILES = Path("dist/profiles")
 _PART_SECONDS = 3
@@ -37,12 +39,25 @@ def profiling(cluster: Cluster, name: str) -> Iterator[None]:
         subprocess.run([*_TOP, *parts], check=True)
 
 
+def live_heap(cluster: Cluster) -> int:
+    """The MiB that the API server's garbage collector cannot free. Unlike its peak, no soft limit changes that."""
+    # Pools of buffers survive one collection.
+    for _ in range(2):
+        _read(cluster, "/debug/pprof/heap?gc=1")
+    (size,) = re.findall(rb"^go_gc_heap_live_bytes (.+)", _read(cluster, "/metrics"), re.MULTILINE)
+    return round(float(size) / MIB)
+
+
+def _read(cluster: Cluster, path: str) -> bytes:
+    answer = connected(cluster.kubeconfig("admin")).request("GET", path, None, "application/json", ())
+    if answer.status != 200:
+        raise RuntimeError(f"the API server answered {path} with HTTP {answer.status}")
+    return answer.data
+
+
 def _record(cluster: Cluster, folder: Path, ended: threading.Event) -> list[Path]:
-    api, parts = connected(cluster.kubeconfig("admin")), list[Path]()
+    parts: list[Path] = []
     while not (parts and ended.is_set()):
-        answer = api.request("GET", f"/debug/pprof/profile?seconds={_PART_SECONDS}", None, "application/json", ())
-        if answer.status != 200:
-            raise RuntimeError(f"the API server returned no profile: HTTP {answer.status}")
         parts.append(folder / f"{len(parts):03}.pprof")
-        parts[-1].write_bytes(answer.data)
+        parts[-1].write_bytes(_read(cluster, f"/debug/pprof/profile?seconds={_PART_SECONDS}"))
     return parts

@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 from pathlib import Path
 
 from bench.age.copies import Build, Copier
-from bench.age.hub import SERVICES, STACKS, Hub
+from bench.age.hub import CLUSTER_DAYS, SERVICES, STACKS, Hub
 from bench.age.originals import MERGED, Object, Originals
 from bench.age.retention import Retained, retain
 from bench.etcd import Etcd
@@ -21,7 +21,6 @@ from lockflight.policy.audit.archive import ChainSummary, archived_entry, record
 from lockflight.policy.audit.chain import AuditEntry, genesis, hash_of, head_of, next_record
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.past_labels import PAST_LABEL, PAST_OF_LABEL, Past
-from lockflight.workflow.audit.archive import Retention
 from lockflight.workflow.audit.trail import record_manifest
 
 _DAY = timedelta(days=1)
@@ -40,6 +39,8 @@ class Age:
     """Whether releases are removed, too."""
     is_labeled: bool = True
     """Whether the operator has labeled the past builds, as it does after an upgrade."""
+    cluster_days: int = CLUSTER_DAYS
+    """For how long audit records stay in the cluster."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,7 +89,9 @@ def _objects(originals: Originals, age: Age, archive: Path) -> Iterator[Object]:
         yield from objects_of_stack(copier, builds, retained, stack, is_labeled=age.is_labeled)
         rules = [obj for obj in originals.rules if obj["spec"].get("stack") == stack]
         records = [*_records(copier, builds, stack, age), *rules]
-        yield from _Chain(stack, archive, rules[0]).of(records, retained.records(stack), copier.now)
+        yield from _Chain(stack, archive, rules[0], age.cluster_days * _DAY).of(
+            records, retained.records(stack), copier.now
+        )
 
 
 def objects_of_stack(
@@ -117,7 +120,7 @@ def _records(copier: Copier, builds: Sequence[Build], stack: str, age: Age) -> l
     """Of the untagged builds whose records have left the cluster, one a day is enough: links keep nothing of them."""
     records = []
     for number, build in enumerate(builds):
-        has_left = build.original == MERGED and copier.now - build.created > Retention().cluster + 2 * _DAY
+        has_left = build.original == MERGED and copier.now - build.created > (age.cluster_days + 2) * _DAY
         for service in SERVICES[: number % age.per_day == 0] if has_left else SERVICES:
             records += copier.records(build, stack, service)
     return records
@@ -126,10 +129,10 @@ def _records(copier: Copier, builds: Sequence[Build], stack: str, age: Age) -> l
 class _Chain:
     """Seals the records of a stack, archives them, and lets the old ones leave once a day."""
 
-    def __init__(self, stack: str, archive: Path, like: Object) -> None:
-        """``like`` is a record with the metadata that the API server adds."""
+    def __init__(self, stack: str, archive: Path, like: Object, stay: timedelta) -> None:
+        """``like`` is a record with the metadata that the API server adds. Records ``stay`` so long in the cluster."""
         self._stack, self._archive, self._metadata = stack, archive, like["metadata"].copy()
-        self._head = genesis(stack)
+        self._head, self._stay = genesis(stack), stay
         self._summary = ChainSummary()
         self._in_cluster: list[AuditRecord] = []
         self._stored: dict[str, Object] = {}
@@ -139,7 +142,7 @@ class _Chain:
         """The records that are in the cluster in the end."""
         records += (self._record(entry, day) for day, entry in pruned)
         # Earlier links would have left, too.
-        due = now - Retention().cluster
+        due = now - self._stay
         for obj in sorted(records, key=lambda record: record["spec"]["at"]):
             while due < datetime.fromisoformat(obj["spec"]["at"]):
                 self._let_leave(due)
@@ -148,7 +151,7 @@ class _Chain:
         return list(self._stored.values())
 
     def _let_leave(self, now: datetime) -> None:
-        if leaving := records_to_archive(self._in_cluster, now - Retention().cluster):
+        if leaving := records_to_archive(self._in_cluster, now - self._stay):
             self._seal(self._record(archived_entry(self._in_cluster, leaving, {}, self._summary), now))
             del self._in_cluster[: len(leaving)]
             for record in leaving:

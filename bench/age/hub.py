@@ -27,6 +27,8 @@ READER = "reader"
 """A service account with the roles of the CAB and of auditors, because the pages need a token."""
 RETENTION = {"buildDays": 14, "releaseDays": 90}
 """The documented values."""
+CLUSTER_DAYS = 90
+"""The chart's default."""
 PATIENCE = 900
 _TRAINS_BEFORE = 15
 _COMMAND = """
@@ -108,14 +110,14 @@ class Hub:
         self.api("jo").create({"apiVersion": API_VERSION, "kind": "Release", "metadata": metadata, "spec": spec})
         return metadata["name"]
 
-    def install_chart(self, *, retains: bool = False, pods: bool = False) -> None:
+    def install_chart(self, *, retains: bool = False, pods: bool = False, cluster_days: int = CLUSTER_DAYS) -> None:
         """Install or upgrade the operator's chart with an archive and the web pages, but start no pod."""
         petra = [{"kind": "User", "name": "petra"}]
         values: dict[str, Any] = {
             "replicas": 0,
             "settings": {"plainHttpRegistries": [self.cluster.registry]},
             "guard": {"platforms": [] if self.cluster.real_node else ["KWOK"]},
-            "archive": {"kind": "Directory", "directory": {"claimName": "archive"}},
+            "archive": {"kind": "Directory", "directory": {"claimName": "archive"}, "clusterDays": cluster_days},
             "people": {"backupOperators": petra},
             "web": {"enabled": True, "address": f"https://{WEB_HOST}"},
         }
