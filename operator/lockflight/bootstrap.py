@@ -82,6 +82,7 @@ from lockflight.workflow.limits import Lookout
 from lockflight.workflow.live.compare import keep_comparing
 from lockflight.workflow.notifications.delivery import Delivery, keep_delivering
 from lockflight.workflow.past_builds import keep_labeling
+from lockflight.workflow.retention.copying import ChangeCopier
 from lockflight.workflow.retention.pruning import ReleasePruner
 from lockflight.workflow.runtime.deps import Deps, Options
 from lockflight.workflow.runtime.keys import Key
@@ -121,7 +122,7 @@ class Operator:
     checkpoints: Callable[[], Coroutine[None, None, None]]
     """Continuously posts signed heads of the audit trail; returns immediately without a URL."""
     archiving: Callable[[], Coroutine[None, None, None]]
-    """Continuously archives the audit trail; returns immediately if there is no archive."""
+    """Continuously archives the audit trail, changes, and signed documents, if there is an archive."""
     pruning: Callable[[], Coroutine[None, None, None]]
     """Continuously deletes finished objects after their retention period, if there is one."""
     notifications: Callable[[], Coroutine[None, None, None]]
@@ -464,6 +465,7 @@ def _archiving(settings: Settings, archiver: Archiver | None) -> Callable[[], Co
     async def archive_everything() -> None:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(keep_archiving(archiver, timedelta(seconds=settings.archive_seconds)))
+            tasks.create_task(ChangeCopier(archiver.deps, documents).keep_copying())
             tasks.create_task(DocumentFetcher(archiver.deps, archiver.trail, documents).keep_fetching())
 
     return archive_everything

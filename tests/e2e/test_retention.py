@@ -61,3 +61,21 @@ def test_an_old_release_moves_to_the_archive_and_comes_back(clock: MovableClock,
     assert rollback.returncode == 0, rollback.stderr
     stack.wait_for_phase(f"{releases[0]}-uat-rollback", "Succeeded")
     assert "message: 1.0.0" in stack.helm("get", "values", f"{stack.name}-app", "-n", f"{stack.name}-uat")
+
+
+def test_a_removed_stack_leaves_its_change_and_its_debt(clock: MovableClock, retained, stack: Stack) -> None:
+    stack.install([{"name": "uat", "tier": "UAT", "spec": {"promotesFrom": []}}])
+    change = f"unauthorized-uat-{stack.name}"
+    eventually(lambda: stack.status("lfenv", "uat").get("conditions"), "the environment")
+    assert stack.lockflight("guard", "open", f"{stack.name}-uat", "--reason", "INC-7", person="admin").returncode == 0
+    eventually(lambda: any(each.get("status", {}).get("debts") for each in stack.objects("lfchg")), "the debt")
+    stack.kubectl("delete", "namespace", stack.name)
+
+    report = stack.lockflight("report", "change", change, person="admin")
+    assert ("INC-7" in report.stdout, "was deleted" in report.stdout) == (True, True), report.stderr
+    assert "does not confirm" not in report.stdout
+    period = "--from", f"{clock.now() - timedelta(days=1):%F}", "--to", f"{clock.now() + timedelta(days=1):%F}"
+    overview = "audit", "overview", "--tier", "UAT", *period
+    eventually(
+        lambda: f"{change} | not reviewed" in stack.lockflight(*overview, person="admin").stdout, "the exception"
+    )

@@ -6,6 +6,7 @@ from pathlib import Path
 from lockflight.policy.retention.plan import Periods
 from lockflight.ports.audit import DocumentArchive
 from lockflight.workflow.audit.archive import Archiver, Retention
+from lockflight.workflow.retention.copying import ChangeCopier
 from lockflight.workflow.retention.pruning import ReleasePruner
 from tests.fakes import FakeArchive
 from tests.workflow.world import FakeWorld
@@ -26,6 +27,9 @@ async def prune(world: FakeWorld, periods: Periods = DOCUMENTED) -> None:
     with_archive(world)
     await world.settle()
     deps = world.process.deps
+    copier = ChangeCopier(deps, deps.documents)
+    while await copier.round():
+        pass
     while await ReleasePruner(deps, deps.documents, periods).round():
         await world.settle()
     await world.settle()

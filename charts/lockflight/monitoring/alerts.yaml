@@ -61,11 +61,12 @@ groups:
     expr: |-
       max by (stack) (lockflight_audit_archive_failing) > 0
       or max by (stack) (lockflight_retention_failing) > 0
+      or max by (stack) (lockflight_change_archive_failing) > 0
       or max(lockflight_audit_checkpoint_failing) > 0
     for: 30m
     labels: {severity: warning}
     annotations:
-      summary: Audit records, old releases, or checkpoints have not left the cluster for half an hour.
+      summary: Audit records, changes, old releases, or checkpoints have not left the cluster for half an hour.
       runbook_url: runbook:LockflightAuditNotArchived
   - alert: LockflightNotBackedUp
     expr: max(lockflight_backup_age_seconds) == Inf

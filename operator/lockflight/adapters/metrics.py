@@ -58,6 +58,7 @@ class PrometheusMetrics:
         self._counter("break_glass_ended_total", "Break-glass accesses ended by the operator.", "namespace")
         self._gauge("audit_archive_behind", "Records that are not archived yet.", "stack")
         self._gauge("audit_archive_failing", "1 while the records of a stack cannot be archived.", "stack")
+        self._gauge("change_archive_failing", "1 while an ended change cannot be copied to the archive.", "stack")
         self._gauge("retention_failing", "1 while the old releases of a stack cannot be moved to the archive.", "stack")
         self._gauge(
             "audit_findings", "Differences from Helm's storage, and namespaces that could not be read.", "stack"

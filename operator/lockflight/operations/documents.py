@@ -15,7 +15,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.insight import record_choice
 from lockflight.insight.audit import records_of_change
-from lockflight.insight.documents.gaps import WITH_ARCHIVE, describe_absence
+from lockflight.insight.documents.gaps import WITH_ARCHIVE, describe_absence, remarks_on_copy
 from lockflight.insight.documents.model import Material
 from lockflight.insight.documents.sources import T, about_release, read_material
 from lockflight.insight.pruned import (
@@ -31,7 +31,7 @@ from lockflight.operations.builds import list_for_application
 from lockflight.operations.errors import CliError, ForbiddenError, NotFoundError, UnreachableError
 from lockflight.operations.manifests import Manifest
 from lockflight.operations.objects import get, list_all, parse, stream_all
-from lockflight.operations.pruned import Pruned, PrunedFiles, pruned_files
+from lockflight.operations.pruned import Pruned, PrunedFiles, copied_change, pruned_files
 from lockflight.operations.session import Session
 from lockflight.operations.stacks import calendars_of_stack, zone_of_calendars
 from lockflight.operations.trail import findings_about, read_trail
@@ -72,15 +72,22 @@ class Sources:
         change = self._find(ChangeRequest, name)
         records = self._records(record_choice.about_change(self._stack, name))
         files = self._files(records)
+        copied: list[Pruned] = []
+        remarks: list[str] = []
         if change is None:
             own = with_archived(ChangeRequest, [], list(files.objects(lambda entry: name in entry.changes)))
             change = next((each for each in own if each.metadata.name == name), None)
+            # A name can be used again after its change was pruned.
+            is_deleted = change is None or self._last_uid(name, records) not in (None, change.metadata.uid)
+            if is_deleted and self._archive is not None and (copy := copied_change(self._archive, self._stack, name)):
+                change, copied, made_at = copy
+                remarks = remarks_on_copy(change, made_at, records)
         if change is None:
             raise self._not_in_cluster(ChangeRequest, name, files, records)
         m = self._of_environments(change.spec.environments, change.spec.release)
         subjects = subjects_of(records_of_change(records or (), self._stack, name)) | {(change.kind, name)}
         archived = [*_holding(files, subjects), *self._around(files, m, change.spec.release)]
-        m = self._completed(m, records, archived)
+        m = replace(self._completed(m, records, [*copied, *archived]), remarks=remarks)
         for stack in sorted({row.stack for row in change.spec.releases or ()} - {self._stack}):
             m = replace(m, promotions=[*m.promotions, *self._promotions_in(stack, change, records)])
         return change, m
@@ -101,6 +108,14 @@ class Sources:
         except NotFoundError:
             return None
 
+    def _last_uid(self, change: str, records: Sequence[AuditRecord] | None) -> str | None:
+        """That of the last change with this name that is on record."""
+        subjects, wanted = (
+            (each.spec.subject for each in reversed(records or ())),
+            ("ChangeRequest", self._stack, change),
+        )
+        return next((each.uid for each in subjects if (each.kind, each.namespace, each.name) == wanted), None)
+
     def _not_in_cluster(
         self, model: type[T], name: str, files: PrunedFiles, records: Sequence[AuditRecord] | None
     ) -> CliError:
@@ -109,9 +124,15 @@ class Sources:
         advice = f"run {self._app.command(f'report {word} {name} {WITH_ARCHIVE}')}"
         if any((model.__name__, name) in names_in(entry) for entry in files.entries()):
             return NotFoundError(f"{word} {name} has moved to the archive: {advice}")
+        if model is ChangeRequest and self._last_uid(name, records) is not None:
+            if self._archive is not None:
+                advice = f"the archive has no copy, so see {self._app.command(f'audit show {name}')}"
+            return NotFoundError(f"change {name} was deleted: {advice}")
         has_all_records = records is not None and archived_before(records, self._stack) is None
         is_doubtful = self._archive is None and not has_all_records
-        if is_doubtful and any(each.status.pruned for each in list_all(self._app, Environment, self._stack)):
+        environments = list_all(self._app, Environment, self._stack) if is_doubtful else []
+        is_removed = is_doubtful and not environments and any(each.spec.stack == self._stack for each in records or ())
+        if is_removed or any(each.status.pruned for each in environments):
             return NotFoundError(describe_absence(word, self._stack, name))
         try:
             get(self._app, model, name)

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from datetime import datetime
 from itertools import chain, islice
 from typing import Final, Generic, TypeVar
 
@@ -18,6 +19,7 @@ from lockflight.operations.trail import archived_records, findings_about, from_a
 from lockflight.policy.audit.chain import Finding, Flaw, hash_of
 from lockflight.policy.audit.facts import UnreadableRecordError
 from lockflight.policy.retention.archived import ArchivedObjects, PrunedEntry, archived_path
+from lockflight.policy.retention.copies import copies_among, copies_folder
 from lockflight.ports.audit import Archive, read_pruned
 from lockflight.ports.errors import TamperedError
 
@@ -110,6 +112,28 @@ def pruned_files(app: Session, root: str, stack: str, archive: Archive) -> Prune
         records = [each for each in archived_records(archive, stack, unreadable) if is_pruned(each.spec)]
     _refuse(stack, unreadable)
     return PrunedFiles(stack, records, archive)
+
+
+def copied_change(archive: Archive, stack: str, name: str) -> tuple[ChangeRequest, list[Pruned], datetime] | None:
+    """The latest change of this name among the copies, the objects in them, and when the last one was made.
+
+    An earlier copy may have promotions that were deleted before a later one. Raises CliError.
+    """
+
+    async def read() -> list[tuple[ArchivedObjects, datetime]]:
+        copies = copies_among(await archive.names(copies_folder(stack, name)))
+        files = [(await read_pruned(archive, stack, each.name, each.digest), each.made_at) for each in copies]
+        return [(objects, made_at) for objects, made_at in files if objects is not None and objects.changes]
+
+    try:
+        files = sorted(from_archive(read()), key=lambda each: each[0].changes[0].metadata.creation_timestamp or each[1])
+    except ValueError as error:
+        raise CliError(str(error)) from error
+    if not files:
+        return None
+    change, made_at = files[-1][0].changes[0], files[-1][1]
+    own = (objects for objects, _ in files if objects.changes[0].metadata.uid == change.metadata.uid)
+    return change, [each for objects in own for each in objects.objects], made_at
 
 
 def observe_with_archive(app: Session, files: PrunedFiles, is_needed: Callable[[PrunedEntry], bool]) -> Observed:

@@ -15,6 +15,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Passage, Release
 from lockflight.insight.documents.model import Material
 from lockflight.insight.pruned import archived_before, entries_in, is_of_release, names_in, names_of, subjects_of
+from lockflight.policy.record_comparison import ActualState, compare
 
 WITH_ARCHIVE: Final = "--archive ARCHIVE"
 _OBJECTS: Final = "releases, promotions, or changes that belong in it have moved to the archive"
@@ -55,6 +56,21 @@ def gaps_of_change(m: Material, change: ChangeRequest, own_records: Sequence[Aud
     )
     command = f"lockflight -n {m.stack} report change {change.metadata.name}"
     return _gaps(m, command, change.metadata.creation_timestamp, lacks_objects=lacks_objects)
+
+
+def remarks_on_copy(change: ChangeRequest, made_at: datetime, records: Sequence[AuditRecord] | None) -> list[str]:
+    """For the record of a deleted change. No audit record has the digest of its copy, so the decisions are compared."""
+    meta = change.metadata
+    source = (
+        f"This change was deleted from the cluster. Apart from the audit trail, this document shows its copy in the "
+        f"archive, from {_time(made_at)}."
+    )
+    own = [each for each in records or () if each.spec.subject.uid == meta.uid]
+    if not own:
+        return [f"{source} That copy was not compared with the audit trail."]
+    first = next(each for each in records or () if each.spec.stack == meta.namespace)
+    findings = compare(own if first in own else [first, *own], ActualState(changes=[change]))
+    return [source, *(f"The audit trail does not confirm that copy: {each.message}." for each in findings)]
 
 
 def gaps_of_environment(

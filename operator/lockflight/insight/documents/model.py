@@ -348,6 +348,8 @@ class Material:
     fates: Fates = field(init=False, compare=False, repr=False)
     has_archive: bool = False
     """Whether what has moved to the archive is among the objects and records."""
+    remarks: Sequence[str] = ()
+    """What else a reader has to know about where the objects come from."""
 
     def __post_init__(self) -> None:
         """Build the lookup tables."""
@@ -510,7 +512,7 @@ def _current(change: ChangeRequest, entry: Approval) -> bool:
 def not_included(m: Material, gaps: Iterable[str] = ()) -> Section | None:
     """What may be missing in a document, because its reader may not read it; and the ``gaps`` without the archive."""
     note = f"This document may be incomplete, because you may not read {', '.join(m.unread)}."
-    return section("Not included", text(note) if m.unread else None, *map(text, gaps))
+    return section("Not included", text(note) if m.unread else None, *map(text, (*m.remarks, *gaps)))
 
 
 def trail(records: Sequence[AuditRecord] | None, among: Sequence[AuditRecord] | None = None) -> Section | None:

@@ -8,6 +8,7 @@ from typing import Any, Final
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.common import ChangeType
 from lockflight.api.routes import Replacement
+from lockflight.insight.abandoned_debts import abandoned_debts
 from lockflight.insight.population import (
     RecordedChange,
     RecordedKind,
@@ -93,6 +94,10 @@ def find_exceptions(
             trail.reviewed_by_approvers(),
         ),
         ("policies", "admission policies not enforced", ("At", "Object", "Problem"), trail.policies()),
+        (
+            "debts", "debts left open when their environment was deleted", (*where, "Change", "On record"),
+            trail.debts(of_stacks),
+        ),
     )  # fmt: skip
     found = (
         ExceptionList(key, title, headers, tuple(sorted(entries, key=lambda entry: entry.at)))
@@ -361,6 +366,20 @@ class _Trail:
         uses = self._ends.get(approval.subject.uid, {}).get("usedBy") or ()
         indexes = {index for use in uses for index in use.get("approvals") or ()}
         return not indexes or approval.facts.get("index") in indexes
+
+    def debts(self, records: Sequence[AuditRecord]) -> Iterator[ExceptionEntry]:
+        """The changes that still owed something when their stack or environment was removed."""
+        for deletion, change in abandoned_debts(records):
+            at, stack, environment = deletion.instant, deletion.stack, deletion.subject.name
+            if not (self._scope.begin <= at < self._scope.end and self._is_in_tier(change.first, [environment])):
+                continue
+            state: list[str | None] = ["reviewed" if change.is_reviewed else "not reviewed"]
+            if change.first.action is not AuditAction.UNAUTHORIZED:
+                state.append(_sentence("ratified by", self._ratifications.by(change.uid)) or "not ratified")
+                state.append(_sentence("ratification refused by", self._ratifications.by(change.uid, REFUSED)))
+            known = "; ".join(filter(None, (*state, _sentence("skipped", sorted(change.skipped)))))
+            summary = f"Change {change.name} had open debts when {stack}/{environment} was deleted"
+            yield ExceptionEntry(at, (at, stack, environment, change.name, known), summary, (f"On record: {known}",))
 
     def policies(self) -> Iterator[ExceptionEntry]:
         """When the self-test failed. That concerns all tiers."""

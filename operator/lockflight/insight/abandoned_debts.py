@@ -1,0 +1,58 @@
+"""What emergencies and unauthorized changes still owed when their environment was deleted, as with its whole stack.
+
+It follows from the audit records alone, so it is also found if the operator was down when the changes were deleted.
+"""
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+
+from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
+from lockflight.api.common import ChangeType
+from lockflight.policy.audit.chain import DELETED_RULE_KEY
+
+
+@dataclass(slots=True)
+class OwingChange:
+    """A change that is on record with debts, and not with their end."""
+
+    uid: str
+    name: str
+    first: AuditRecordSpec
+    """Its first start or finding."""
+    environments: set[str] = field(default_factory=set)
+    skipped: set[str] = field(default_factory=set)
+    """The gates that it skipped. Only the record of its end would say which of them were made up for."""
+    is_reviewed: bool = False
+
+
+def abandoned_debts(records: Iterable[AuditRecord]) -> Iterator[tuple[AuditRecordSpec, OwingChange]]:
+    """Each record of a deleted environment, with each change that owed something there. Chains must be in order."""
+    owing: dict[str, OwingChange] = {}
+    settled: set[str] = set()
+    for spec in (record.spec for record in records):
+        uid = spec.subject.uid
+        if spec.action in (AuditAction.APPLIED, AuditAction.STARTED, AuditAction.UNAUTHORIZED):
+            _add_debts(owing, spec)
+        elif spec.action is AuditAction.REVIEWED and uid in owing:
+            owing[uid].is_reviewed = True
+        elif spec.action is AuditAction.FINISHED and uid in owing:
+            if all(debt.get("settledBy") for debt in spec.facts.get("debts") or ()):
+                settled.add(uid)
+        elif (spec.subject.kind, spec.key) == ("Environment", DELETED_RULE_KEY):
+            for each in [each for each in owing.values() if each.uid not in settled]:
+                if each.first.stack == spec.stack and spec.subject.name in each.environments:
+                    each.environments.remove(spec.subject.name)
+                    yield spec, each
+
+
+def _add_debts(owing: dict[str, OwingChange], spec: AuditRecordSpec) -> None:
+    facts, uid, name = spec.facts, spec.subject.uid, spec.subject.name
+    if spec.action is not AuditAction.UNAUTHORIZED:
+        change = facts.get("change") or facts
+        # A bulk change is in the operator's namespace, where it stays and goes on owing.
+        if change.get("type") != ChangeType.EMERGENCY or "/" in facts.get("changeName", ""):
+            return
+        uid, name = str(change.get("uid")), str(change.get("name"))
+    each = owing.setdefault(uid, OwingChange(uid, name, spec))
+    each.environments.update(facts.get("environments") or [str(facts.get("environment"))])
+    each.skipped.update((facts.get("authorization") or {}).get("skipped") or ())
