@@ -101,8 +101,7 @@ def deadlines_of(
     )
     acceptance = start if is_approved else approval
     # The soak time begins when the release enters UAT.
-    soak = parse_duration(production.spec.soak or "0s")
-    tests = min(acceptance, start - soak if now <= start - soak else closes - _MARGIN - soak)
+    tests = min(acceptance, start - parse_duration(production.spec.soak or "0s"))
     return Deadlines(
         start, approval, change, acceptance, min(tests, train.candidate) if train and now <= train.candidate else tests
     )

@@ -184,8 +184,9 @@ class _Walk:
             return []
         follower = self._objects.follower(release)
         promoted = {each.spec.environment_ref.name for each in follower.promotions if not has_ended(each)}
-        ahead = (each for each in follower.changes if _unused_in(each) and promoted.isdisjoint(_unused_in(each)))
-        return [found for each in ahead for found in self.change(self._whole(each)) if not found.later]
+        ahead = [each for each in follower.changes if _unused_in(each) and promoted.isdisjoint(_unused_in(each))]
+        holds = [self._dated(unhold_step(release), release)] if ahead and release.hold is not None else []
+        return holds + [found for each in ahead for found in self.change(self._whole(each)) if not found.later]
 
     def release_of(self, obj: Promotion | ChangeRequest) -> Release | None:
         name = obj.spec.release_ref.name if obj.spec.release_ref else ""
@@ -211,8 +212,9 @@ class _Walk:
         destinations = _destinations(follower)
         leading = [each for each in promotions if each.spec.environment_ref.name in destinations]
         if not destinations:
-            # It is live, so whatever is open upstream only matters because a change owes it.
-            yield from (found for each in follower.changes if open_debts(each) for found in self.change(each))
+            # It is live, so a sign-off upstream only matters because a change owes it.
+            owed = (found for each in follower.changes if open_debts(each) for found in self.change(each))
+            yield from (each for each in owed if each.action is StepAction.SIGN_OFF)
         # A promotion to the destination names what it needs from the others. What its route skips is not urgent.
         for each in leading:
             yield from self.promotion(each)
