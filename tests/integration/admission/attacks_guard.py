@@ -377,7 +377,23 @@ def _label_it(world: World, who: str) -> None:
     world.send(who, "PATCH", f"/api/v1/namespaces/{world.target}{DRY}", labels, MERGE_PATCH)
 
 
+def _open_too_often(world: World, who: str) -> None:
+    """Only the openings of a namespace that belongs to an environment are noted."""
+    path = f"/api/v1/namespaces/{world.target}"
+    labels = world.send("admin", "GET", path)["metadata"]["labels"]
+    missing = {"lockflight.dev/stack", "lockflight.dev/environment"} - labels.keys()
+    world.send("super", "PATCH", path, _labeled(**dict.fromkeys(missing, "any")), MERGE_PATCH)
+    try:
+        for _ in range(40):
+            annotate(world, who, {UNTIL: instant(minutes=5), REASON: "\N{FIRE}" * 1024})
+            annotate(world, who, {UNTIL: None, REASON: None})
+    finally:
+        annotate(world, "operator", {"lockflight.dev/guard-changed": None})
+        close_glass(world)
+
+
 _GLASS: dict[str, Tries] = {
+    "has no room to note another opening": (("more openings than can be noted", "incident", _open_too_often),),
     "the operator can only end break-glass access": (
         ("the operator labels a namespace", "operator", _label_it),
         ("the operator annotates a namespace", "operator", lambda w, who: annotate(w, who, {"a": "b"}, dry=True)),

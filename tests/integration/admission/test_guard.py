@@ -311,18 +311,6 @@ def test_closed_openings_stay_on_the_namespace_until_recorded(world: World) -> N
     annotate(world, "operator", {CHANGED: None})
 
 
-def test_an_opening_that_could_not_be_noted_is_refused(world: World) -> None:
-    def open_and_close() -> None:
-        for _ in range(40):
-            annotate(world, "incident", {UNTIL: instant(minutes=5), REASON: "🔥" * 1024})
-            annotate(world, "incident", {UNTIL: None, REASON: None})
-
-    with pytest.raises(RefusedError, match="no room to note another opening"):
-        open_and_close()
-    annotate(world, "operator", {CHANGED: None})
-    close_glass(world)
-
-
 def test_the_namespace_of_the_tools_account_is_part_of_the_guard(world: World) -> None:
     path, key = f"/api/v1/namespaces/{TARGET}", "lockflight.dev/tool-namespace"
     annotate(world, "operator", {CHANGED: None})
