@@ -76,31 +76,33 @@ def explain_in_detail(app: App, name: str, root: str, *, everything: bool) -> No
         # What comes after a promotion that has ended is a matter of its release.
         subject = release if has_ended(current) else current
         steps = _steps_of(app, subject, root) if subject is not None else ()
-        ended = f"{name} has ended ({current.status.phase}), and {current.spec.release_ref.name}"
-        # If only a review is left, how it has ended matters more.
-        leads_with_steps = not has_ended(current) or _leads_on(steps)
-        if leads_with_steps:
-            show_steps(ended if has_ended(current) else name, steps, app.now())
+        show_steps(_how_it_ended(app, current, steps) if has_ended(current) else name, steps, app.now())
         if is_at_rest(current) and not everything:
             show_state(current, steps, route_lines(release, current))
             note_missing_operator(app, root)
-        elif leads_with_steps and has_ended(current) and current.status.execution is None and not everything:
+        elif _leads_on(steps) and has_ended(current) and current.status.execution is None and not everything:
             # A rejection still holds. The messages of the other gates advise what was right at the time.
             rejections = (each for each in current.status.gates if each.reason == CHANGE_REJECTED)
             _show_section("Why it has ended", list(dict.fromkeys(each.message for each in rejections)))
             output.note(f"to see the gates as they were when it ended: {app.command(f'why {name} --all')}")
         else:
             _explain(app, current, root, everything=everything)
-        if steps and not leads_with_steps:
-            click.echo()
-            show_steps(current.spec.release_ref.name, steps, app.now())
         _show_displaced(app, current.spec.release_ref.name)
         _show_section("Internal errors", errors)
 
 
+def _how_it_ended(app: App, promotion: Promotion, steps: Sequence[NextStep]) -> str:
+    """The beginning of a sentence about the steps of its release."""
+    release = promotion.spec.release_ref.name
+    if _leads_on(steps):
+        return f"{promotion.metadata.name} has ended ({promotion.status.phase}), and {release}"
+    return f"{promotion_view.title(promotion, _fates_around(app, promotion).of_promotion(promotion))}; {release}"
+
+
 def _leads_on(steps: Sequence[NextStep]) -> bool:
     """Whether they are about the way of a release, and not only about closing a change that was carried out."""
-    return bool(steps) and (steps[0].gate is not None or steps[0].action not in (StepAction.REVIEW, StepAction.RATIFY))
+    closing = (StepAction.REVIEW, StepAction.RATIFY, StepAction.WAIT)
+    return bool(steps) and (steps[0].gate is not None or steps[0].action not in closing)
 
 
 def _steps_of(app: App, obj: Promotion | Release | ChangeRequest, root: str) -> Sequence[NextStep]:

@@ -133,13 +133,36 @@ async def test_a_ready_release_names_what_its_group_lacks_before_the_train(tmp_p
     first, then = await steps(company, "Release", pair[0])
     assert (first["action"], first["object"]["name"], then["action"]) == ("RaiseChange", pair[1], "Wait")
 
+    await company.until("2027-02-22")
+    first, _ = await steps(company, "Release", pair[0])
+    assert first["what"].endswith("too little lead time is left for 2027.02")
+    await company.run("jo", f"{NEW} {pair[1]} --name again")
+    for person in ("carl", "cora"):
+        await company.run(person, "approve again --role cab")
+    (wait,) = await steps(company, "Release", pair[0])
+    assert wait["what"] == "a later train, because it will miss train 2027.02"
+    assert f"train drop {pair[1]}" in wait["why"]
 
-async def test_nobody_is_asked_to_approve_a_release_that_cannot_go_on(company):
+
+async def test_nobody_is_asked_to_approve_a_rejected_release_and_its_fix_asks_for_its_place(company):
     release = await company.tested("1.1.0")
     await company.run("jo", f"{NEW} {release}")
     await company.until("2027-02-16")
     await company.run("bea", f"sign-off {release}-uat --role business --reject --comment Wrong")
     assert [each["action"] for each in await steps(company, "Release", release)] == ["End"]
+    first, *_ = await steps(company, "Release", await company.build("payments", "1.1.1"))
+    assert first["command"].endswith(f"--replaces {release}")
+    assert first["by"] < "2027-02-23"
+
+
+async def test_a_standard_change_that_has_succeeded_asks_for_no_review(company):
+    patch = await company.build("payments", "1.0.1", values={"app": {"greeting": "1.0.0", "image": {"tag": "1.0.1"}}})
+    await company.run("jo", f"change new --env production --standard patch-upgrade --release {patch}")
+    await company.run("quinn", f"sign-off {patch}-system-test --role qa")
+    await company.run("bea", f"sign-off {patch}-uat --role business")
+    await company.advance(hours=25)
+    answer = await company.run("jo", f"why {patch}-production")
+    assert answer.startswith(f"{patch}-production: Succeeded; {patch} waits for change {patch}-production to close by")
 
 
 async def test_an_emergency_asks_for_a_skipped_sign_off_only_as_a_debt(company):
@@ -175,5 +198,5 @@ async def test_a_release_that_will_miss_its_train_says_so(company):
     release = await accepted_candidate(company)
     await company.run("petra", "freeze now --tier Production --reason Audit --end 240h")
     (wait,) = await steps(company, "Release", release)
-    assert wait["what"] == "a later train, because it will miss train 2027.02"
+    assert wait["what"] == "a later train, because it will miss train 2027.02 unless the freeze is lifted"
     assert "has to be approved again" in wait["why"]

@@ -345,7 +345,7 @@ class Ballot(Generic[E]):
         if not self._bound(entry):
             edited = entry.generation not in (None, self.generation)
             outdated = UncountedReason.EDITED if edited else UncountedReason.OTHER_PLAN
-            return Objection(outdated, f"refers to {self._decided_on(entry)}")
+            return Objection(outdated, f"refers to {self._decided_on(entry)}{' from before an edit' if edited else ''}")
         void = self.void.get(index)
         return Objection(UncountedReason.INVALID, void) if isinstance(void, str) else void
 

@@ -412,9 +412,7 @@ def _used(  # noqa: PLR0913
             change, count, _describe_remaining(remaining, promotions), until, now, continues=continues
         )
     setbacks = "; ".join((*_setbacks(uses), *_doubts(change, uses)))
-    has_succeeded = is_over and not remaining and not setbacks
-    if has_succeeded and change.spec.type is ChangeType.STANDARD:
-        # A successful standard change needs no review.
+    if is_over and needs_no_review(change, uses):
         message = "the standard change succeeded"
         return ChangeState(ChangePhase.CLOSED, reasons.CLOSED, message, approved=True, outcome=ReviewOutcome.SUCCESSFUL)
     outcome = _describe_outcome(setbacks, remaining)
@@ -425,6 +423,15 @@ def _used(  # noqa: PLR0913
     if state.outcome is ReviewOutcome.SUCCESSFUL and actual is not ReviewOutcome.SUCCESSFUL:
         return replace(state, message=f"closed as {actual} ({outcome}), although {state.message}", outcome=actual)
     return state
+
+
+def needs_no_review(change: ChangeRequest, uses: Sequence[Use]) -> bool:
+    """Whether it is a standard change that has succeeded. It closes by itself when it covers no rollback anymore."""
+    is_complete = {use.environment for use in change.status.used_by if use.finished}.issuperset(
+        change.spec.environments
+    )
+    had_setbacks = any((*_setbacks(uses), *_doubts(change, uses)))
+    return change.spec.type is ChangeType.STANDARD and is_complete and not had_setbacks
 
 
 def _delays_review(promotion: Promotion) -> bool:

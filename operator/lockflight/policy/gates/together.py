@@ -10,7 +10,7 @@ from datetime import datetime
 from lockflight.api import reasons
 from lockflight.api.promotion import GateStatus, Outcome, Phase, WaitingFor
 from lockflight.api.release import Release
-from lockflight.policy.changes.replacement import replacement_of
+from lockflight.policy.changes.replacement import current_train, replacement_of
 from lockflight.policy.environments.related_applications import required_version
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.commands import promote_command
@@ -91,6 +91,10 @@ def _obstacle(s: Snapshot, companion: Companion, now: datetime) -> Verdict | Non
     if not closed:
         return None
     message = f"{subject}, which waits for {', '.join(each.name for each in closed)}: see {why}"
+    start = promotion.status.forecast.earliest_start if promotion.status.forecast else None
+    train = current_train(s.release, s.calendar, now) if s.release else None
+    if start is not None and train is not None and start >= train.production_until:
+        message += f"; with that one, the whole group misses train {train.name}; {way_out}"
     times = [time for each in closed if (time := _opens_at(each)) is not None and time > now]
     if len(times) == len(closed):
         return replace(waiting(reasons.COMPANION_NOT_READY, message, now + RECHECK_INTERVAL), opens_at=max(times))

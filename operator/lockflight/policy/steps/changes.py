@@ -105,16 +105,17 @@ def _steps_to_complete(change: ChangeRequest) -> Iterator[NextStep]:
         return
     problems: list[NextStep] = []
     if reason in _NEEDS_NORMAL_CHANGE:
-        options, spec = "--normal --assessment RISK", AS_NORMAL_CHANGE
+        command = f"lockflight -n {change.metadata.namespace} change edit {name} --normal --assessment RISK"
+        spec = AS_NORMAL_CHANGE
         if change.spec.impact is None or not change.spec.impact.security:
-            options, spec = f"{options} --security-impact IMPACT", {**spec, **SECURITY_IMPACT}
+            command, spec = f"{command} --security-impact IMPACT", {**spec, **SECURITY_IMPACT}
         yield step(
             StepAction.EDIT_CHANGE,
             REQUESTER,
             f"make change {name} a normal one",
             change,
             why=message,
-            command=f"lockflight -n {change.metadata.namespace} change edit {name} {options}",
+            command=command,
             kubectl=patch_spec(change, spec),
         )
     else:

@@ -8,9 +8,10 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType, find
 from lockflight.api.next_steps import DELIVERY_TEAM, REQUESTER, NextStep, StepAction
 from lockflight.api.promotion import Action, Phase, Promotion
-from lockflight.api.release import Release, ReleaseType
+from lockflight.api.release import Boarded, Release, ReleaseType
 from lockflight.api.routes import Replacement
 from lockflight.policy.calendar.aboard import describe_stop
+from lockflight.policy.calendar.meetings import changes_due
 from lockflight.policy.changes.answers import last_rejected, quoted_objection
 from lockflight.policy.changes.bulk import change_name_in_stack
 from lockflight.policy.changes.expected_route import lacks_only_a_change
@@ -46,7 +47,7 @@ def steps_to_enter(
     elif last is not None and _reason(last) == reasons.OVERTAKEN and s.promotion.spec.action is Action.ROLLBACK:
         # Whoever approved the rollback could not know of what has been deployed since.
         yield from (cancel_step(each, _result(last)) for each in unused)
-    elif not unused and (lacks_only_a_change(s, now) or _place_asked_for(s, now) is not None):
+    elif not unused and (lacks_only_a_change(s, now) or _place_to_ask_for(s, now) is not None):
         yield raise_step(inputs, production, follower.changes, now)
     elif (refusal := release_refusal(s, now)) is not None:
         why, place = f"{name} refuses it: {refusal.verdict.message}", place_to_take(s, now)
@@ -92,9 +93,14 @@ def _follows_once_complete(
     )
 
 
-def _place_asked_for(s: Snapshot, now: datetime) -> Replacement | None:
-    """The place of a candidate that an earlier change of the release had asked for, if it is still to be had."""
-    return place_to_take(s, now) if s.release is not None and s.release.status.late_for else None
+def _place_to_ask_for(s: Snapshot, now: datetime) -> Replacement | None:
+    """The place of a candidate that cannot go live, or that an earlier change of the release had asked for."""
+    if s.release is None or (place := place_to_take(s, now)) is None:
+        return None
+    candidate = s.releases_by_name[place.release].status
+    lacks_hotfix = any(each.gate == reasons.VERSION and not each.waits for each in candidate.obstacles)
+    was_rejected = any(each.rejected_in for each in candidate.environments)
+    return place if s.release.status.late_for or lacks_hotfix or was_rejected else None
 
 
 def _last_attempt(s: Snapshot) -> Promotion | None:
@@ -168,7 +174,7 @@ def _promote_step(s: Snapshot, last: Promotion | None, now: datetime) -> NextSte
 def raise_step(inputs: GateInput, environment: str, earlier: Sequence[ChangeRequest], now: datetime) -> NextStep:
     """Raising a normal change that keeps the release on its route. ``earlier`` are the changes that name it."""
     s, release = inputs.snapshot, inputs.release
-    name, stack, replaces = release.metadata.name, s.stack, _place_asked_for(s, now)
+    name, stack, replaces = release.metadata.name, s.stack, _place_to_ask_for(s, now)
     command, why = change_command(release, environment), f"{environment} takes no release without one"
     last = max(
         (each for each in earlier if environment in each.spec.environments),
@@ -186,6 +192,9 @@ def raise_step(inputs: GateInput, environment: str, earlier: Sequence[ChangeRequ
         and (drop := place_in(s, release, s.calendar, None, now).drop_from(train))
     ):
         why = f"{describe_stop(drop)}; with a new change, it takes the next train"
+    what = f"raise a change for {name} in {environment}"
+    if train is not None and replaces is None and _is_too_late_for(train, inputs, now):
+        what += f" for a later train, because too little lead time is left for {train.name}"
     # Without a rollback plan, the change proposes one as soon as it has read the targets.
     knows_target = inputs.effective.name == environment and not inputs.environment.clusters
     spec = rollback_plan(advised_strategy([reversal_of(s)])) if knows_target else {}
@@ -193,18 +202,26 @@ def raise_step(inputs: GateInput, environment: str, earlier: Sequence[ChangeRequ
         spec["hotfix"] = {"defect": "DEFECT"}
     elif replaces is not None:
         command, spec["replaces"] = f"{command} --replaces {replaces.release}", replaces.dump()
+        why += f"; without --replaces, it is too late for train {replaces.train}"
     elif shortcut := how_to_replace(s, now) or how_to_go_as_standard(s):
         why += f"; {shortcut}"
     return step(
         StepAction.RAISE_CHANGE,
         REQUESTER,
-        f"raise a change for {name} in {environment}",
+        what,
         release,
         why=why,
         displaces=replaces.release if replaces else None,
         command=command,
         kubectl=create_change(stack, name, environment, spec),
     )
+
+
+def _is_too_late_for(train: Boarded, inputs: GateInput, now: datetime) -> bool:
+    """Whether the lead time of a change that is raised now would end after the release's train."""
+    s = inputs.snapshot
+    takes_train = s.promotion.spec.action is Action.DEPLOY and inputs.release.spec.based_on is None
+    return takes_train and s.calendar is not None and changes_due(s.calendar, train.production_until, ()) < now
 
 
 def end_step(release: Release, unused: Sequence[ChangeRequest], why: str, *, has_place: bool = True) -> NextStep:

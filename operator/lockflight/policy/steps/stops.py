@@ -76,7 +76,7 @@ def past_freezes(
 def _override_step(change: ChangeRequest, freezes: Sequence[BlockingFreeze]) -> NextStep:
     meta, asked = change.metadata, change.spec.freeze_override
     names = list(dict.fromkeys((*(asked.windows if asked else ()), *(each.name for each in freezes))))
-    options = " ".join(f"--freeze {each}" for each in names)
+    listed = " --freeze ".join(names)
     needs = (f"{describe_freeze(change, each)}; {describe_people(each.override)} can override it" for each in freezes)
     return step(
         StepAction.EDIT_CHANGE,
@@ -84,7 +84,7 @@ def _override_step(change: ChangeRequest, freezes: Sequence[BlockingFreeze]) -> 
         f"ask in change {meta.name} to override the freeze",
         change,
         why=f"{'; '.join(needs)}; approvals from before this edit do not count",
-        command=f"lockflight -n {meta.namespace} change override {meta.name} {options} --reason WHY",
+        command=f"lockflight -n {meta.namespace} change override {meta.name} --freeze {listed} --reason WHY",
         kubectl=patch_spec(change, {"freezeOverride": {"windows": names, "justification": "WHY"}}),
     )
 

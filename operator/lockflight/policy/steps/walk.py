@@ -17,12 +17,13 @@ from lockflight.api.promotion import Action, GateStatus, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.routes import RouteKind
+from lockflight.policy.changes.back_out import back_out_until
 from lockflight.policy.changes.base_release import has_reached_production, is_behind_production
 from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.emergency import is_emergency
 from lockflight.policy.changes.following import Follower, leading_to
 from lockflight.policy.changes.lapses import same_debts
-from lockflight.policy.changes.lifecycle import asked_to_sign_off
+from lockflight.policy.changes.lifecycle import asked_to_sign_off, needs_no_review
 from lockflight.policy.changes.replacement import replaced_by
 from lockflight.policy.changes.rest import waits_for_train
 from lockflight.policy.changes.review import review_command_for, reviewing_role
@@ -220,6 +221,8 @@ class _Walk:
             yield from self.promotion(each)
         lacking = [name for name in destinations if all(each.spec.environment_ref.name != name for each in promotions)]
         ways = [found for name in lacking for found in self._way_to(follower, name, is_moving=bool(promotions))]
+        # Until a late fix asks for its place, all its other deadlines are those of a later train.
+        yield from (each for each in ways if each.action is StepAction.RAISE_CHANGE and each.displaces)
         is_ahead = bool(leading) or any(each.action is StepAction.PROMOTE and not each.later for each in ways)
         if is_ahead and any(is_emergency(each) and _unused_in(each) for each in follower.changes):
             promotions = [each for each in promotions if each.status.phase is not Phase.AWAITING_SIGN_OFF]
@@ -335,24 +338,28 @@ class _Walk:
             # Whatever is ahead of it today says nothing about the queue at its own time.
             gates = [each for each in gates if each.reason not in _QUEUED]
         if timed and timed == gates and release is not None:
-            gates += self._gate_of_group(promotion, release)
+            gates += self._gate_of_group(promotion, release, max(each.retry_at or self._now for each in timed))
         route, waits, number_of_causes = promotion.status.route, [], len(gates)
         if route is not None and route.requested and of_changes:
             # With the approval, it takes another route, so what keeps it back on this one says nothing.
             yield from of_changes
             gates = [each for each in gates if not _depends_on_route(each, route.requested)]
+        is_delayed_by_others = False
         for gate in gates:
             for each in self._opening(gate, promotion, release, of_changes):
                 if each.action is StepAction.WAIT and each.object.name == promotion.metadata.name:
                     waits.append(each)
                 else:
+                    is_delayed_by_others |= (
+                        gate.reason == reasons.COMPANION_NOT_READY and each.action is StepAction.WAIT
+                    )
                     is_later = is_untested and gate.name not in _BEFORE_UPSTREAM and not _is_on_change(each)
                     yield each.with_fields(gate=gate.name, reason=gate.reason, later=each.later or is_later or None)
         forecast = promotion.status.forecast
         start = forecast.earliest_start if forecast else None
         if forecast is not None and forecast.needs_schedule and start is not None:
             yield from (schedule_step(each, start) for each in changes)
-        if waits:
+        if waits and not is_delayed_by_others:
             last = max(waits, key=lambda each: each.at or self._now)
             if start is not None and last.at is not None and start > last.at:
                 last = _waiting_until(start, last, release, changes)
@@ -361,13 +368,13 @@ class _Walk:
                 release,
             )
 
-    def _gate_of_group(self, promotion: Promotion, release: Release) -> Iterator[GateStatus]:
-        """What gate Requires will say of the group when the promotion's time has come. That is too late to help."""
+    def _gate_of_group(self, promotion: Promotion, release: Release, due: datetime) -> Iterator[GateStatus]:
+        """What gate Requires will say of the group when the promotion is ``due``. That is too late to help."""
         inputs = self._objects.planned(release, promotion.spec.environment_ref.name, promotion.spec.action)
         if inputs is None or (group := inputs.snapshot.companions) is None:
             return
         verdict = obstacle_in_group(inputs.snapshot, group, self._now)
-        if verdict is not None and verdict.waiting_for:
+        if verdict is not None and (verdict.opens_at is None or verdict.opens_at > due):
             yield GateStatus.model_construct(
                 name=reasons.REQUIRES,
                 outcome=verdict.outcome,
@@ -491,7 +498,13 @@ class _Walk:
         approved, pattern = find(change.status.conditions, reasons.APPROVED), change.spec.standard_change_ref
         if pattern is not None and approved is not None and approved.reason == reasons.CATALOG_APPROVALS_MISSING:
             yield from self._pattern_approvals(change, pattern.name)
-        if phase is ChangePhase.REVIEW:
+        if phase is ChangePhase.REVIEW and needs_no_review(change, change.status.used_by):
+            what, why = (
+                f"change {change.metadata.name} to close by itself",
+                "it has succeeded, and still covers a rollback",
+            )
+            yield self._dated(step(StepAction.WAIT, None, what, change, why=why, at=back_out_until(change)), release)
+        elif phase is ChangePhase.REVIEW:
             stacks = [each.stack for each in change.spec.releases or ()] or [change.metadata.namespace]
             known = (
                 self._objects.environments(stack).get(name) for stack in stacks for name in change.spec.environments
@@ -600,7 +613,8 @@ class _Walk:
         tier, times = effective.spec.tier if effective else None, [found.by]
         enters = is_entry or found.action is StepAction.PROMOTE
         if found.action is StepAction.RAISE_CHANGE:
-            times.append(deadlines.change)
+            candidate = self._find("Release", release.metadata.namespace, found.displaces) if found.displaces else None
+            times.append(self._deadlines_of(candidate)[0].tests if isinstance(candidate, Release) else deadlines.change)
         elif found.action in (StepAction.APPROVE, StepAction.EDIT_CHANGE, StepAction.SUBMIT):
             times.append(deadlines.approval)
         elif found.action is StepAction.UNHOLD and not self._has_entered_uat(release):
@@ -745,7 +759,10 @@ def _waiting_until(
         return wait.with_fields(what=f"{wait.what}, and then the next time that the calendar allows")
     are_bound_to_train = any(each.status.train is not None and each.spec.schedule is None for each in changes)
     again = f"once {missed.name} has left, its change has to be approved again; " if are_bound_to_train else ""
-    return wait.with_fields(what=f"a later train, because it will miss train {missed.name}", why=f"{again}{wait.why}")
+    unless = " unless the freeze is lifted" if wait.gate == reasons.FREEZE else ""
+    return wait.with_fields(
+        what=f"a later train, because it will miss train {missed.name}{unless}", why=f"{again}{wait.why}"
+    )
 
 
 def _as_repair(found: NextStep) -> NextStep:
