@@ -105,6 +105,7 @@ spec:
                 - GuardOpened
                 - GuardClosed
                 - Pruned
+                - LossAccepted
                 - TakenBack
                 - PutBack
                 - Unauthorised

@@ -310,7 +310,7 @@ async def operator(
             vitals=vitals,
             complete_audit_records=partial(queue_unsealed, deps, queue.add),
             checkpoints=_checkpoints(settings, deps, trail),
-            pruning=_pruning(settings, deps),
+            pruning=_pruning(settings, deps, archiver),
             copying=partial(archive.keep_copying, machine) if isinstance(archive, CopiedArchive) else _do_nothing,
             labeling=partial(keep_labeling, deps),
             figures=partial(keep_computing, Figures(deps)),
@@ -471,12 +471,12 @@ def _archiving(settings: Settings, archiver: Archiver | None) -> Callable[[], Co
     return archive_everything
 
 
-def _pruning(settings: Settings, deps: Deps) -> Callable[[], Coroutine[None, None, None]]:
+def _pruning(settings: Settings, deps: Deps, archiver: Archiver | None) -> Callable[[], Coroutine[None, None, None]]:
     if deps.documents is not None and (settings.build_days or settings.release_days):
         periods = Periods.in_days(
             builds=settings.build_days, releases=settings.release_days, finished=settings.object_days
         )
-        return ReleasePruner(deps, deps.documents, periods, settings.history_max).keep_pruning
+        return ReleasePruner(deps, deps.documents, periods, settings.history_max, archiver).keep_pruning
     if not settings.object_days:
         return _do_nothing
     return partial(keep_pruning, Pruner(deps, timedelta(days=settings.object_days)))

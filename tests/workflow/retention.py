@@ -30,7 +30,8 @@ async def prune(world: FakeWorld, periods: Periods = DOCUMENTED) -> None:
     copier = ChangeCopier(deps, deps.documents)
     while await copier.round():
         pass
-    while await ReleasePruner(deps, deps.documents, periods).round():
+    archiver = Archiver(deps, deps.audit, world.archive)
+    while await ReleasePruner(deps, deps.documents, periods, archiver=archiver).round():
         await world.settle()
     await world.settle()
 

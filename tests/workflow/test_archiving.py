@@ -172,15 +172,16 @@ async def test_nothing_is_deleted_while_the_archive_is_unavailable(kept: Kept) -
     assert kept.failing == 0
 
 
-@pytest.mark.parametrize("spoiled", ["edited", "gone"])
-async def test_a_record_that_differs_in_the_archive_is_not_deleted(kept: Kept, spoiled: str) -> None:
+async def test_a_record_that_is_gone_is_archived_again_before_it_is_deleted(kept: Kept) -> None:
     kept.pass_days(1)
-    if spoiled == "gone":
-        del kept.archive.contents[record_path(STACK, 1)]
-    else:
-        kept.archive.contents[record_path(STACK, 1)] = kept.archive.contents[record_path(STACK, 1)].replace(
-            b"p1", b"p9"
-        )
+    content = kept.archive.contents.pop(record_path(STACK, 1))
+    await kept.round()
+    assert (kept.numbers, kept.archive.contents[record_path(STACK, 1)]) == ([3, 4], content)
+
+
+async def test_a_record_that_differs_in_the_archive_is_not_deleted(kept: Kept) -> None:
+    kept.pass_days(1)
+    kept.archive.contents[record_path(STACK, 1)] = kept.archive.contents[record_path(STACK, 1)].replace(b"p1", b"p9")
     await kept.round()
     assert kept.numbers == [1, 2, 3]
     assert kept.failing == 1

@@ -66,7 +66,7 @@ groups:
     for: 30m
     labels: {severity: warning}
     annotations:
-      summary: Audit records, changes, old releases, or checkpoints have not left the cluster for half an hour.
+      summary: The archive has a gap, or audit records, changes, old releases, or checkpoints do not leave the cluster.
       runbook_url: runbook:LockflightAuditNotArchived
   - alert: LockflightNotBackedUp
     expr: max(lockflight_backup_age_seconds) == Inf

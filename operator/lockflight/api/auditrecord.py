@@ -67,6 +67,7 @@ class AuditAction(StrEnum):
     GUARD_OPENED = "GuardOpened"
     GUARD_CLOSED = "GuardClosed"
     PRUNED = "Pruned"
+    LOSS_ACCEPTED = "LossAccepted"
 
 
 class AuditSubject(Schema):

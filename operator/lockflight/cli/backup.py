@@ -2,6 +2,7 @@
 
 import re
 import secrets
+from dataclasses import replace
 from datetime import timedelta
 
 import click
@@ -15,7 +16,10 @@ from lockflight.policy.backup.format import backup_path
 from lockflight.policy.backup.orders import (
     BACKUP_ANSWER,
     BACKUP_ORDER,
+    CODE_PATTERN,
     LATEST,
+    LOSS,
+    MAX_REASON,
     NAME_PATTERN,
     RESTORE_ANSWER,
     RESTORE_ORDER,
@@ -25,6 +29,8 @@ from lockflight.policy.backup.orders import (
     State,
     parse_answer,
 )
+
+_reason_option = click.option("--reason", help="Why the loss is accepted. Reports show it with your name.")
 
 
 @click.command(cls=Command)
@@ -49,11 +55,23 @@ def backup(app: App, *, root: str, timeout: timedelta) -> None:
 @click.argument("name", required=False)
 @click.option("--snapshot", is_flag=True, help="Instead of a backup, take the objects of a restored snapshot of etcd.")
 @click.option("--dry-run", is_flag=True, help="Only show what this hub lacks, and what would not be restored.")
+@click.option("--accept-loss", "code", metavar="CODE", help="Accept the gaps that a refused restore has listed.")
+@_reason_option
 @timeout_option
 @root_option
 @command_options
 @pass_app
-def restore(app: App, *, name: str | None, snapshot: bool, dry_run: bool, root: str, timeout: timedelta) -> None:
+def restore(
+    app: App,
+    *,
+    name: str | None,
+    snapshot: bool,
+    dry_run: bool,
+    root: str,
+    timeout: timedelta,
+    code: str | None = None,
+    reason: str | None = None,
+) -> None:
     """Restore a lost hub from a backup in the archive.
 
     NAME is the backup, by default the latest. First install the operator with the value restoring=true, and all stacks.
@@ -64,10 +82,10 @@ def restore(app: App, *, name: str | None, snapshot: bool, dry_run: bool, root: 
     if name is not None and snapshot:
         msg = "give either NAME or --snapshot"
         raise click.UsageError(msg)
-    if name is not None and not re.fullmatch(NAME_PATTERN, name):
+    if name is not None and (name == LOSS or not re.fullmatch(NAME_PATTERN, name)):
         msg = f"{name!r} is not the name of a backup: give it as it is in the archive, such as 20261201-090000"
         raise click.UsageError(msg)
-    order = _order(app, SNAPSHOT if snapshot else name or LATEST, dry_run=dry_run)
+    order = _accepting(_order(app, SNAPSHOT if snapshot else name or LATEST, dry_run=dry_run), code, reason)
     answer = _ask(app, root, RESTORE_ORDER, RESTORE_ANSWER, order, timeout)
     if app.as_data:
         output.show_data(app, {"backup": answer.backup, "restored": not dry_run, "notes": list(answer.notes)})
@@ -77,6 +95,41 @@ def restore(app: App, *, name: str | None, snapshot: bool, dry_run: bool, root: 
     output.line(f"{'would restore' if dry_run else 'restored'} {answer.message} from {answer.backup}", 0)
     if not dry_run:
         output.note("the operator is still paused: upgrade its chart with --set restoring=false")
+
+
+@click.command("accept-loss", cls=Command)
+@click.argument("code", required=False)
+@_reason_option
+@timeout_option
+@root_option
+@command_options
+@pass_app
+def accept_loss(app: App, *, code: str | None, reason: str | None, root: str, timeout: timedelta) -> None:
+    """Accept that a part of the archive is lost, so that backups and retention go on.
+
+    Without CODE, this only lists the gaps with their code, and exits with 1 if there are any. With it, the operator
+    puts exactly those gaps on record, and every report about their time names you and the reason. You need the verb
+    restore on auditrecords/all.stacks in the operator's namespace.
+    """
+    answer = _ask(app, root, RESTORE_ORDER, RESTORE_ANSWER, _accepting(_order(app, LOSS), code, reason), timeout)
+    if app.as_data:
+        output.show_data(app, {"accepted": list(answer.notes)})
+        return
+    for text in (*answer.notes, answer.message):
+        output.line(text, 0)
+
+
+def _accepting(order: Order, code: str | None, reason: str | None) -> Order:
+    if code is None and reason is None:
+        return order
+    if not re.fullmatch(CODE_PATTERN, code or ""):
+        msg = "give the code of the gaps: to see it, run the command without a code and without --reason"
+        raise click.UsageError(msg)
+    reason = " ".join((reason or "").split())
+    if not 0 < len(reason) <= MAX_REASON:
+        msg = f"say why you accept the loss: give --reason, with at most {MAX_REASON} characters"
+        raise click.UsageError(msg)
+    return replace(order, loss=code or "", reason=reason)
 
 
 def _order(app: App, name: str = LATEST, *, dry_run: bool = False) -> Order:

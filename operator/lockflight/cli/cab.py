@@ -285,36 +285,45 @@ def minutes(
         msg = "--selector cannot choose among archived changes: leave out --selector or --archive"
         raise click.UsageError(msg)
     items = _agenda(app, meeting, selector, root, everywhere=all_namespaces)
+    lost: list[str] = []
     if archive is not None:
-        items = _with_archived_changes(app, root, items, archive, everywhere=all_namespaces)
+        items, lost = _with_archived_changes(app, root, items, archive, everywhere=all_namespaces)
     if app.as_data and not (delivery.form or delivery.target):
         decisions = minutes_view.decisions(items)
         rows = [minutes_view.dump_decision(decision) for decision in decisions]
         deferred = [change.metadata.name for change in minutes_view.deferred(items, decisions)]
-        gap = minutes_view.gap_of_minutes(items) if archive is None else ""
+        gap = minutes_view.gap_of_minutes(items) if archive is None else " ".join(lost)
         output.show_data(app, {"decisions": rows, "deferred": deferred, **({"notIncluded": gap} if gap else {})})
         return
     stacks = _stacks(app, everywhere=all_namespaces)
-    written = minutes_view.minutes_document(items, app.now(), stacks, present, absent, has_archive=archive is not None)
+    written = minutes_view.minutes_document(
+        items, app.now(), stacks, present, absent, has_archive=archive is not None, lost=lost
+    )
     deliver(app, written, delivery, items.zone, period=f"{items.day:%Y-%m-%d}", signatures=("Chair", "Secretary"))
 
 
 def _with_archived_changes(
     app: App, root: str, items: view.Agenda, archive: Archive, *, everywhere: bool
-) -> view.Agenda:
+) -> tuple[view.Agenda, list[str]]:
+    """Also returns what the archive has lost of that time."""
     begin = datetime.combine(items.day, time(0), items.zone)
     stacks: Iterable[str] = [app.namespace]
     if everywhere:
-        stacks = archived_stacks(archive) if app.whereabouts.sees_all else app.whereabouts.visible_stacks
+        # A stack of which the archive has nothing must not go unnoticed.
+        stacks = sorted(
+            {*app.whereabouts.visible_stacks, *(archived_stacks(archive) if app.whereabouts.sees_all else ())}
+        )
+    files = [pruned_files(app, root, stack, archive, begin) for stack in stacks]
     archived = [
         each
-        for stack in stacks
-        for each in pruned_files(app, root, stack, archive).objects(
+        for of_stack in files
+        for each in of_stack.objects(
             lambda entry: bool(entry.changes) and overlaps(entry, begin, begin + timedelta(days=1))
         )
     ]
     changes = with_archived(ChangeRequest, items.all_changes, archived)
-    return view.agenda(changes, items.all_rules, items.day, items.zone)
+    lost = [text for of_stack in files for text in of_stack.lost(begin)]
+    return view.agenda(changes, items.all_rules, items.day, items.zone), lost
 
 
 def _change_names(changes: Sequence[ChangeRequest]) -> str:

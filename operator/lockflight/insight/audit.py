@@ -26,6 +26,7 @@ from lockflight.policy.audit.chain import (
     json_differences,
     verify_records,
 )
+from lockflight.policy.audit.losses import without_losses
 from lockflight.policy.calendar.windows import freeze_occurrences
 from lockflight.policy.gates.rules import field_changes
 from lockflight.policy.terms.digests import canonical_json
@@ -56,7 +57,8 @@ def joined_records(
         while remaining and remaining[0] <= sequence:
             yield by_sequence[remaining.popleft()]
         if sequence not in by_sequence:
-            yield record
+            # Only the cluster can say which losses were accepted.
+            yield record if sequence < last_sequence else without_losses(record)
         elif record.spec.dump() != by_sequence[sequence].spec.dump():
             message = f"the record in the archive differs and has hash {record.spec.hash}"
             findings.append(Finding(Flaw.EDITED, record.metadata.name, message))

@@ -7,6 +7,7 @@ from typing import NamedTuple, Self
 from lockflight.api.auditrecord import AuditAction, AuditRecord, record_name
 from lockflight.policy.audit.archive import start_of
 from lockflight.policy.audit.chain import ChainVerifier, Finding, Flaw, Head, genesis
+from lockflight.policy.audit.losses import Loss, losses_after
 from lockflight.policy.record_comparison import (
     ActualState,
     ChainComparison,
@@ -44,6 +45,8 @@ class ChainSurvey:
         """The operator's last comparison."""
         self.helm_actions: list[HelmAction] = []
         """Those that ``sealed`` does not cover."""
+        self.losses: tuple[Loss, ...] = ()
+        """The accepted ones. That is only true of records that end with those in the cluster."""
         self._links: list[AuditRecord] = []
         self._verifier = ChainVerifier(stack, holds, partial=not complete)
         self._comparison = ChainComparison()
@@ -75,6 +78,7 @@ class ChainSurvey:
         """Take in the next record."""
         self.count, self.first, self.last = self.count + 1, self.first or record, record
         self._verifier.add(record)
+        self.losses = losses_after(record.spec, self.losses)
         if record.spec.action in (AuditAction.ARCHIVED, AuditAction.IMPORTED):
             self._links = [record]
         try:
@@ -99,12 +103,12 @@ class ChainSurvey:
     def flaws(self) -> tuple[Finding, ...]:
         """The flaws of the chain itself, even if its beginning is only in the archive."""
         if self._is_complete or self.first is None:
-            return self._verifier.findings(genesis(self.stack))
+            return self._verifier.findings(genesis(self.stack), losses=self.losses)
         try:
             start = start_of(self.stack, [self.first, *self._links])
         except ValueError as error:
             return (self._unreadable(str(error)),)
-        findings = self._verifier.findings(start, held_from=start.sequence)
+        findings = self._verifier.findings(start, held_from=start.sequence, losses=self.losses)
         if earlier := max((head.sequence for head in self._holds if head.sequence < start.sequence), default=0):
             message = f"the checkpoint is at number {earlier}, which is only in the archive: give --archive"
             return Finding(Flaw.NOT_COMPARED, record_name(self.stack, earlier), message), *findings

@@ -3,7 +3,7 @@
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
@@ -17,6 +17,7 @@ from lockflight.insight import record_choice
 from lockflight.insight.audit import records_of_change
 from lockflight.insight.documents.gaps import WITH_ARCHIVE, describe_absence, remarks_on_copy
 from lockflight.insight.documents.model import Material
+from lockflight.insight.documents.rules import rules_of_environment
 from lockflight.insight.documents.sources import T, about_release, read_material
 from lockflight.insight.pruned import (
     Named,
@@ -34,10 +35,14 @@ from lockflight.operations.objects import get, list_all, parse, stream_all
 from lockflight.operations.pruned import Pruned, PrunedFiles, copied_change, pruned_files
 from lockflight.operations.session import Session
 from lockflight.operations.stacks import calendars_of_stack, zone_of_calendars
-from lockflight.operations.trail import findings_about, read_trail
-from lockflight.policy.retention.archived import PrunedEntry
-from lockflight.ports.audit import Archive
+from lockflight.operations.trail import findings_about, from_archive, read_trail
+from lockflight.policy.audit.chain import RULE_KINDS
+from lockflight.policy.audit.losses import Gap, describe_losses, losses_in
+from lockflight.policy.retention.archived import PrunedEntry, digest_of_path, release_folder
+from lockflight.ports.audit import Archive, read_pruned
 
+_LEAD: Final = timedelta(days=31)
+"""How long before a period the first reading of the archive begins. Few changes are prepared for longer."""
 _NEIGHBORS: Final = 20
 """How many deployments of an application before and after a period can tell what became of those in it."""
 
@@ -47,6 +52,7 @@ class Sources:
 
     def __init__(self, app: Session, root: str, archive: Archive | None) -> None:
         self._app, self._root, self._archive, self._stack = app, root, archive, app.namespace
+        self._gaps: Sequence[Gap] = ()
 
     def everything(self) -> Material:
         """All objects and records of the stack."""
@@ -58,7 +64,7 @@ class Sources:
         in_cluster = self._find(Release, name)
         m = self._of_application(in_cluster.spec.application) if in_cluster else None
         subjects = _subjects(about_release(m, name), in_cluster) if m and in_cluster else ()
-        records = self._records(record_choice.about_release(name), subjects)
+        records = self._records(record_choice.about_release(name), subjects, self._beginning(name, in_cluster))
         files = self._files(records)
         release = in_cluster or next(iter(with_archived(Release, [], _named(files, name))), None)
         if release is None:
@@ -70,7 +76,7 @@ class Sources:
     def of_change(self, name: str) -> tuple[ChangeRequest, Material]:
         """A change, with what else was deployed to its environments."""
         change = self._find(ChangeRequest, name)
-        records = self._records(record_choice.about_change(self._stack, name))
+        records, read_for = self._records_of_change(name, change), change
         files = self._files(records)
         copied: list[Pruned] = []
         remarks: list[str] = []
@@ -84,6 +90,8 @@ class Sources:
                 remarks = remarks_on_copy(change, made_at, records)
         if change is None:
             raise self._not_in_cluster(ChangeRequest, name, files, records)
+        if read_for is None and change.spec.releases:
+            records = self._records_of_change(name, change)
         m = self._of_environments(change.spec.environments, change.spec.release)
         subjects = subjects_of(records_of_change(records or (), self._stack, name)) | {(change.kind, name)}
         archived = [*_holding(files, subjects), *self._around(files, m, change.spec.release)]
@@ -94,13 +102,51 @@ class Sources:
 
     def of_environment(self, name: str, start: datetime | None, end: datetime) -> tuple[Environment, Material]:
         """An environment, with what was deployed to it."""
-        environment, records = get(self._app, Environment, name), self._records(record_choice.about_environment(name))
-        files = self._files(records)
-        if records is None:
-            archived = list(files.objects(lambda entry: start is None or start <= entry.until))
-        else:
-            archived = _holding(files, _in_environment(records, name, start, end))
-        return environment, self._completed(self._of_environments([name]), records, archived)
+        environment, since = get(self._app, Environment, name), start - _LEAD if start and self._archive else None
+        in_cluster = self._of_environments([name])
+        while True:
+            records = self._records(record_choice.about_environment(name), since=since)
+            files = self._files(records)
+            if records is None:
+                archived = list(files.objects(lambda entry: start is None or start <= entry.until))
+            else:
+                # What was deployed before the records that were read can still have run in the period.
+                earlier = (each for each in files.entries() if since and each.since < since)
+                archived = _holding(files, _in_environment(records, name, start, end).union(*map(names_in, earlier)))
+            m = self._completed(in_cluster, records, archived)
+            if start is None or since is None:
+                return environment, m
+            needed = _needed_since(m, environment, start, end)
+            if needed is not None and since <= needed:
+                return environment, m
+            since = needed
+
+    def _beginning(self, name: str, release: Release | None) -> datetime | None:
+        """When a release of this name first existed; None if that is not known, and all records have to be read."""
+        if self._archive is None or (release is not None and release.status.earlier_passages):
+            return None
+        objects: list[Pruned] = [release] if release else []
+        paths = from_archive(self._archive.names(release_folder(self._stack, name)))
+        for digest in filter(None, map(digest_of_path, paths)):
+            try:
+                archived = from_archive(read_pruned(self._archive, self._stack, name, digest))
+            except (CliError, ValueError):
+                # If a record names the file, its reader says what is wrong with it.
+                return None
+            objects += archived.objects if archived else ()
+        return _first_created(objects) if any(isinstance(each, Release) for each in objects) else None
+
+    def _records_of_change(self, name: str, change: ChangeRequest | None) -> Sequence[AuditRecord] | None:
+        """From when the change or its release was created. Those of a bulk change are in the stacks, too."""
+        choice = record_choice.about_change(self._stack, name)
+        if change is None or self._archive is None:
+            return self._records(choice)
+        since, release = change.metadata.creation_timestamp, change.spec.release
+        if since and release:
+            beginning = self._beginning(release, self._find(Release, release))
+            since = beginning and min(since, beginning)
+        stacks = {row.stack for row in change.spec.releases or ()} if self._stack == self._root else set()
+        return self._records(choice, since=since, also=stacks)
 
     def _find(self, model: type[T], name: str) -> T | None:
         try:
@@ -122,12 +168,14 @@ class Sources:
         """Why there is no report about an object. It names the archive only if that can have it."""
         word = "release" if model is Release else "change"
         advice = f"run {self._app.command(f'report {word} {name} {WITH_ARCHIVE}')}"
-        if any((model.__name__, name) in names_in(entry) for entry in files.entries()):
+        if self._archive is None and any((model.__name__, name) in names_in(entry) for entry in files.entries()):
             return NotFoundError(f"{word} {name} has moved to the archive: {advice}")
         if model is ChangeRequest and self._last_uid(name, records) is not None:
             if self._archive is not None:
                 advice = f"the archive has no copy, so see {self._app.command(f'audit show {name}')}"
             return NotFoundError(f"change {name} was deleted: {advice}")
+        if lost := next(describe_losses(self._stack, losses_in(records or (), self._stack)), None):
+            return NotFoundError(f"{word} {name} was not found: check the name, but note that {lost}")
         has_all_records = records is not None and archived_before(records, self._stack) is None
         is_doubtful = self._archive is None and not has_all_records
         environments = list_all(self._app, Environment, self._stack) if is_doubtful else []
@@ -186,12 +234,16 @@ class Sources:
         return replace(m, zone=zone_of_calendars(calendars_of_stack(app, None, self._root, m.environments)))
 
     def _records(
-        self, choice: record_choice.Choice, subjects: Collection[str] | None = None
+        self,
+        choice: record_choice.Choice,
+        subjects: Collection[str] | None = None,
+        since: datetime | None = None,
+        also: Collection[str] = (),
     ) -> Sequence[AuditRecord] | None:
         """The needed records of the stack and of the operator; None if the user may not read them."""
         stack, root = self._stack, self._root
         try:
-            trail = read_trail(self._app, root, self._archive, (stack,), choice, subjects=subjects)
+            trail = read_trail(self._app, root, self._archive, (stack, *also), choice, subjects=subjects, since=since)
         except UnreachableError:
             raise
         except CliError as error:
@@ -208,7 +260,9 @@ class Sources:
 
     def _files(self, records: Sequence[AuditRecord] | None, stack: str | None = None) -> PrunedFiles:
         if records is None and self._archive is not None:
-            return pruned_files(self._app, self._root, stack or self._stack, self._archive)
+            files = pruned_files(self._app, self._root, stack or self._stack, self._archive)
+            self._gaps = self._gaps if stack else files.gaps
+            return files
         files = PrunedFiles(stack or self._stack, records or (), self._archive)
         # The documents read the entries, too, and could not say what is wrong with them.
         sum(1 for _ in files.entries())
@@ -261,6 +315,7 @@ class Sources:
             # The records of a release that was brought back are about its earlier UID, too.
             others=[each for each in archived if isinstance(each, Release)],
             records=records,
+            archive_gaps=self._gaps,
             has_archive=self._archive is not None,
         )
 
@@ -294,6 +349,32 @@ def _in_environment(records: Iterable[AuditRecord], name: str, start: datetime |
     needed += (record for starts in before.values() for record in starts[-_NEIGHBORS:])
     needed += (record for starts in after.values() for record in starts[:_NEIGHBORS])
     return subjects_of(needed)
+
+
+def _first_created(objects: Iterable[Pruned | None]) -> datetime | None:
+    """None if that is not known of all of them."""
+    times = [each.metadata.creation_timestamp if each else None for each in objects]
+    return min(filter(None, times), default=None) if all(times) else None
+
+
+def _needed_since(m: Material, environment: Environment, start: datetime, end: datetime) -> datetime | None:
+    """From when the history of a period needs records: since its promotions and changes began. None: all of them."""
+    name, specs = environment.metadata.name, [each.spec for each in m.records or ()]
+    in_period = [each for each in specs if start <= each.instant < end]
+    # Only an earlier version may tell whether an edited or deleted rule has applied to the environment.
+    versions = [each for each in specs if each.action is AuditAction.RULES_CHANGED and each.subject.kind in RULE_KINDS]
+    known = {each.subject.uid for each in versions if each.facts.get("generation") == 1 and each.facts.get("spec")}
+    known |= rules_of_environment(environment, m.records or ()) | {each.metadata.uid for each in m.environments}
+    if any(start <= each.instant < end and each.subject.uid not in known for each in versions):
+        return None
+    here = [
+        each for each in in_period if name in (each.facts.get("environment"), *(each.facts.get("environments") or ()))
+    ]
+    here = [each for each in here if each.stack == m.stack and each.subject.kind in ("Promotion", "ChangeRequest")]
+    uids = {each.subject.uid for each in here} | {_field(each.facts, "change", "uid") for each in here} - {None}
+    objects: list[Pruned] = [*m.promotions, *m.changes]
+    by_uid = {each.metadata.uid: each for each in objects}
+    return _first_created(map(by_uid.get, uids)) if uids else start
 
 
 def _last_replaced(release: Release, promotions: Iterable[Promotion]) -> datetime | None:

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 from itertools import chain, islice
@@ -9,15 +10,26 @@ from typing import Final, Generic, TypeVar
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
+from lockflight.insight.documents.gaps import lost_since
 from lockflight.insight.pruned import entries_in
 from lockflight.insight.views.audit import Observed
 from lockflight.operations.errors import CliError, ForbiddenError
+from lockflight.operations.objects import list_all
 from lockflight.operations.session import Session
 from lockflight.operations.trail import archived_records, findings_about, from_archive, observe_lazily, read_trail
 from lockflight.policy.audit.chain import Finding, Flaw, hash_of
 from lockflight.policy.audit.facts import UnreadableRecordError
+from lockflight.policy.audit.losses import (
+    LISTING_ACTIONS,
+    Gap,
+    GapFinder,
+    file_number,
+    is_lost,
+    losses_in,
+)
 from lockflight.policy.retention.archived import ArchivedObjects, PrunedEntry, archived_path
 from lockflight.policy.retention.copies import copies_among, copies_folder
 from lockflight.ports.audit import Archive, read_pruned
@@ -33,6 +45,11 @@ def is_pruned(spec: AuditRecordSpec) -> bool:
     return spec.action is AuditAction.PRUNED
 
 
+def is_about_files(spec: AuditRecordSpec) -> bool:
+    """The same with those that say which files are lost."""
+    return is_pruned(spec) or spec.action in LISTING_ACTIONS
+
+
 @dataclass(frozen=True, slots=True)
 class PrunedFiles:
     """The files that the ``records`` of a stack name. Without an archive, none can be read."""
@@ -40,6 +57,12 @@ class PrunedFiles:
     stack: str
     records: Sequence[AuditRecord]
     archive: Archive | None
+    gaps: Sequence[Gap] = ()
+    """The missing records, for a reader who may not see in the cluster whether their loss was accepted."""
+
+    def lost(self, since: datetime | None) -> list[str]:
+        """Sentences on what the archive has lost about the time after ``since``."""
+        return lost_since(self.stack, self.records, self.gaps, since)
 
     def entries(self) -> Iterator[PrunedEntry]:
         """What is in each file, oldest first. Raises CliError."""
@@ -69,8 +92,9 @@ class PrunedFiles:
 
     def _needed(
         self, is_needed: Callable[[PrunedEntry], bool], findings: list[Finding]
-    ) -> Iterator[tuple[str, PrunedEntry]]:
-        """With the name of their record."""
+    ) -> Iterator[tuple[str, PrunedEntry, bool]]:
+        """With the name of their record, and whether their loss was accepted."""
+        losses = losses_in(self.records, self.stack)
         for record in (each for each in self.records if each.spec.stack == self.stack and is_pruned(each.spec)):
             name, actual = record.metadata.name, hash_of(record.spec)
             # Most reports verify no chain, and the digest of a file is only as good as its record.
@@ -79,39 +103,59 @@ class PrunedFiles:
                 findings.append(Finding(Flaw.EDITED, name, message))
                 continue
             try:
-                yield from ((name, entry) for entry in entries_in([record], self.stack) if is_needed(entry))
+                for index, entry in enumerate(entries_in([record], self.stack)):
+                    if is_needed(entry):
+                        yield name, entry, is_lost(file_number(record.spec.sequence, index), losses, files=True)
             except UnreadableRecordError as error:
                 findings.append(Finding(Flaw.UNREADABLE, name, str(error)))
 
     async def _read_all(
-        self, archive: Archive, entries: Iterable[tuple[str, PrunedEntry]]
+        self, archive: Archive, entries: Iterable[tuple[str, PrunedEntry, bool]]
     ) -> list[ArchivedObjects | Finding]:
-        return await asyncio.gather(*(self._read(archive, record, entry) for record, entry in entries))
+        return await asyncio.gather(
+            *(self._read(archive, record, entry, may_lack=lost) for record, entry, lost in entries)
+        )
 
-    async def _read(self, archive: Archive, record: str, entry: PrunedEntry) -> ArchivedObjects | Finding:
+    async def _read(
+        self, archive: Archive, record: str, entry: PrunedEntry, *, may_lack: bool
+    ) -> ArchivedObjects | Finding:
         try:
             objects = await read_pruned(archive, self.stack, entry.name, entry.file)
         except TamperedError as error:
             return Finding(Flaw.EDITED, record, str(error))
         except ValueError as error:
             return Finding(Flaw.UNREADABLE, record, str(error))
+        if may_lack:
+            return objects or ArchivedObjects()
         path = archived_path(self.stack, entry.name, entry.file)
         return objects or Finding(Flaw.GAP, record, f"{path} is missing in the archive")
 
 
-def pruned_files(app: Session, root: str, stack: str, archive: Archive) -> PrunedFiles:
+def pruned_files(app: Session, root: str, stack: str, archive: Archive, since: datetime | None = None) -> PrunedFiles:
     """For a report that needs no other records. Whoever may not read those in the cluster gets the archived ones.
 
-    Raises CliError.
+    Files that were written before ``since`` can be left out. Raises CliError.
     """
     try:
-        trail = read_trail(app, root, archive, (stack,), is_pruned)
-        records, unreadable = trail.chains.get(stack, []), findings_about(stack, trail.unreadable)
+        trail = read_trail(app, root, archive, (stack,), is_about_files, since=since)
     except ForbiddenError:
-        unreadable = []
-        records = [each for each in archived_records(archive, stack, unreadable) if is_pruned(each.spec)]
+        return _files_in_archive(app, stack, archive)
+    _refuse(stack, findings_about(stack, trail.unreadable))
+    return PrunedFiles(stack, trail.chains.get(stack, []), archive)
+
+
+def _files_in_archive(app: Session, stack: str, archive: Archive) -> PrunedFiles:
+    finder, unreadable, records, is_empty = GapFinder(), list[Finding](), list[AuditRecord](), True
+    for record in archived_records(archive, stack, unreadable):
+        finder.add(record.spec.sequence, record.spec)
+        records += [record] if is_pruned(record.spec) else []
+        is_empty = False
     _refuse(stack, unreadable)
-    return PrunedFiles(stack, records, archive)
+    with suppress(ForbiddenError):
+        if is_empty and any(each.status.pruned for each in list_all(app, Environment, stack)):
+            msg = f"the archive has no records of {stack}, although objects have moved there: name the complete archive"
+            raise CliError(msg)
+    return PrunedFiles(stack, records, archive, finder.found)
 
 
 def copied_change(archive: Archive, stack: str, name: str) -> tuple[ChangeRequest, list[Pruned], datetime] | None:

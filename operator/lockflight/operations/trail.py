@@ -3,18 +3,19 @@
 import asyncio
 import heapq
 import re
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Callable, Collection, Coroutine, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from itertools import groupby
 from typing import Any, Final, Generic, TypeVar
 
 from pydantic import ValidationError
 
 from lockflight.adapters.helm_storage import stored
-from lockflight.api.auditrecord import LABELED_KINDS, SUBJECT_LABEL, AuditRecord
+from lockflight.api.auditrecord import LABELED_KINDS, SUBJECT_LABEL, AuditRecord, record_name
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import STACK_LABEL
 from lockflight.api.environment import Environment
@@ -35,9 +36,10 @@ from lockflight.operations.manifests import Manifest
 from lockflight.operations.objects import first_problem, list_all, stream_all, stream_manifests
 from lockflight.operations.session import Session, StreamingApi
 from lockflight.operations.shelf import Shelf, whole
-from lockflight.policy.audit.archive import read_record, stack_folder
+from lockflight.policy.audit.archive import read_record, record_path, stack_folder
 from lockflight.policy.audit.chain import Finding, Flaw, Head
 from lockflight.policy.audit.deliveries import DeliveryRecords
+from lockflight.policy.audit.losses import GapFinder, Loss, is_accepted, losses_in, unaccepted
 from lockflight.policy.record_comparison import ALL, HELM_FLAWS, ActualState, Deployed
 from lockflight.ports.audit import Archive, read_files, stacks_in_archive
 from lockflight.ports.errors import PortError
@@ -50,6 +52,8 @@ _LABEL_VALUE = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 
 
 _FILES_AT_ONCE: Final = 128
+_CLOCK_SKEW: Final = timedelta(hours=1)
+"""Objects have the time of the API server, and records that of the operator."""
 _MAX_SUBJECTS: Final = 100
 """More would make the address of a request too long."""
 _LOOKS_FOR_RECORDS: Final = ((2, {Flaw.DECISION_WITHOUT_RECORD, *HELM_FLAWS}), (8, {Flaw.DECISION_WITHOUT_RECORD}))
@@ -62,15 +66,48 @@ def archived(archive: Archive, stack: str) -> tuple[list[AuditRecord], list[Find
     return sorted(archived_records(archive, stack, unreadable), key=lambda each: each.spec.sequence), unreadable
 
 
-def archived_records(archive: Archive, stack: str, unreadable: list[Finding]) -> Iterator[AuditRecord]:
+def archived_records(archive: Archive, stack: str, unreadable: list[Finding], after: int = 0) -> Iterator[AuditRecord]:
     """The same with only a few in memory at a time. It adds to ``unreadable``. Raises CliError."""
-    paths = [path for path in from_archive(archive.names(stack_folder(stack))) if not path.endswith("/")]
+    names = from_archive(archive.names(stack_folder(stack), record_path(stack, after) if after else ""))
+    paths = [path for path in names if not path.endswith("/")]
     for first in range(0, len(paths), _FILES_AT_ONCE):
         for path, content in from_archive(_files(archive, paths[first : first + _FILES_AT_ONCE])):
             try:
                 yield read_record(path, content)
             except ValueError as error:
                 unreadable.append(Finding(Flaw.UNREADABLE, path, str(error)))
+
+
+async def _last_before(archive: Archive, stack: str, chain: Sequence[AuditRecord], since: datetime) -> int:
+    """The number of a record shortly before that time, or 0. ``chain`` are the records in the cluster."""
+    since -= _CLOCK_SKEW
+    if earlier := bisect_left(chain, since, key=lambda record: record.spec.instant):
+        return chain[earlier - 1].spec.sequence
+    low, high = 0, chain[0].spec.sequence if chain else 0
+    found = 0
+    while high - low > 1:
+        path = record_path(stack, middle := (low + high) // 2)
+        try:
+            is_earlier = read_record(path, await archive.get(path) or b"").spec.instant < since
+        except ValueError:
+            # Unless a later record is early enough, the reader meets this one again, and reports it.
+            low = middle
+            continue
+        found, low, high = (middle, middle, high) if is_earlier else (found, low, middle)
+    return found
+
+
+def missing_records(stack: str, finder: GapFinder, losses: Sequence[Loss] = ()) -> list[Finding]:
+    """A finding for each gap that nobody has accepted."""
+    advice = "name the complete archive, or ask the platform team to repair it (docs/backup.md)"
+    found = (gap for gap in finder.found if not is_accepted(gap, losses))
+    gaps = (part for gap in found for part in unaccepted(gap, losses) or [gap])
+    return [
+        Finding(
+            Flaw.GAP, record_name(stack, gap.first), f"is missing, as the archive lacks {gap.describe(stack)}: {advice}"
+        )
+        for gap in gaps
+    ]
 
 
 def archived_stacks(archive: Archive) -> Sequence[str]:
@@ -112,16 +149,28 @@ def read_trail(  # noqa: PLR0913
     survey: Callable[[str], ChainSurvey] | None = None,
     subjects: Collection[str] | None = None,
     trusts_labels: bool = True,
+    since: datetime | None = None,
 ) -> Trail:
     """Read the same as ``records``, page by page, and keep what is needed. Raises CliError.
 
     ``survey`` makes one for a stack, which gets all its records. Without it, ``subjects`` can name the UIDs of the only
-    releases, promotions, and changes whose records have to be read.
+    releases, promotions, and changes whose records have to be read. Records before ``since`` need not be read from
+    the archive. Gaps in what is read are among the findings of the survey, or else among the unreadable records.
     """
     shelf, unreadable = Shelf(), list[Finding]()
     kept = defaultdict[str, ChosenRecords](lambda: ChosenRecords(choice, shelf.put))
     surveys: dict[str, ChainSurvey] = {}
-    for record in _stream(app, root, archive, only, unreadable, subjects, trusts_labels=trusts_labels):
+    for record in _stream(
+        app,
+        root,
+        archive,
+        only,
+        unreadable,
+        subjects,
+        trusts_labels=trusts_labels,
+        since=since,
+        finds_gaps=survey is None,
+    ):
         stack = record.spec.stack
         if survey is not None:
             surveys[stack] = surveys.get(stack) or survey(stack)
@@ -154,6 +203,8 @@ def _stream(  # noqa: PLR0913
     subjects: Collection[str] | None = None,
     *,
     trusts_labels: bool = True,
+    since: datetime | None = None,
+    finds_gaps: bool = True,
 ) -> Iterator[AuditRecord]:
     """The records of each stack in order. Those of another stack can come in between."""
     # The operator's chain has the rules of every stack.
@@ -170,10 +221,16 @@ def _stream(  # noqa: PLR0913
     for record in in_cluster:
         chains[record.spec.stack].append(shelf.put(record))
     chosen = app.chosen_namespace
-    for stack in sorted(wanted or ({chosen, root} if chosen else {*chains, *archived_stacks(archive)})):
-        own = _of_stack(stack, archived_records(archive, stack, unreadable), unreadable)
-        differences: list[Finding] = []
-        yield from map(whole, joined_records(stack, own, chains.pop(stack, ()), differences))
+    for stack in sorted(wanted or ({chosen, root, *only} if chosen else {*chains, *archived_stacks(archive)})):
+        chain = chains.pop(stack, [])
+        after = from_archive(_last_before(archive, stack, chain, since)) if since else 0
+        own = _of_stack(stack, archived_records(archive, stack, unreadable, after), unreadable)
+        finder, differences = GapFinder(after), list[Finding]()
+        for record in map(whole, joined_records(stack, own, chain, differences)):
+            finder.add(record.spec.sequence, record.spec)
+            yield record
+        if finds_gaps and finder.found:
+            unreadable += missing_records(stack, finder, losses_in(chain, stack))
         unreadable += (each for each in differences if not _was_sealed_meanwhile(app, root, each))
     yield from (whole(record) for chain in chains.values() for record in chain)
 

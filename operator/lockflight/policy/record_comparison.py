@@ -16,6 +16,7 @@ from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.removals import recorded_options
 from lockflight.policy.audit.archive import link_of
 from lockflight.policy.audit.chain import PERSON, REPRESENTED_PERSON, AuditEntry, Finding, Flaw, Head, identity
+from lockflight.policy.audit.losses import Loss, losses_after
 from lockflight.policy.records import audit_subject, change_entries, ended_at, promotion_entries
 from lockflight.policy.terms.plan import HelmStatus, Revision, short_digest
 
@@ -37,6 +38,7 @@ _ATTRIBUTION: Final = frozenset({PERSON, REPRESENTED_PERSON})
 _PLACE: Final = {"list", "index", "environment", "application"}
 """Facts of people's entries and findings that only repeat the record's key, or what never changes."""
 
+_SEALED_WITHIN: Final = timedelta(minutes=1)
 _ENDED: Final = (AuditAction.VERIFIED, AuditAction.FINISHED)
 _NOT_IN_OBJECTS: Final = frozenset(
     {
@@ -123,6 +125,13 @@ class _RecordedState:
 
     away: dict[_HelmReleaseKey, list[tuple[datetime, datetime | None]]] = field(default_factory=dict)
     """From when each Helm release was handed over, and until when, if Lockflight has deployed it again."""
+
+    losses: tuple[Loss, ...] = ()
+
+    def may_be_lost(self, begin: datetime | None, end: datetime | None) -> bool:
+        """Whether an accepted loss can include the records of something that lasted so long, and has ended."""
+        gaps = (gap for loss in self.losses for gap in loss.gaps if not gap.files)
+        return end is not None and any(gap.overlaps(begin, end + _SEALED_WITHIN) for gap in gaps)
 
     def was_away(self, deployment: Deployed) -> bool:
         """Whether a revision was made while its Helm release was not managed here."""
@@ -226,7 +235,8 @@ class ChainComparison:
         self._helm = ActualState(observed.deployed, observed.namespaces)
         if first_record_at is None:
             return tuple(_unrecorded(recorded, observed, None))
-        first, link = first_record_at, link_of(self._link) if self._link and self._first_sequence > 1 else None
+        is_partial = self._first_sequence > 1 or bool(recorded.losses)
+        first, link = first_record_at, link_of(self._link) if self._link and is_partial else None
         if link is not None:
             first, recorded.kept, recorded.begins_in_archive = link.began, link.identities, True
             removed = (each for place in observed.environments for each in place.status.removed_targets or ())
@@ -249,6 +259,7 @@ def _lasting_part(spec: AuditRecordSpec) -> str:
 
 def _note_record(recorded: _RecordedState, record: AuditRecord) -> None:
     spec = record.spec
+    recorded.losses = losses_after(spec, recorded.losses)
     if spec.action is AuditAction.DRIFT_CORRECTED:
         _note_correction(recorded, spec)
     if spec.action is AuditAction.RESTORED:
@@ -328,9 +339,12 @@ def _unrecorded(recorded: _RecordedState, observed: ActualState, first_record_at
             if (adopted_at := recorded.adopted.get(deployment.helm_release_key)) and deployment.created <= adopted_at:
                 continue
             problem = "was not made by Lockflight"
-        elif start is None and recorded.has_start(revision.promotion_uid, [cluster_of(deployment.namespace)]):
+        elif start is None and (
+            recorded.has_start(revision.promotion_uid, [cluster_of(deployment.namespace)])
+            or recorded.may_be_lost(deployment.created, deployment.created)
+        ):
             continue
-        elif start is None and recorded.begins_in_archive and not is_newer:
+        elif start is None and (recorded.begins_in_archive or recorded.losses) and not is_newer:
             # A rollback copies the labels of its revision, whose promotion may have ended long ago.
             continue
         elif start is None:
@@ -381,20 +395,27 @@ def _objects(
         if (promotion.status.finished_at or first_record_at) < first_record_at:
             continue
         is_deployed = promotion.status.deployed_at is not None and promotion.status.deployed_at >= first_record_at
-        if is_deployed and not recorded.has_start(promotion.metadata.uid, (w.cluster for w in promotion.status.waves)):
+        may_lack = recorded.may_be_lost(promotion.metadata.creation_timestamp, promotion.status.finished_at)
+        if (
+            is_deployed
+            and not may_lack
+            and not recorded.has_start(promotion.metadata.uid, (w.cluster for w in promotion.status.waves))
+        ):
             recorded.unstarted.add(promotion.metadata.uid)
             yield _without(audit_subject(promotion), AuditAction.APPLIED, "")
-        yield from _entries(recorded, promotion_entries(promotion))
+        yield from _entries(recorded, promotion_entries(promotion), may_lack=may_lack)
     for change in observed.changes:
         created = change.metadata.creation_timestamp
         if (created is None or created >= first) and (ended_at(change) or first_record_at) >= first_record_at:
-            yield from _entries(recorded, change_entries(change))
+            yield from _entries(
+                recorded, change_entries(change), may_lack=recorded.may_be_lost(created, ended_at(change))
+            )
 
 
-def _entries(recorded: _RecordedState, due: Iterable[AuditEntry]) -> Iterator[Finding]:
+def _entries(recorded: _RecordedState, due: Iterable[AuditEntry], *, may_lack: bool) -> Iterator[Finding]:
     for entry in due:
         record = recorded.sealed.get(entry.id)
-        if record is None and entry.is_among(recorded.kept):
+        if record is None and (may_lack or entry.is_among(recorded.kept)):
             continue
         if record is None:
             recorded.unsealed[entry.id] = entry

@@ -11,6 +11,7 @@ from lockflight.policy.artifacts.facts import document_path
 from lockflight.policy.audit.archive import RECORDS_FOLDER, ArchiveLink, LegalHold, stack_folder, stack_of_path
 from lockflight.policy.audit.chain import AuditEntry, Head, SealedRule
 from lockflight.policy.audit.deliveries import DeliveryRecords
+from lockflight.policy.audit.losses import Loss
 from lockflight.policy.audit.release_records import ReleaseRecords
 from lockflight.policy.retention.archived import ArchivedObjects, archived_path, read_archived_file
 from lockflight.policy.signatures.trust import content_digest
@@ -146,6 +147,8 @@ class Span:
     """The namespaces that the last comparison could not read."""
     has_first_deployment: bool = False
     """Whether one has begun or ended in a namespace of another cluster since the last comparison."""
+    losses: tuple[Loss, ...] = ()
+    """What people have accepted as lost."""
 
 
 class Audit(Protocol):

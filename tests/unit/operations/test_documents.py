@@ -155,7 +155,7 @@ PRUNED = environment(status={"pruned": {"promotionsUntil": ago(200)}})
     },
 )
 def test_why_there_is_no_document(name, objects, options, phrase):
-    past = Past().prune("payments-1.0.0", release("1.0.0")).prune("cards-7.0.0", cards())
+    past = Past().prune("payments-1.0.0", release("1.0.0")).prune("cards-7.0.0", cards()).archive_records()
     with pytest.raises(NotFoundError) as error:
         sources(past, *objects, **options).of_release(name)
     assert says(str(error.value), phrase)

@@ -185,7 +185,7 @@ async def test_records_are_kept_if_the_archive_has_other_content() -> None:
     hub.archive.contents[record_path(STACK, 2)] = b"{}"
     hub.clock.advance(100 * DAY)
     await archiver(hub).round()
-    assert "differs from the record in the cluster" in problem(hub)
+    assert f"is damaged: {record_path(STACK, 2)}" in problem(hub)
     assert numbers(hub) == [1, 2, 3]
 
 
@@ -282,7 +282,8 @@ async def test_an_order_for_a_head_that_the_cluster_has_had_imports_nothing(has_
     assert numbers(hub)[0] == (4 if has_left else 1)
     hub.archive.contents.pop(record_path(STACK, 1))
     await archiver(hub).round()
-    assert (hub.specs(AuditAction.IMPORTED), problem(hub)) == ([], "")
+    assert hub.specs(AuditAction.IMPORTED) == []
+    assert "lacks audit record payments-0000000001" in problem(hub) if has_left else not problem(hub)
 
 
 async def test_an_import_of_several_records_is_finished_after_an_interruption(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -4,13 +4,15 @@ import asyncio
 import json
 import re
 import shlex
-from dataclasses import dataclass
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from pathlib import Path
 
 import pytest
 from click.testing import Result
 
+from lockflight.adapters.archive import FolderArchive
 from lockflight.api.auditrecord import SUBJECT_LABEL
 from lockflight.operations.errors import ForbiddenError
 from lockflight.policy.retention import finished
@@ -78,7 +80,9 @@ class State:
         server = self.server()
         server.may_read_records = is_auditor
         options = ("--archive", str(self.folder)) if archive else ()
-        return run(server, *shlex.split(line), *options, clock=self.clock)
+        # A command starts an event loop of its own.
+        with ThreadPoolExecutor(1) as thread:
+            return thread.submit(run, server, *shlex.split(line), *options, clock=self.clock).result()
 
     def document(self, line: str, **options: bool) -> str:
         result = self.run(f"{line} --format md", **options)
@@ -279,3 +283,27 @@ def test_a_release_note_reads_only_the_records_of_its_release(states: dict[str, 
     assert notes[0] == notes[1] == state.document("report release payments-1.3.0", archive=True)
     own = {"chg-3", "payments-1.3.0-integration", "payments-1.3.0-production"}
     assert {name for name in labeled.subjects if name.startswith(("chg-", "payments-1"))} == own
+
+
+@pytest.mark.parametrize("is_auditor", [True, False])
+@pytest.mark.parametrize("line", [REPORTS[0], *REPORTS[7:], "cab minutes -A --meeting 2026-12-02"])
+def test_a_wrong_folder_is_refused(states: dict[str, State], line: str, is_auditor: bool) -> None:
+    state = states["archived"]
+    result = replace(state, folder=state.folder.parent).run(line, archive=True, is_auditor=is_auditor)
+    assert result.exit_code != 0
+    assert re.search("name the complete archive|forbidden", " ".join(result.stderr.split()))
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "report release payments-1.6.0",
+        "report environment integration --from 2027-03-01",
+        "cab minutes --meeting 2027-03-01",
+    ],
+)
+def test_a_report_skips_the_records_before_its_subject(states: dict[str, State], monkeypatch, line: str) -> None:
+    state, read, get = states["archived"], [], FolderArchive.get
+    monkeypatch.setattr(FolderArchive, "get", lambda self, name: (read.append(name), get(self, name))[1])
+    assert state.document(line, archive=True) == states["whole"].document(line)
+    assert sum(name.startswith("records/") for name in read) < len(list(state.folder.glob("records/*/*"))) / 3

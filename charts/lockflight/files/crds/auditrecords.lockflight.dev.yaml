@@ -108,6 +108,7 @@ spec:
                 - GuardOpened
                 - GuardClosed
                 - Pruned
+                - LossAccepted
                 - TakenBack
                 - PutBack
                 - Unauthorised

@@ -25,6 +25,7 @@ from lockflight.cli.audit.records import (
     parse_period,
     quarter_or_days,
 )
+from lockflight.cli.backup import accept_loss
 from lockflight.cli.commands import CliError, ForbiddenError, Group, NotFoundError
 from lockflight.cli.objects import get
 from lockflight.cli.options import environment_option, parse_time, root_option
@@ -37,12 +38,12 @@ from lockflight.insight.ratifications import Ratifications
 from lockflight.insight.record_choice import about_change, about_rules
 from lockflight.insight.views import audit as view
 from lockflight.insight.views.audit import left
-from lockflight.operations.pruned import PrunedFiles, is_pruned, observe_with_archive
+from lockflight.operations.pruned import PrunedFiles, is_about_files, is_pruned, observe_with_archive
 from lockflight.operations.reading import zone_of_stack
 from lockflight.operations.reports import OVERVIEW_SIGNATURES, audit_report
 from lockflight.operations.trail import Trail, archived_records, chosen_stacks, read_trail, wait_for_records
 from lockflight.policy.audit.archive import HOLD_ALL, LEGAL_HOLD_PREFIX, RESTORE_PREFIX, restore_order
-from lockflight.policy.audit.chain import Finding, head_of
+from lockflight.policy.audit.chain import Finding, Flaw, head_of
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone
 from lockflight.ports.audit import Archive
 
@@ -94,7 +95,7 @@ def verify(
         return ChainSurvey(stack, heads.get(stack, ()), complete=archive is not None, compares=not chain_only)
 
     # No hash covers the labels, so they must not hide a record from this check.
-    trail = read_trail(app, root, archive, chosen_stacks(app), is_pruned, survey=survey, trusts_labels=False)
+    trail = read_trail(app, root, archive, chosen_stacks(app), is_about_files, survey=survey, trusts_labels=False)
     chains, unreadable = trail.chains, trail.unreadable
     selected = [app.chosen_namespace] if app.chosen_namespace else sorted({*chains, *heads})
     surveys = [
@@ -103,6 +104,7 @@ def verify(
     ]
     checked = [_chain_alone(*each) for each in surveys] if chain_only else _compared(app, root, surveys)
     findings = [*unreadable, *(finding for result in checked for finding in result.findings)]
+    lost = [each.message for each in left(chains) if each.flaw is Flaw.GAP]
     pending = {result.stack: view.describe_not_compared(result.pending) for result in checked if result.pending}
     if app.as_data:
         output.show_data(
@@ -111,6 +113,7 @@ def verify(
                 "stacks": [view.chain(result) for result in checked],
                 "findings": [_finding(f) for f in findings],
                 "pending": [{"stack": stack, "message": message} for stack, message in pending.items()],
+                **({"acceptedLosses": lost} if lost else {}),
             },
         )
     else:
@@ -352,12 +355,17 @@ def _show_account(app: App, name: str, recorded_uids: Collection[str], zone: Zon
 def rules(app: App, environment: str, day: str, root: str, archive: Archive | None) -> None:
     """Show which version of each rule applied to an environment at a given time, and who approved it."""
     instant = parse_time(day, last=True)
-    chains = _noting_left_out(read_trail(app, root, archive, (app.namespace,), about_rules))
+    trail = read_trail(app, root, archive, (app.namespace,), about_rules)
+    chains = _noting_left_out(trail)
     # The last record of a rule may only be in the archive.
-    missing_records = left({stack: chains.get(stack, []) for stack in dict.fromkeys((app.namespace, root))})
+    lacking = left({stack: chains.get(stack, []) for stack in dict.fromkeys((app.namespace, root))}, end=instant)
+    missing_records = [each for each in trail.unreadable if each.flaw is Flaw.GAP]
+    missing_records += (each for each in lacking if each.flaw is Flaw.NOT_COMPARED)
     if missing_records:
         msg = f"the rules at that time cannot be determined: {missing_records[0].message}"
         raise CliError(msg)
+    for loss in lacking:
+        output.note(f"rules may be missing or outdated, because {loss.message}")
     rule_versions = rules_on(
         (r for stack in dict.fromkeys((app.namespace, root)) for r in chains.get(stack, [])), instant
     )
@@ -384,7 +392,7 @@ def rules(app: App, environment: str, day: str, root: str, archive: Archive | No
 def _noted(chains: Mapping[str, Sequence[AuditRecord]]) -> None:
     """Print which parts of the chains were not checked."""
     for finding in left(chains):
-        output.note(f"{finding.record}: {finding.message}")
+        output.note(": ".join(filter(None, (finding.record, finding.message))))
 
 
 def _with_left(text: str, chains: Mapping[str, Sequence[AuditRecord]], stack: str) -> str:
@@ -474,6 +482,8 @@ def restore(
     unreadable: list[Finding] = []
     records = archived_records(archive, stack, unreadable)
     survey = ChainSurvey.of(stack, records, heads.get(stack, ()), complete=True, compares=False)
+    # Nothing vouches for what the archive alone says was accepted.
+    survey.losses = ()
     findings = [*unreadable, *survey.flaws()]
     for finding in findings:
         output.line(": ".join(filter(None, (finding.flaw.value, finding.record, finding.message))))
@@ -495,6 +505,9 @@ def restore(
         )
     if not dry_run:
         click.echo(f"restore requested: the operator writes {stack}-{head.sequence + 1:010} within two minutes")
+
+
+audit.add_command(accept_loss)
 
 
 def _hold_subject(stack: str | None, *, everything: bool) -> str:

@@ -33,6 +33,7 @@ _CHECKS = (
     metrics.servers,
     signatures.roots,
     backups.last_backup,
+    backups.whole_archive,
     limits.next_limit,
     limits.expiring_rules,
 )

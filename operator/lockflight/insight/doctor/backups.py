@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from datetime import timedelta
 
 from lockflight.insight.doctor.survey import ChartValues, Finding, Level, Survey
+from lockflight.insight.views.board import archive_problems
 from lockflight.policy.backup.orders import State
 from lockflight.policy.backup.schedule import Schedule, backup_age
 
@@ -27,6 +28,12 @@ def last_backup(survey: Survey) -> Iterator[Finding]:
         yield _warning(f"{last}, because the last attempt failed", answer.message)
     else:
         yield _age(survey)
+
+
+def whole_archive(survey: Survey) -> Iterator[Finding]:
+    """What the operator has found wrong with the archive, such as a gap."""
+    for problem in archive_problems(survey.environments):
+        yield Finding("archive", Level.WARNING, problem, "see docs/runbooks/LockflightAuditNotArchived.md")
 
 
 def _age(survey: Survey) -> Finding:

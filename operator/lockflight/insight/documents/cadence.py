@@ -10,6 +10,7 @@ from lockflight.api.releasecalendar import DEFAULT_SPRINTS, Every, ReleaseCalend
 from lockflight.insight.documents.model import Document, Section, document, section, table, text
 from lockflight.insight.maturity import Maturity, TrainMetrics
 from lockflight.policy.audit.deliveries import DeliveryRecords
+from lockflight.policy.audit.losses import describe_losses
 from lockflight.policy.delivery import WINDOWS, RecentFigures
 
 HEADERS: Final = ("train", "deployments", "failed", "emergencies", "hotfixes", "automated", "lead time", "rollbacks")
@@ -53,6 +54,8 @@ def describe_gap(recorded: DeliveryRecords | None, since: datetime) -> str:
         return WITHOUT_TRAIL
     if recorded.has_unreadable:
         return "Deleted objects may not be counted, because some audit records cannot be read: use a newer version."
+    if lost := "; ".join(describe_losses(recorded.stack, recorded.losses, since)):
+        return f"Deleted objects may not be counted, because {lost}."
     archived_before = recorded.archived_before
     if archived_before is not None and since < archived_before:
         return (

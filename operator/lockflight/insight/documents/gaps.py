@@ -1,4 +1,4 @@
-"""What a document lacks if it was made without the archive.
+"""What a document lacks if it was made without the archive, or if that has lost something.
 
 Auditors can tell that from the records. Everybody else has ``status.pruned`` of environments and releases.
 """
@@ -15,6 +15,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Passage, Release
 from lockflight.insight.documents.model import Material
 from lockflight.insight.pruned import archived_before, entries_in, is_of_release, names_in, names_of, subjects_of
+from lockflight.policy.audit.losses import Gap, describe_gaps, describe_losses, losses_in
 from lockflight.policy.record_comparison import ActualState, compare
 
 WITH_ARCHIVE: Final = "--archive ARCHIVE"
@@ -114,14 +115,22 @@ def describe_gap(problem: str, command: str) -> str:
     return f"This document is incomplete, because {problem}. For all of it, run: {command} {WITH_ARCHIVE}"
 
 
+def lost_since(stack: str, records: Sequence[AuditRecord], gaps: Sequence[Gap], since: datetime | None) -> list[str]:
+    """The same for accepted losses, and for ``gaps``. Any later record can have named a file about that time."""
+    causes = list(describe_losses(stack, losses_in(records, stack), since))
+    if relevant := [each for each in gaps if each.overlaps(since, None)]:
+        causes.append(f"the archive lacks {describe_gaps(stack, relevant)}")
+    return [f"This document may be incomplete, because {cause}." for cause in causes]
+
+
 def _gaps(m: Material, command: str, since: datetime | None, *, lacks_objects: bool) -> list[str]:
     problems = [_OBJECTS] if lacks_objects else []
     begin = archived_before(m.records or (), m.stack)
     if begin is not None and (since is None or since < begin):
         problems.append(f"the audit records before {begin:%Y-%m-%d} are only in the archive")
-    if m.has_archive or not problems:
-        return []
-    return [describe_gap(", and ".join(problems), command)]
+    stacks = sorted({record.spec.stack for record in m.records or ()})
+    lost = [text for stack in stacks or [m.stack] for text in lost_since(stack, m.records or (), m.archive_gaps, since)]
+    return lost if m.has_archive or not problems else [describe_gap(", and ".join(problems), command), *lost]
 
 
 def _objects(m: Material) -> Iterator[Release | Promotion | ChangeRequest]:

@@ -18,6 +18,7 @@ from lockflight.api.release import Release, ReleaseType
 from lockflight.insight.population import HEADERS, people
 from lockflight.insight.ratifications import Ratifications, decision_words, ratifiers
 from lockflight.insight.text import on_one_line
+from lockflight.policy.audit.losses import Gap
 from lockflight.policy.changes.tickets import relayed_from
 from lockflight.policy.environments.fates import Fates
 from lockflight.policy.terms.progress import failed_watch
@@ -350,6 +351,8 @@ class Material:
     """Whether what has moved to the archive is among the objects and records."""
     remarks: Sequence[str] = ()
     """What else a reader has to know about where the objects come from."""
+    archive_gaps: Sequence[Gap] = ()
+    """Without ``records``: those of the stack that the archive lacks."""
 
     def __post_init__(self) -> None:
         """Build the lookup tables."""

@@ -24,6 +24,7 @@ from lockflight.insight.population import (
 from lockflight.insight.ratifications import Ratifications
 from lockflight.policy.approvals.replaced import describe_replacement
 from lockflight.policy.audit.chain import Finding, Flaw, Head
+from lockflight.policy.audit.losses import Gap, describe_losses, losses_in, unaccepted
 from lockflight.policy.changes.ratifications import describe_decision
 from lockflight.policy.record_comparison import (
     ALL,
@@ -251,7 +252,7 @@ def period(
         *unreadable,
         *(finding for result in checked for finding in result.findings),
         *(finding for chain in chains.values() for finding in unrecorded_deployments(chain, begin, end)),
-        *left(chains, begin),
+        *left(chains, begin, end),
     ]
     records = tuple(record for chain in chains.values() for record in chain)
     found = Period(records, tuple(checked), tuple(dict.fromkeys(findings)))
@@ -267,17 +268,18 @@ def compared_up_to(checked_period: Period) -> Iterator[datetime]:
             yield from (each.at for each in checked.whole.helm_actions)
 
 
-def left(chains: Mapping[str, Sequence[AuditRecord]], since: datetime | None = None) -> list[Finding]:
-    """Chains with records after ``since`` that are only in the archive."""
-    return [
-        Finding(
-            Flaw.NOT_COMPARED,
-            chain[0].metadata.name,
-            f"what was sealed before it ({chain[0].spec.at}) is in the archive: give it, --archive",
-        )
-        for chain in chains.values()
-        if chain and chain[0].spec.sequence > 1 and (since is None or since < chain[0].spec.instant)
-    ]
+def left(
+    chains: Mapping[str, Sequence[AuditRecord]], since: datetime | None = None, end: datetime | None = None
+) -> list[Finding]:
+    """What the chains lack of a period: records that are only in the archive, and accepted losses."""
+    findings: list[Finding] = []
+    for stack, chain in ((stack, chain) for stack, chain in chains.items() if chain):
+        first, losses = chain[0], losses_in(chain, stack)
+        if unaccepted(Gap(1, first.spec.sequence - 1), losses) and (since is None or since < first.spec.instant):
+            message = f"what was sealed before it ({first.spec.at}) is in the archive: give it, --archive"
+            findings.append(Finding(Flaw.NOT_COMPARED, first.metadata.name, message))
+        findings += (Finding(Flaw.GAP, "", text) for text in describe_losses(stack, losses, since, end))
+    return findings
 
 
 def population_row(row: RecordedChange) -> tuple[str, ...]:

@@ -151,7 +151,7 @@ def gap_of_minutes(items: Agenda) -> str:
     return describe_gap("changes of that time have moved to the archive", f"{command} --meeting {items.day}")
 
 
-def minutes_document(
+def minutes_document(  # noqa: PLR0913
     items: Agenda,
     now: datetime,
     stacks: str,
@@ -159,8 +159,10 @@ def minutes_document(
     absent: Sequence[str] = (),
     *,
     has_archive: bool = False,
+    lost: Sequence[str] = (),
 ) -> Document:
     """The minutes: who decided, decisions, conditions, and deferred items. Attendance is only what is given."""
+    gap = " ".join(lost) if has_archive else gap_of_minutes(items)
     zone, recorded = items.zone, decisions(items)
     reviewed = reviews(items)
     attendance = [*((name, "yes") for name in present), *((name, "no") for name in absent)]
@@ -184,7 +186,7 @@ def minutes_document(
     return document(
         f"Change advisory board: minutes of {items.day:%Y-%m-%d}",
         f"{stacks}, as of {now.astimezone(zone):%Y-%m-%d %H:%M %Z}",
-        section("Not included", text(gap)) if not has_archive and (gap := gap_of_minutes(items)) else None,
+        section("Not included", text(gap)) if gap else None,
         *([section("Attendance", table(("Name", "Present"), attendance, ""))] if attendance else []),
         _deciders(recorded, reviewed),
         section(

@@ -28,7 +28,9 @@ from lockflight.policy.audit.chain import (
     hash_of,
     head_of,
     identity,
+    next_record,
 )
+from lockflight.policy.audit.losses import Loss, dump_losses, losses_after
 from lockflight.policy.audit.release_records import ReleaseRecords
 
 MOST_KEPT: Final = 16_384
@@ -216,6 +218,12 @@ def legal_hold_of(spec: AuditRecordSpec) -> LegalHold | None:
     return LegalHold(spec.sequence, str(spec.facts.get("text", "")))
 
 
+def last_legal_hold(records: Iterable[AuditRecord]) -> LegalHold:
+    """The latest one that the records tell of. A link repeats it, in case its own record is lost. Raises ValueError."""
+    holds = (link.hold if (link := link_of(each.spec)) else legal_hold_of(each.spec) for each in records)
+    return max(filter(None, holds), key=lambda hold: hold.sequence, default=LegalHold())
+
+
 def legal_hold_entry(root: str, previous: LegalHold, text: str) -> AuditEntry | None:
     """The audit entry for a changed legal hold, or None.
 
@@ -229,6 +237,22 @@ def legal_hold_entry(root: str, previous: LegalHold, text: str) -> AuditEntry | 
         return AuditEntry(AuditAction.RELEASED, subject, facts={"held": previous.text})
     user = text.partition(": ")[0][:253] if ": " in text else None
     return AuditEntry(AuditAction.HELD, subject, by=user, facts={"text": text})
+
+
+def loss_entry(stack: str, head: Head, losses: Sequence[Loss]) -> AuditEntry:
+    """The audit entry for the last of the losses, which was found in the chain up to ``head``."""
+    subject = AuditSubject(kind="Namespace", namespace="", name=stack, uid=link_uid(head))
+    facts = {"comment": losses[-1].reason, **dump_losses(losses)}
+    return AuditEntry(AuditAction.LOSS_ACCEPTED, subject, by=losses[-1].by, facts=facts)
+
+
+def lost_refusal(subject: AuditSubject, action: AuditAction, sequence: int, before: datetime) -> AuditRecord:
+    """Stands in for a missing record that said "no". It has no facts, so it counts as the worst (ADR 0329)."""
+    stack = subject.namespace
+    spec = next_record(stack, Head(sequence - 1, genesis(stack).hash), AuditEntry(action, subject), before)
+    return AuditRecord.model_validate(
+        {"metadata": {"name": record_name(stack, sequence), "namespace": stack}, "spec": spec.dump()}
+    )
 
 
 def latest_link(records: Iterable[AuditRecord]) -> ArchiveLink | None:
@@ -262,10 +286,12 @@ class ChainSummary:
     releases: ReleaseRecords = field(default_factory=ReleaseRecords)
     last_about: dict[str, int] = field(default_factory=dict)
     """By UID of a subject: the number of its last record."""
+    losses: tuple[Loss, ...] = ()
 
     def add(self, spec: AuditRecordSpec) -> None:
         """Take in the next record. Raises ValueError if it is an invalid link."""
         self.link = link_of(spec) or self.link
+        self.losses = losses_after(spec, self.losses)
         self.releases.add(spec)
         self.last_about[spec.subject.uid] = spec.sequence
 
@@ -310,6 +336,7 @@ def archived_entry(
             if identities
         },
         "rules": [{name: getattr(rule, name) for name in SealedRule.__slots__} for rule in rules],
+        **dump_losses(summary.losses),
     }
     if late_decisions is not None:
         facts["keptLateDecisions"] = True

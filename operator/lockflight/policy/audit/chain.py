@@ -3,7 +3,7 @@
 import base64
 import hashlib
 import json
-from collections.abc import Container, Iterable, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from enum import StrEnum
@@ -17,6 +17,7 @@ from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.identities import Identities
 from lockflight.api.in_force import as_approved, as_written, has_edit
 from lockflight.api.kinds import Living
+from lockflight.policy.audit.losses import Gap, Loss, is_accepted, is_lost
 from lockflight.policy.terms.digests import canonical_digest, canonical_json
 from lockflight.policy.terms.persons import Persons
 
@@ -209,6 +210,7 @@ class ChainVerifier:
         self._identities = set[bytes]()
         self._first: AuditRecord | None = None
         self._head: Head | None = None
+        self._gaps: dict[Finding, Gap] = {}
         self._findings: list[Finding] = []
         """Without those that are about the content or the place of the first record."""
 
@@ -232,8 +234,11 @@ class ChainVerifier:
         self._head = head_of(spec)
         self._missing.pop(self._head, None)
 
-    def findings(self, start: Head, held_from: int = 0) -> tuple[Finding, ...]:
-        """The flaws of a chain that begins after ``start``. Holds before the number ``held_from`` are ignored."""
+    def findings(self, start: Head, held_from: int = 0, losses: Sequence[Loss] = ()) -> tuple[Finding, ...]:
+        """The flaws of a chain that begins after ``start``. Holds before the number ``held_from`` are ignored.
+
+        A gap among the accepted ``losses`` is no flaw.
+        """
         last = (self._head or start).sequence
         cut_off = (
             Finding(
@@ -242,9 +247,10 @@ class ChainVerifier:
                 f"the chain does not contain this record with hash {place.hash}; it ends with number {last}",
             )
             for place in self._missing
-            if place != start and place.sequence >= held_from
+            if place != start and place.sequence >= held_from and not is_lost(place.sequence, losses)
         )
-        return *(self._flaws(self._first, start) if self._first else ()), *self._findings, *cut_off
+        found = *(self._flaws(self._first, start) if self._first else ()), *self._findings, *cut_off
+        return tuple(each for each in found if each not in self._gaps or not is_accepted(self._gaps[each], losses))
 
     def _flaws(self, record: AuditRecord, head: Head) -> Iterator[Finding]:
         name, spec, stack = record.metadata.name, record.spec, self._stack
@@ -258,9 +264,10 @@ class ChainVerifier:
         if spec.action is AuditAction.IMPORTED and self._is_partial:
             head = _imported(spec) or head
         if spec.sequence > head.sequence + 1:
-            yield Finding(
-                Flaw.GAP, name, f"records missing before it: {_range(stack, head.sequence + 1, spec.sequence - 1)}"
-            )
+            gap = Gap(head.sequence + 1, spec.sequence - 1, previous=head.hash)
+            finding = Finding(Flaw.GAP, name, f"records missing before it: {_range(stack, gap.first, gap.last)}")
+            self._gaps[finding] = gap
+            yield finding
         elif spec.sequence <= head.sequence:
             yield Finding(
                 Flaw.OUT_OF_ORDER, name, f"is out of order: it comes after {record_name(stack, head.sequence)}"

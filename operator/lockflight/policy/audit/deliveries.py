@@ -18,6 +18,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release, ReleaseType
+from lockflight.policy.audit.losses import Gap, Loss, losses_after, unaccepted
 
 _T = TypeVar("_T", Promotion, Release, ChangeRequest)
 _Facts = Mapping[str, Any]
@@ -94,6 +95,8 @@ class DeliveryRecords:
         self._last_change_named: dict[str, str] = {}
         self._first: tuple[int, datetime] | None = None
         self._has_link = False
+        self.losses: tuple[Loss, ...] = ()
+        self.stack = ""
         self.has_unreadable = False
         """Whether something was left out, because it is not in a form that this version knows."""
         for spec in records:
@@ -102,10 +105,12 @@ class DeliveryRecords:
     @property
     def archived_before(self) -> datetime | None:
         """Since when it has the records, if earlier ones are only in the archive."""
-        return self._first[1] if self._has_link and self._first is not None and self._first[0] > 1 else None
+        first = self._first
+        return first[1] if self._has_link and first and unaccepted(Gap(1, first[0] - 1), self.losses) else None
 
     def add(self, spec: AuditRecordSpec) -> None:
         """Note what a record says. It never raises, because figures must not keep the trail from being written."""
+        self.stack, self.losses = spec.stack, losses_after(spec, self.losses)
         self._first = self._first or (spec.sequence, spec.instant)
         self._has_link |= spec.action in _LINKS
         try:

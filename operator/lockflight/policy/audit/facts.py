@@ -136,6 +136,8 @@ class RestoreFacts(_Facts):
     """Of a record Restored."""
 
     signed_up_to: int
+    unknown_record: str | None = None
+    """A lost record that may have spoken against any release."""
 
 
 class RejectionFacts(_Facts):

@@ -165,6 +165,8 @@ class ReleaseRecords:
             case AuditAction.RESTORED:
                 facts = self._read(RestoreFacts, spec.facts, spec)
                 self._distrust_after(0 if isinstance(facts, _Unreadable) else facts.signed_up_to)
+                if not isinstance(facts, _Unreadable) and facts.unknown_record:
+                    self.add_unreadable(spec.sequence, spec.instant, f"audit record {facts.unknown_record} is lost")
 
     def add_unreadable(self, sequence: int, at: datetime, problem: str) -> None:
         """Take in a record of which not even the action is known. It was written ``at`` that time, or before."""

@@ -17,6 +17,7 @@ from typing import Any, Final
 
 from lockflight.api.common import Manifest
 from lockflight.policy.audit.chain import Head
+from lockflight.policy.audit.losses import Loss, dump_losses, read_losses
 from lockflight.policy.backup.serialized import Page, compact
 from lockflight.policy.backup.serialized import Serialized as Serialized  # Released versions defined it here.
 
@@ -45,6 +46,8 @@ class ChainRange:
 
     first: int
     head: Head
+    losses: tuple[Loss, ...] = ()
+    """Those that were accepted by then. A restore believes no other list, because only this one is signed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,6 +93,7 @@ def pack(backup: Backup, sign: Callable[[bytes], bytes]) -> bytes:
             "root": backup.root,
             "chains": [
                 {"stack": stack, "first": chain.first, "sequence": chain.head.sequence, "hash": chain.head.hash}
+                | dump_losses(chain.losses)
                 for stack, chain in sorted(backup.chains.items())
             ],
             "chartValues": dict(backup.chart_values),
@@ -119,7 +123,10 @@ def unpack(name: str, packed: bytes, is_signed: Callable[[bytes, bytes], bool]) 
         raise BackupError(msg)
     if data["format"] == FORMAT:
         objects = _verified_objects(name, data["pages"], rest)
-    chains = {row["stack"]: ChainRange(row["first"], Head(row["sequence"], row["hash"])) for row in data["chains"]}
+    chains = {
+        row["stack"]: ChainRange(row["first"], Head(row["sequence"], row["hash"]), read_losses(row))
+        for row in data["chains"]
+    }
     at = datetime.fromisoformat(data["at"])
     return Backup(name, at, data["root"], chains, objects, data.get("chartValues", {}))
 

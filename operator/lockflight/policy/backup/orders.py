@@ -2,12 +2,16 @@
 
 import json
 import re
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
+from datetime import datetime
 from enum import StrEnum
 from typing import Final
 
 from lockflight.api.common import GROUP
 from lockflight.policy.audit.archive import HOLD_ALL, RESTORE_PREFIX
+from lockflight.policy.audit.losses import Gap, Loss, describe_gaps, loss_code
+from lockflight.policy.backup.format import BackupError
 
 BACKUP_PREFIX: Final = f"backup.{GROUP}/"
 BACKUP_ORDER: Final = BACKUP_PREFIX + HOLD_ALL
@@ -18,10 +22,15 @@ RESTORE_ANSWER: Final = f"answer.{GROUP}/restore"
 LATEST: Final = "latest"
 SNAPSHOT: Final = "snapshot"
 """In place of a backup's name: what is in the cluster, whose etcd was restored."""
+LOSS: Final = "accept-loss"
+"""In place of a backup's name: restore nothing, but list or accept what the archive of this hub lacks."""
+CODE_PATTERN: Final = r"[0-9a-f]{16}"
+MAX_REASON: Final = 256
 NAME_PATTERN: Final = r"[a-z0-9][-a-z0-9]{0,62}"
 
 MAX_NOTES: Final = 200
 """Notes in an answer. The audit trail has more."""
+_MAX_LISTED_GAPS: Final = 20
 _MAX_MESSAGE: Final = 16_384
 
 
@@ -34,15 +43,37 @@ class Order:
     """Distinguishes it from earlier orders."""
     backup: str = LATEST
     dry_run: bool = False
+    loss: str = ""
+    """The code of the gaps that the user accepts."""
+    reason: str = ""
 
     def __str__(self) -> str:
-        return f"{self.user}: {self.id} {self.backup}{' dry-run' if self.dry_run else ''}"
+        accepts = f" accepts {self.loss} {self.reason}" if self.loss else ""
+        return f"{self.user}: {self.id} {self.backup}{' dry-run' if self.dry_run else ''}{accepts}"
 
 
 def parse_order(text: str) -> Order | None:
     """The order in an annotation; None if it is not one."""
-    match = re.fullmatch(rf"(.{{1,253}}): ([0-9a-f]{{1,32}}) ({NAME_PATTERN})( dry-run)?", text)
-    return Order(match[1], match[2], match[3], bool(match[4])) if match else None
+    accepts = rf"(?: accepts ({CODE_PATTERN}) (\S.{{0,{MAX_REASON - 1}}}))?"
+    # The shortest name counts, because the reason can look like another order.
+    match = re.fullmatch(rf"(.{{1,253}}?): ([0-9a-f]{{1,32}}) ({NAME_PATTERN})( dry-run)?{accepts}", text)
+    return Order(match[1], match[2], match[3], bool(match[4]), match[5] or "", match[6] or "") if match else None
+
+
+def accepted_by(order: Order, gaps: Mapping[str, Sequence[Gap]], now: datetime) -> dict[str, Loss]:
+    """The gaps as losses, by stack. Raises BackupError, which lists them, unless the order accepts exactly these."""
+    code = loss_code(gaps)
+    if gaps and order.loss != code:
+        backup = {LATEST: "", SNAPSHOT: " --snapshot"}.get(order.backup, f" {order.backup}")
+        command = "audit accept-loss" if order.backup == LOSS else f"restore{backup} --accept-loss"
+        lines = [
+            *(["the gaps are not those that you have accepted"] if order.loss else []),
+            "the archive does not have the audit trail in full: give the operator the complete archive or, if the "
+            f"following is lost for good, run lockflight {command} {code} --reason WHY",
+            *(f"Gap: {describe_gaps(stack, own, _MAX_LISTED_GAPS)}" for stack, own in sorted(gaps.items())),
+        ]
+        raise BackupError("\n".join(lines))
+    return {stack: Loss(order.user, now, order.reason, tuple(own)) for stack, own in gaps.items()}
 
 
 class State(StrEnum):

@@ -10,7 +10,7 @@ can write Secrets in the target can set them.
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from typing import Final
 
@@ -22,7 +22,9 @@ from lockflight.api.in_force import InForce
 from lockflight.api.kinds import AnyObject, Living, Rule
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Passage, Release
+from lockflight.policy.audit.archive import link_of
 from lockflight.policy.audit.chain import STAYS_IN_FORCE, AuditEntry, ChainVerifier, genesis, identity
+from lockflight.policy.audit.losses import Gap, GapFinder, Loss
 from lockflight.policy.backup.format import Backup, BackupError
 from lockflight.policy.backup.objects import parse
 from lockflight.policy.records import change_entries, promotion_entries, rule_entries
@@ -98,6 +100,7 @@ EFFECTS: Final[Mapping[AuditAction, Effect]] = {
     # These are about the audit trail or the installation, which no backup contains.
     AuditAction.POLICY_TAMPERED: Effect.NONE,
     AuditAction.ARCHIVED: Effect.NONE,
+    AuditAction.LOSS_ACCEPTED: Effect.NONE,
     AuditAction.PRUNED: Effect.NONE,
     AuditAction.IMPORTED: Effect.NONE,
     AuditAction.HELD: Effect.NONE,
@@ -174,11 +177,15 @@ class TrailDivider:
     def __init__(self, backup: Backup) -> None:
         self._backup, self._trail = backup, Trail()
         self._verifiers = {stack: ChainVerifier(stack, [chain.head]) for stack, chain in backup.chains.items()}
+        self._finders = defaultdict(GapFinder, {stack: GapFinder() for stack in backup.chains})
+        self._linked: dict[str, int] = {}
+        """By stack: up to where the last link in the backup's part of the chain stands for earlier records."""
         self._needed = {each for manifest in backup.objects for each in _references(manifest)}
 
     def add(self, stack: str, record: AuditRecord) -> None:
         """Take in the next record of a stack."""
         spec, chain = record.spec, self._backup.chains.get(stack)
+        self._finders[stack].add(spec.sequence, spec)
         if chain is not None:
             self._verifiers[stack].add(record)
         if chain is not None and spec.sequence <= chain.head.sequence:
@@ -188,10 +195,30 @@ class TrailDivider:
         for uid in _concerned(spec):
             self._trail.later_by_uid[uid].append(spec)
 
-    def trail(self) -> Trail:
-        """The result, after the last record. Raises BackupError."""
+    def gaps(self) -> dict[str, list[Gap]]:
+        """After the last record: what is missing of each stack, apart from the losses that the backup lists."""
+        found = {}
+        for stack, finder in self._finders.items():
+            chain = self._backup.chains.get(stack)
+            if gaps := finder.gaps(chain.losses, chain.head.sequence) if chain else finder.gaps():
+                found[stack] = gaps
+        return found
+
+    def without_lost_links(self) -> Backup:
+        """The backup, in which a chain whose last link is lost begins with the records that this link stood for."""
+        chains = dict(self._backup.chains)
+        for stack in self.gaps().keys() & chains.keys():
+            chains[stack] = replace(chains[stack], first=min(chains[stack].first, self._linked.get(stack, 0) + 1))
+        return replace(self._backup, chains=chains)
+
+    def trail(self, accepted: Mapping[str, Loss] | None = None) -> Trail:
+        """The result, after the last record. ``accepted`` are further losses, by stack. Raises BackupError."""
         for stack, verifier in sorted(self._verifiers.items()):
-            if findings := verifier.findings(genesis(stack)):
+            losses = [
+                *self._backup.chains[stack].losses,
+                *([accepted[stack]] if accepted and stack in accepted else []),
+            ]
+            if findings := verifier.findings(genesis(stack), losses=losses):
                 msg = (
                     f"the archive does not have the audit trail that backup {self._backup.name} belongs to: "
                     f"{findings[0].flaw}: {findings[0].record}: {findings[0].message}. Give the operator the complete "
@@ -202,6 +229,8 @@ class TrailDivider:
 
     def _add_signed(self, stack: str, spec: AuditRecordSpec) -> None:
         trail, uid, facts = self._trail, spec.subject.uid, spec.facts
+        if (link := link_of(spec)) is not None:
+            self._linked[stack] = link.up_to.sequence
         if (entry := identity(uid, spec.action, spec.key)) in self._needed:
             trail.signed[entry] = _as_proof(spec)
         if spec.action is AuditAction.APPLIED:

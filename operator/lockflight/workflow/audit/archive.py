@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Final
 
 import structlog
@@ -32,6 +33,7 @@ from lockflight.policy.audit.archive import (
     imported_entries,
     legal_hold_entry,
     link_uid,
+    loss_entry,
     parse_restore_order,
     read_record,
     record_line,
@@ -42,12 +44,14 @@ from lockflight.policy.audit.archive import (
     verify_next,
 )
 from lockflight.policy.audit.chain import AuditEntry, Head, checkpoint_content, genesis, head_of
+from lockflight.policy.audit.losses import Gap, Loss, unaccepted, with_loss
 from lockflight.policy.audit.release_records import ReleaseRecords
 from lockflight.policy.backup.proof import revived
 from lockflight.policy.retention.finished import FinishedObjects, ended_at
 from lockflight.ports.audit import Archive, ChainStore, Checkpoints, Span
 from lockflight.ports.errors import PortError, TamperedError
 from lockflight.workflow.audit import trail
+from lockflight.workflow.audit.continuity import ContinuityCheck
 from lockflight.workflow.audit.reading import stream_records
 from lockflight.workflow.audit.signatures import note_missing_documents
 from lockflight.workflow.audit.unsealed import recorded_late_decisions
@@ -103,11 +107,13 @@ class Archiver:
     """By stack: the last record known to be in the archive."""
     _working: asyncio.Lock = field(default_factory=asyncio.Lock)
     """A backup asks for a round out of turn."""
+    _checks: dict[str, ContinuityCheck] = field(default_factory=dict)
 
-    async def round(self) -> None:
+    async def round(self, *, check_now: bool = False) -> None:
         """Archive new records, delete old ones, and continue from the archive where that was requested.
 
-        If one stack fails, the others continue. The next round tries again.
+        If one stack fails, the others continue. The next round tries again. With ``check_now``, the archive is
+        checked even if that is not due.
         """
         async with self._working:
             orders = await self.deps.hub.orders(self.deps.options.root_namespace)
@@ -116,11 +122,48 @@ class Archiver:
                 await self._run_and_report(stack, self._restore(stack, text), problems)
             spans = await self.trail.spans()
             for stack, span in spans.items():
-                await self._run_and_report(stack, self._archive_stack(stack, span, orders), problems)
+                await self._run_and_report(
+                    stack, self._archive_stack(stack, span, orders, check_now=check_now), problems
+                )
             # A new stack has no record yet, and gets none until the archive answers.
             for stack in sorted({each.metadata.namespace for each in self.deps.store.list(Environment)} - set(spans)):
                 await self._run_and_report(stack, self.archive.names(stack_folder(stack)), problems)
             await self._show(problems)
+
+    def gaps(self) -> list[str]:
+        """Why the archive does not continue the chains, according to the last checks."""
+        return [check.problem for _, check in sorted(self._checks.items()) if check.problem]
+
+    async def require_whole(self, stack: str) -> None:
+        """Check now. Raises BrokenChainError if the archive does not continue the stack's chain, and PortError."""
+        async with self._working:
+            if (span := (await self.trail.spans()).get(stack)) is not None:
+                await self._check(stack, span)
+
+    async def accept(self, stack: str, loss: Loss) -> None:
+        """Put a loss on record. The lock keeps a record Archived from repeating the list without it."""
+        async with self._working:
+            span = (await self.trail.spans())[stack]
+            await self.trail.seal(stack, loss_entry(stack, span.head, with_loss(span.losses, loss)))
+
+    async def _check(self, stack: str, span: Span, *, only_if_due: bool = False) -> None:
+        if stack not in self._checks:
+            self._checks[stack] = ContinuityCheck(self.archive, stack, partial(self._archive_again, stack))
+        check, now = self._checks[stack], self.deps.clock.now()
+        if not only_if_due or check.is_due(now):
+            await check.run(span, self._done.get(stack) or await self._last_archived(stack, span), now)
+        if check.problem:
+            raise BrokenChainError(check.problem)
+
+    async def _archive_again(self, stack: str, sequence: int) -> bool:
+        try:
+            await self._archive_next(stack, await self._head_before(stack, sequence))
+        except BrokenChainError:
+            return False
+        return True
+
+    async def _head_before(self, stack: str, sequence: int) -> Head:
+        return Head(sequence - 1, (await self._record(stack, sequence)).spec.previous)
 
     async def _run_and_report(self, stack: str, work: Awaitable[object], problems: dict[str, str]) -> None:
         try:
@@ -141,24 +184,27 @@ class Archiver:
                 status = environment.status.with_fields(conditions=conditions)
                 await write_status(self.deps, environment, status, guarded=True)
 
-    async def _archive_stack(self, stack: str, span: Span, orders: TrailOrders) -> None:
+    async def _archive_stack(self, stack: str, span: Span, orders: TrailOrders, *, check_now: bool) -> None:
         root = self.deps.options.root_namespace
         # A legal hold on all stacks is recorded in the chain of the operator's namespace.
         text = orders.holds.get(ALL_STACKS if stack == root else stack, "")
         changed = legal_hold_entry(root, span.hold, text)
         if changed is not None:
             await self.trail.seal(stack, changed)
-        archived = self._done.get(stack) or await self._last_archived(stack, span)
+        archived = self._done[stack] = self._done.get(stack) or await self._last_archived(stack, span)
         last_sequence = archived.sequence + self.at_once
         try:
             while archived.sequence < span.head.sequence:
                 if archived.sequence >= last_sequence:
                     # Continue with the other stacks. Nothing is deleted before everything is archived.
                     return
+                if (following := _following(archived.sequence, span)) > archived.sequence + 1:
+                    archived = await self._head_before(stack, following)
                 archived = await self._archive_next(stack, archived)
                 self._done[stack] = archived
         finally:
             self.deps.metrics.gauge("audit_archive_behind", span.head.sequence - archived.sequence, stack=stack)
+        await self._check(stack, span, only_if_due=not check_now)
         await self._prune(stack, span)
 
     async def _archive_next(self, stack: str, archived: Head) -> Head:
@@ -176,16 +222,16 @@ class Archiver:
         for name in await self.archive.names(
             stack_folder(stack), record_path(stack, last_sequence) if last_sequence else ""
         ):
-            if sequence_of(name) != last_sequence + 1 or last_sequence == span.head.sequence:
+            if sequence_of(name) > _following(last_sequence, span) or last_sequence == span.head.sequence:
                 break
-            last_sequence += 1
+            last_sequence = sequence_of(name)
         if last_sequence >= span.first:
             return head_of((await self._archived(record_path(stack, last_sequence))).spec)
         if span.first == 1:
             return genesis(stack)
-        first = (await self._record(stack, span.first)).spec
-        before = Head(first.sequence - 1, first.previous)
-        if span.link is None or before.sequence > span.link.up_to.sequence:
+        before = await self._head_before(stack, span.first)
+        # After a restore, the link itself can be among the losses.
+        if not span.losses and (span.link is None or before.sequence > span.link.up_to.sequence):
             msg = f"records before {record_name(stack, span.first)} are missing and were not archived"
             raise BrokenChainError(msg)
         return before
@@ -211,6 +257,7 @@ class Archiver:
         if not leaves:
             return
         await self._check_archived(stack, leaves)
+        await self._check(stack, span)
         if not archived:
             late_decisions = await recorded_late_decisions(self.deps, stack)
             await self.trail.seal(stack, archived_entry(records, leaves, self._end_times(), summary, late_decisions))
@@ -316,6 +363,12 @@ class Archiver:
             for kind in LIVING
             for obj in self.deps.store.list(kind.model)
         }
+
+
+def _following(sequence: int, span: Span) -> int:
+    """The number of the next record. After a restore, the cluster lacks those that were lost."""
+    expected = unaccepted(Gap(sequence + 1, span.head.sequence), span.losses) if span.losses else ()
+    return expected[0].first if expected else sequence + 1
 
 
 UNCHANGED_INTERVAL: Final = timedelta(hours=1)

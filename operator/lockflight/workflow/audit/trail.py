@@ -22,6 +22,7 @@ from lockflight.api.auditrecord import (
     AuditAction,
     AuditRecord,
     AuditRecordSpec,
+    AuditSubject,
     record_name,
     subject_label,
 )
@@ -37,6 +38,7 @@ from lockflight.policy.audit.archive import (
     is_followed_by_more,
     legal_hold_of,
     link_of,
+    lost_refusal,
     read_record,
     record_path,
     sequence_of,
@@ -61,6 +63,7 @@ from lockflight.policy.audit.chain import (
 )
 from lockflight.policy.audit.deliveries import DeliveryRecords
 from lockflight.policy.audit.facts import describe_unreadable
+from lockflight.policy.audit.losses import Loss, losses_after
 from lockflight.policy.audit.release_records import ReleaseRecords
 from lockflight.policy.record_comparison import FirstDeployments, count_findings
 from lockflight.policy.records import (
@@ -91,6 +94,7 @@ class _Chain:
     """The number of its first record in the cluster."""
     link: ArchiveLink | None = None
     hold: LegalHold = LegalHold()
+    losses: tuple[Loss, ...] = ()
     compared_at: datetime | None = None
     compared_up_to: int = 0
     findings: int = 0
@@ -116,7 +120,7 @@ class _Chain:
         self.began = min(self.began or spec.instant, spec.instant)
         self.first = min(self.first or spec.sequence, spec.sequence)
         if spec.sequence > self.head.sequence:
-            self.head = head_of(spec)
+            self.head, self.losses = head_of(spec), losses_after(spec, self.losses)
         if spec.action in STATE_ACTIONS:
             key = (subject.kind, subject.namespace, subject.name)
             previous = self.rules.get(key)
@@ -137,6 +141,21 @@ class _Chain:
         if hold is not None and hold.sequence > self.hold.sequence:
             self.hold = hold
         self._join(spec)
+
+    def stand_in(self, kind: str, stack: str, name: str) -> AuditRecord | None:
+        """For a last record that the archive has lost: a hold, failed evidence, and a rejection still count."""
+        rule = self.rules.get((kind, stack, name))
+        if kind == RELEASE_DIGEST_KIND and (failed := self.releases.failed_content(name)):
+            action, sequence = AuditAction.EVIDENCE_FAILED, failed.sequence
+        elif kind == RELEASE_DIGEST_KIND and rule:
+            action, sequence = AuditAction.RELEASE_REJECTED, rule.sequence
+        # A link names no hold that has ended.
+        elif kind == Release.__name__ and rule and self.link and rule in self.link.rules:
+            action, sequence = AuditAction.PUT_ON_HOLD, rule.sequence
+        else:
+            return None
+        subject = AuditSubject(kind=kind, namespace=stack, name=name, uid=rule.uid if rule else "lost")
+        return lost_refusal(subject, action, sequence, self.began) if self.began else None
 
     def _join(self, spec: AuditRecordSpec) -> None:
         """Add what the record says about earlier records, which are only in the archive."""
@@ -214,6 +233,7 @@ class AuditTrail:
                 chain.findings,
                 chain.unread,
                 chain.first_deployments.any_after(chain.compared_up_to),
+                chain.losses,
             )
             for stack, chain in self._chains.items()
             if chain.first and not chain.problem
@@ -281,7 +301,7 @@ class AuditTrail:
             called = record_path(namespace, sealed.sequence)
             content = await self._limit.call(partial(self._archive.get, called))
             try:
-                return read_record(called, content) if content is not None else None
+                return read_record(called, content) if content is not None else chain.stand_in(kind, namespace, name)
             except ValueError as error:
                 raise UnreachableError(str(error)) from error
         return record

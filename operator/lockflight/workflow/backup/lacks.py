@@ -8,7 +8,7 @@ from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import Living
 from lockflight.api.notifier import Notifier
-from lockflight.policy.audit.archive import ALL_STACKS, legal_hold_of
+from lockflight.policy.audit.archive import ALL_STACKS, last_legal_hold
 from lockflight.policy.backup.format import DIGEST_KEY, Backup
 from lockflight.policy.backup.plan import Note, object_key, object_name, parse
 from lockflight.ports.errors import RefusedError
@@ -30,10 +30,10 @@ async def lost_legal_holds(deps: Deps, backup: Backup, archived: Mapping[str, Se
     """Holds are annotations that only their holders can set. Without them, they would be recorded as lifted."""
     placed, problems = (await deps.hub.orders(backup.root)).holds, []
     for stack, records in sorted(archived.items()):
-        holds = [hold for record in records if (hold := legal_hold_of(record.spec)) is not None]
-        if holds and holds[-1].text and (ALL_STACKS if stack == backup.root else stack) not in placed:
+        hold = last_legal_hold(records)
+        if hold.text and (ALL_STACKS if stack == backup.root else stack) not in placed:
             command = f"lockflight audit hold {'--all' if stack == backup.root else stack} --reason WHY"
-            problems.append(f"a legal hold was lost ({holds[-1].text}): place it again with {command}")
+            problems.append(f"a legal hold was lost ({hold.text}): place it again with {command}")
     return problems
 
 

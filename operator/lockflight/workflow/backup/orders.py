@@ -9,15 +9,18 @@ from typing import Final
 
 import structlog
 
+from lockflight.policy.audit.losses import describe_losses
 from lockflight.policy.backup.format import BackupError
 from lockflight.policy.backup.orders import (
     BACKUP_ANSWER,
     BACKUP_ORDER,
+    LOSS,
     RESTORE_ANSWER,
     RESTORE_ORDER,
     Answer,
     Order,
     State,
+    accepted_by,
     parse_answer,
     parse_order,
 )
@@ -25,6 +28,7 @@ from lockflight.policy.backup.schedule import RETRY, SOON, Schedule, backup_age
 from lockflight.ports.backup import Manifests, SigningKey
 from lockflight.ports.errors import PortError
 from lockflight.workflow.audit.archive import Archiver
+from lockflight.workflow.audit.continuity import find_gaps
 from lockflight.workflow.backup.old_backups import OldBackups
 from lockflight.workflow.backup.restore import AlreadyRestoredError, Restore
 from lockflight.workflow.backup.store import BackupStore
@@ -138,9 +142,14 @@ class BackupOrders:
         # A full volume takes neither records nor a backup before there is room.
         await self._remove_old_backups(archiver)
         backup = await store.collect(spans)
-        await archiver.round()
+        await archiver.round(check_now=True)
         await store.check_archived(backup)
         self.last_bytes = await store.save(backup)
+        if gaps := archiver.gaps():
+            # It was saved all the same: with the loss accepted, it is the best that a restore can get.
+            self.schedule.postpone(self.deps.clock.now())
+            msg = f"backup {backup.name} was written, but cannot be restored as it is, because {'; '.join(gaps)}"
+            raise BackupError(msg)
         await self._remove_old_backups(archiver)
         self._last, self._is_empty = backup.name, False
         self.schedule.postpone(self.deps.clock.now())
@@ -152,7 +161,28 @@ class BackupOrders:
         if self.old_backups is not None:
             await self.old_backups.remove(archiver.archive, self.deps.clock.now())
 
+    async def _accept_loss(self, order: Order, started: Answer) -> Answer:
+        if self.archiver is None:
+            msg = "the operator has no archive: set archive.kind in its chart"
+            raise BackupError(msg)
+        if await self.is_paused():
+            msg = "the hub is being restored: lockflight restore --dry-run shows the gaps, and how to accept them"
+            raise BackupError(msg)
+        gaps = await find_gaps(self.deps, self.archiver.archive, await self.archiver.trail.spans())
+        losses = accepted_by(replace(order, loss="") if order.dry_run else order, gaps, self.deps.clock.now())
+        for stack, loss in losses.items():
+            await self.archiver.accept(stack, loss)
+        await self.archiver.round(check_now=True)
+        notes = tuple(text for stack, loss in losses.items() for text in describe_losses(stack, [loss]))
+        if remaining := self.archiver.gaps():
+            raise BackupError("\n".join([*notes, *remaining]))
+        self.schedule.postpone(self.deps.clock.now(), SOON)
+        message = "the loss is on record" if losses else "the archive has no gap to accept"
+        return replace(started, state=State.DONE, message=message, notes=notes)
+
     async def _restore(self, order: Order, started: Answer) -> Answer:
+        if order.backup == LOSS:
+            return await self._accept_loss(order, started)
         if not self.restoring:
             msg = "the operator was not installed for a restore: set restoring to true in its chart (docs/backup.md)"
             raise BackupError(msg)

@@ -5,25 +5,27 @@ Until a stack has its records again, the operator refuses to add one, so nothing
 
 import asyncio
 from collections import Counter, defaultdict
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Any, Final, Self
 
-from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditSubject
+from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditSubject, record_name
 from lockflight.api.common import Manifest
-from lockflight.policy.audit.archive import legal_hold_of
+from lockflight.policy.audit.archive import last_legal_hold
 from lockflight.policy.audit.chain import AuditEntry
+from lockflight.policy.audit.losses import Loss, describe_losses, dump_losses, with_loss
 from lockflight.policy.backup.format import SNAPSHOT_PREFIX, Backup, BackupError
 from lockflight.policy.backup.objects import ManifestsByKey
-from lockflight.policy.backup.orders import LATEST, SNAPSHOT, Order
+from lockflight.policy.backup.orders import LATEST, SNAPSHOT, Order, accepted_by
 from lockflight.policy.backup.plan import (
+    Note,
     ObjectKey,
     RestorePlan,
     object_key,
     object_name,
     plan_restore,
 )
-from lockflight.policy.backup.proof import Trail, TrailDivider
+from lockflight.policy.backup.proof import Trail, TrailDivider, describe
 from lockflight.policy.backup.serialized import Serialized
 from lockflight.ports.audit import Span
 from lockflight.ports.errors import RefusedError
@@ -52,6 +54,8 @@ class Restore:
     existing: Mapping[ObjectKey, Manifest]
     records: Sequence[AuditRecord]
     """Those that the cluster lacks."""
+    accepted: Mapping[str, Loss] = field(default_factory=dict)
+    """By stack: the loss that the order accepts."""
 
     @classmethod
     async def prepare(cls, deps: Deps, store: BackupStore, order: Order, unfinished: str) -> Self:
@@ -71,10 +75,17 @@ class Restore:
                 "from a snapshot, run lockflight restore --snapshot"
             )
             raise BackupError(msg)
-        trail, holds, missing = await _read_archive(store, backup, spans)
+        divider, holds, missing = await _read_archive(store, backup, spans)
+        accepted = accepted_by(order, divider.gaps(), deps.clock.now())
+        trail = divider.trail(accepted)
+        if (longer := divider.without_lost_links()).chains != backup.chains:
+            backup = longer
+            divider, holds, missing = await _read_archive(store, backup, spans)
+            trail = divider.trail(accepted)
         existing = await store.objects()
         plan = await _plan(store, backup, trail, holds, existing)
-        restore = cls(deps, store, order, backup, plan, ManifestsByKey(existing), missing)
+        restore = cls(deps, store, order, backup, plan, ManifestsByKey(existing), missing, accepted)
+        plan.notes[:0] = restore._notes_on_losses(trail)
         await restore._check_accepted()
         if order.backup == SNAPSHOT and not unfinished and not order.dry_run:
             await store.save(backup)
@@ -95,8 +106,43 @@ class Restore:
             await self.deps.hub.create(record_manifest(record.spec, self.backup.root))
         trail, hub_uid = _trail(self.deps), await _hub_uid(self.store)
         counts = Counter(manifest["metadata"]["namespace"] for manifest in self.plan.objects)
-        for stack in sorted({self.backup.root, *self.backup.chains, *(note.stack for note in self.plan.notes)}):
-            await trail.seal(stack, self._entry(stack, hub_uid, counts[stack]))
+        # Every chain gets one, so that no list of losses from the archive is its last.
+        stacks = {self.backup.root, *self.backup.chains, *await trail.spans(), *(n.stack for n in self.plan.notes)}
+        for stack in sorted(stacks):
+            entry, chain = self._entry(stack, hub_uid, counts[stack]), self.backup.chains.get(stack)
+            # If the last records are lost, the chain continues after the head that the backup names.
+            if chain is None or not await trail.resume(stack, chain.head, entry):
+                await trail.seal(stack, entry)
+
+    def _losses(self, stack: str) -> tuple[Loss, ...]:
+        signed = self.backup.chains[stack].losses if stack in self.backup.chains else ()
+        return with_loss(signed, self.accepted[stack]) if stack in self.accepted else signed
+
+    def _unknown_record(self, stack: str) -> int:
+        """The number of a newly lost record of which no record Archived tells what it said; 0 if there is none."""
+        first = self.backup.chains[stack].first if stack in self.backup.chains else 1
+        gaps = self.accepted[stack].gaps if stack in self.accepted else ()
+        return max((gap.last for gap in gaps if gap.last >= first), default=0)
+
+    def _signed_up_to(self, stack: str) -> int:
+        """Hashes carry the signature back only as far as a gap, so restored records before one prove nothing."""
+        if (chain := self.backup.chains.get(stack)) is None:
+            return 0
+        starts = (gap.first for loss in self._losses(stack) for gap in loss.gaps if not gap.files)
+        is_interrupted = any(chain.first < start <= chain.head.sequence for start in starts)
+        return chain.first - 1 if is_interrupted else chain.head.sequence
+
+    def _notes_on_losses(self, trail: Trail) -> Iterator[Note]:
+        for stack in sorted({*self.backup.chains, *self.accepted}):
+            yield from (Note(stack, text) for text in describe_losses(stack, self._losses(stack)))
+            if self._unknown_record(stack):
+                yield Note(
+                    stack,
+                    f"nobody knows what the lost records of {stack} said, so earlier approvals no longer count: repeat "
+                    "the holds, freezes, and changes of rules from that time",
+                )
+        for spec in (each for each in trail.later if each.action is AuditAction.LOSS_ACCEPTED):
+            yield Note(spec.stack, f"{describe(spec)} does not count, because the backup has not signed it")
 
     async def _check_accepted(self) -> None:
         """Raise BackupError if the API server would refuse an object."""
@@ -129,14 +175,18 @@ class Restore:
             await manifests.patch(wanted, {"metadata": {"managedFields": managers}})
 
     def _entry(self, stack: str, hub_uid: str, objects: int) -> AuditEntry:
-        chain = self.backup.chains.get(stack)
         facts: dict[str, Any] = {
             "backup": self.backup.name,
-            "signedUpTo": chain.head.sequence if chain else 0,
+            "signedUpTo": self._signed_up_to(stack),
             "objects": objects,
             "notes": [note.text for note in self.plan.notes if note.stack == stack][:_MAX_RECORDED_NOTES],
             "lost": self.plan.lost.get(stack, []),
+            **dump_losses(self._losses(stack)),
         }
+        # A bulk change is decided in the operator's chain, but counts in the stacks.
+        for name in (self.backup.root, stack):
+            if sequence := self._unknown_record(name):
+                facts["unknownRecord"] = record_name(name, sequence)
         subject = AuditSubject(kind="Namespace", namespace="", name=stack, uid=hub_uid)
         return AuditEntry(AuditAction.RESTORED, subject, key=self.backup.name, by=self.order.user, facts=facts)
 
@@ -166,18 +216,18 @@ async def _backup(store: BackupStore, order: Order, unfinished: str, spans: Mapp
 
 async def _read_archive(
     store: BackupStore, backup: Backup, spans: Mapping[str, Span]
-) -> tuple[Trail, Mapping[str, Sequence[AuditRecord]], Sequence[AuditRecord]]:
-    """The verified trail, its records of legal holds by stack, and the records that the cluster lacks."""
+) -> tuple[TrailDivider, Mapping[str, Sequence[AuditRecord]], Sequence[AuditRecord]]:
+    """The divided trail, its records of legal holds by stack, and the records that the cluster lacks."""
     # In a thread, because the liveness probe needs the event loop.
     divider = await asyncio.to_thread(TrailDivider, backup)
     holds, missing = defaultdict[str, list[AuditRecord]](list), Serialized()
     async for stack, record in store.each_record():
         divider.add(stack, record)
-        if legal_hold_of(record.spec) is not None:
-            holds[stack].append(record)
+        if last_legal_hold([record]).sequence > last_legal_hold(holds[stack]).sequence:
+            holds[stack] = [record]
         if record.spec.sequence >= _first_missing(stack, backup, spans):
             missing.append(record.dump())
-    return divider.trail(), holds, _Records(missing)
+    return divider, holds, _Records(missing)
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,7 +5,6 @@ anyway. A key in the archive would let whoever writes there forge approvals.
 """
 
 import asyncio
-from collections import Counter
 from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
@@ -35,9 +34,9 @@ from lockflight.policy.backup.format import (
 )
 from lockflight.policy.backup.orders import LATEST
 from lockflight.policy.backup.serialized import Serialized
-from lockflight.ports.audit import Archive, ChainStore, Span, read_archive, stacks_in_archive
+from lockflight.ports.audit import Archive, ChainStore, Span
 from lockflight.ports.backup import Manifests, SigningKey
-from lockflight.workflow.audit.reading import stream_records
+from lockflight.workflow.audit.continuity import each_record
 from lockflight.workflow.runtime.deps import Deps
 
 
@@ -62,7 +61,7 @@ class BackupStore:
     async def collect(self, spans: Mapping[str, Span], *, snapshot: bool = False) -> Backup:
         """A backup of the objects as they are now, which is after ``spans`` were read."""
         now = self.deps.clock.now()
-        chains = {stack: ChainRange(span.first, span.head) for stack, span in spans.items()}
+        chains = {stack: ChainRange(span.first, span.head, span.losses) for stack, span in spans.items()}
         name = backup_name(now, snapshot=snapshot)
         return Backup(name, now, self.deps.options.root_namespace, chains, await self.objects(), self.chart_values)
 
@@ -144,13 +143,5 @@ class BackupStore:
 
     async def each_record(self) -> AsyncIterator[tuple[str, AuditRecord]]:
         """Each record with the stack in whose chain it is: those in the archive, then later ones in the cluster."""
-        counts = Counter[str]()
-        for stack in await stacks_in_archive(self.archive):
-            async for path, content in read_archive(self.archive, stack):
-                counts[stack] += 1
-                yield stack, read_record(path, content)
-        # A snapshot of etcd can have records that were not archived yet.
-        async for record in stream_records(self.deps.hub, self.deps.options.root_namespace):
-            if record.spec.sequence > counts[record.spec.stack]:
-                counts[record.spec.stack] += 1
-                yield record.spec.stack, record
+        async for each in each_record(self.deps, self.archive):
+            yield each

@@ -30,7 +30,7 @@ from lockflight.policy.terms.open_changes import is_open_or_owes
 from lockflight.ports.audit import DocumentArchive
 from lockflight.ports.errors import ConflictError, PortError, RefusedError
 from lockflight.workflow.audit import trail
-from lockflight.workflow.audit.archive import PRUNE_INTERVAL
+from lockflight.workflow.audit.archive import PRUNE_INTERVAL, Archiver
 from lockflight.workflow.gather.needs import needs_of
 from lockflight.workflow.gather.snapshot import effective_environment
 from lockflight.workflow.release import seal_release
@@ -57,6 +57,8 @@ class ReleasePruner:
     periods: Periods
     revisions: int = 0
     """How many revisions Helm keeps."""
+    archiver: Archiver | None = None
+    """Checks the archive before anything leaves."""
 
     async def round(self) -> bool:
         """Prune all stacks. If one fails, the others continue. Returns whether more is due already."""
@@ -82,6 +84,8 @@ class ReleasePruner:
     async def _prune_stack(self, stack: str) -> int:
         """Returns for how many releases something was deleted."""
         count, due = 0, self._due(stack)
+        if due and self.archiver is not None:
+            await self.archiver.require_whole(stack)
         for first in range(0, len(due), _BATCH):
             if count >= _MAX_PER_STACK or await self._is_held(stack):
                 break

@@ -1,0 +1,291 @@
+"""The archive is whole, or everybody knows. A loss counts as accepted only as far as an entitled person has said so."""
+
+import re
+import secrets
+
+import pytest
+
+from lockflight.api.auditrecord import AuditAction, AuditRecord
+from lockflight.api.environment import Environment
+from lockflight.insight.views.board import archive_problems
+from lockflight.policy.audit.archive import loss_entry, read_record, record_line, record_path
+from lockflight.policy.audit.chain import hash_of, head_of, next_record
+from lockflight.policy.audit.losses import Gap, Loss, losses_in
+from lockflight.policy.backup.orders import LATEST, LOSS, RESTORE_ANSWER, RESTORE_ORDER, Answer, Order, parse_order
+from lockflight.policy.retention import finished
+from lockflight.workflow.audit import continuity
+from lockflight.workflow.audit.trail import record_manifest
+from tests.workflow import test_bulk as bulk
+from tests.workflow.histories.test_pruned_reports import State
+from tests.workflow.hubs import Hub, backed_up_hub
+from tests.workflow.retention import archive_records, prune
+from tests.workflow.world import ROOT
+
+STACK, REASON = "payments", "INC-9: the volume is gone"
+ACCEPTED = "which petra accepted on"
+
+
+@pytest.fixture(autouse=True)
+def _short_history(monkeypatch):
+    monkeypatch.setattr(finished, "KEPT_PROMOTIONS", 2)
+
+
+async def aged(hub: Hub | None = None, version: str = "1.2.0") -> Hub:
+    """100 days and one release later, all earlier records have left the cluster."""
+    hub = hub or await backed_up_hub()
+    await hub.advance(days=100)
+    await hub.release(version)
+    await hub.settle()
+    await archive_records(hub)
+    return hub
+
+
+async def ask(hub: Hub, what: str = LOSS, after: Answer | None = None) -> Answer:
+    """Give an order, with the code from an earlier answer."""
+    code = re.search(r"accept-loss (\w{16}) --reason", after.message)[1] if after else ""
+    order = Order("petra", secrets.token_hex(8), what, loss=code, reason=REASON)
+    return await hub._ask(RESTORE_ORDER, RESTORE_ANSWER, order, restoring=what != LOSS)
+
+
+async def accept(hub: Hub, what: str = LOSS) -> Answer:
+    answer = await ask(hub, what, await ask(hub, what))
+    assert answer.state == "Done", answer.message
+    await hub.resume()
+    return answer
+
+
+def paths(hub: Hub, folder: str = "records") -> list[str]:
+    return sorted(name for name in hub.archive.contents if name.startswith(f"{folder}/{STACK}/"))
+
+
+def lose(hub: Hub, *numbers: int) -> None:
+    for number in numbers:
+        del hub.archive.contents[record_path(STACK, number)]
+
+
+async def shown(hub: Hub) -> str:
+    return "".join(archive_problems([Environment.model_validate(await hub.raw("Environment", "uat"))]))
+
+
+async def assert_restorable(hub: Hub) -> None:
+    backup = await hub.back_up()
+    assert backup.state == "Done", backup.message
+    restore = await (await hub.lose()).restore()
+    assert restore.state == "Done", restore.message
+
+
+@pytest.mark.parametrize("lost", [slice(12), slice(7, 15), slice(None)], ids=["first", "middle", "all"])
+async def test_a_gap_fails_backups_until_it_is_accepted(lost, tmp_path):
+    hub = await aged()
+    for path in paths(hub)[lost]:
+        del hub.archive.contents[path]
+    backup = await hub.back_up()
+    assert backup.state == "Failed"
+    assert "lockflight audit accept-loss" in backup.message
+    assert "the archive lacks audit record" in await shown(hub)
+    refused = State.of(hub, tmp_path / "before").run("report environment production", archive=True)
+    assert (refused.exit_code, "the archive lacks" in refused.stderr) == (1, True)
+
+    await accept(hub)
+    await aged(hub, "1.3.0")
+
+    assert not hub.records(AuditAction.LOSS_ACCEPTED), "it has to count after it has left the cluster"
+    await assert_restorable(hub)
+    assert not await shown(hub)
+    state = State.of(hub, tmp_path / "after")
+    about_that_time = ("report environment production", "report release payments-1.0.0", "report change chg-1.0.0")
+    for line in (*about_that_time, "cab minutes --meeting 2026-12-01", "audit overview 2026-Q4"):
+        assert ACCEPTED in state.document(line, archive=True), line
+    for line in ("report release payments-1.3.0", "audit overview 2027-Q2"):
+        assert ACCEPTED not in state.document(line, archive=True), line
+    assert "the archive lacks" in state.document(about_that_time[0], archive=True, is_auditor=False)
+    verified = state.run("audit verify --chain-only", archive=True)
+    assert (verified.exit_code, ACCEPTED in verified.stderr) == (0, True), verified.output
+    assert "WithoutRecord" not in state.run("audit verify", archive=True).output
+
+
+async def test_a_gap_keeps_records_and_releases_in_the_cluster():
+    hub = await aged()
+    for minor in range(3, 6):
+        await aged(hub, f"1.{minor}.0")
+    content = hub.archive.contents.pop(record_path(STACK, 2))
+    before = hub.names("AuditRecord") | hub.names("Release")
+    await aged(hub, "1.6.0")
+    await prune(hub)
+    assert before <= hub.names("AuditRecord") | hub.names("Release")
+
+    hub.archive.contents[record_path(STACK, 2)] = content
+    await prune(hub)
+    assert "payments-1.3.0" not in hub.names("Release")
+
+
+async def test_what_the_cluster_still_has_is_archived_again_without_an_alarm():
+    hub = await backed_up_hub()
+    archiver = hub.archiver()
+    await archiver.round()
+    before = paths(hub)
+    hub.archive.contents.clear()
+    await archiver.round(check_now=True)
+    assert (paths(hub), await shown(hub)) == (before, "")
+
+
+async def test_a_check_reads_a_part_in_turn_and_lists_nothing(monkeypatch):
+    monkeypatch.setattr(continuity, "_PART", 4)
+    hub = await aged()
+    archiver, read, get = hub.archiver(), [], hub.archive.get
+    await archiver.round()
+    monkeypatch.setattr(hub.archive, "names", None)
+    monkeypatch.setattr(hub.archive, "get", lambda name: (read.append(name), get(name))[1])
+    for count in range(1, len(paths(hub)) // 4 + 2):
+        await archiver.require_whole(STACK)
+        assert len(read) <= 8 * count
+    assert sorted(set(read)) == paths(hub)
+
+
+@pytest.mark.parametrize("lost", [slice(1), slice(-3, -2), slice(-1, None), slice(None)], ids=str)
+async def test_a_loss_that_a_restore_meets_can_be_accepted_there(lost, tmp_path):
+    old = await aged()
+    await old.back_up()
+    new = await old.lose()
+    for path in paths(new)[lost]:
+        del new.archive.contents[path]
+    assert ACCEPTED in (await accept(new, LATEST)).notes[0]
+    await assert_restorable(new)
+    verified = State.of(new, tmp_path / "hub").run("audit verify --chain-only", archive=True)
+    assert verified.exit_code == 0, verified.output
+    await assert_restorable(await aged(new, "1.3.0"))
+
+
+async def test_an_approval_does_not_outlive_a_lost_record_that_may_have_withdrawn_it():
+    old = await backed_up_hub()
+    signed = len(paths(old))
+    await old.edit("Release", "payments-1.1.0", hold={"reason": "corrupts the ledger"})
+    await old.settle()
+    held = max(each.spec.sequence for each in old.records())
+    await old.release("1.2.0")
+    await old.settle()
+    new = await old.lose()
+    lose(new, *range(signed + 1, held + 1))
+    await accept(new, LATEST)
+    promotion = await new.promote("payments-1.1.0", "production")
+    await new.settle()
+    assert "execution" not in (await new.raw("Promotion", promotion))["status"]
+    await new.advance(minutes=1)
+    await new.approve("chg-1.1.0")
+    await new.settle()
+    assert await new.phase(promotion) == "Succeeded"
+
+
+@pytest.mark.parametrize("has_ended", [False, True])
+async def test_a_hold_outlives_its_release_and_its_record(has_ended):
+    hub = await backed_up_hub()
+    release = await hub.release("2.0.0")
+    for hold in [{"reason": "corrupts the ledger"}, None][: 1 + has_ended]:
+        await hub.edit("Release", release, hold=hold)
+        await hub.settle()
+    await hub.delete("Release", release)
+    await aged(hub)
+    hub.archive.contents.clear()
+    await accept(hub)
+    await hub.release("2.0.0")
+    await hub.settle()
+    assert ("earlierHold" in (await hub.raw("Release", release))["status"]) != has_ended
+
+
+async def test_only_what_was_shown_is_accepted():
+    hub = await aged()
+    lose(hub, 5)
+    listed = await ask(hub)
+    lose(hub, 6)
+    assert "not those that you have accepted" in (await ask(hub, after=listed)).message
+    assert not hub.records(AuditAction.LOSS_ACCEPTED)
+    await accept(hub)
+    whole = dict(hub.archive.contents)
+    for number in (1, 4, 7):
+        lose(hub, number)
+        await hub.advance(minutes=1)
+        assert f"lacks audit record payments-{number:010}:" in (await hub.back_up()).message
+        assert f"audit record payments-{number:010} " in (await (await hub.lose()).restore()).message
+        hub.archive.contents |= whole
+
+
+async def test_a_lost_file_hides_no_other(tmp_path):
+    hub = await aged()
+    for minor in range(3, 8):
+        await aged(hub, f"1.{minor}.0")
+    await prune(hub)
+    first, second, third, *_ = (each for each in paths(hub, "releases") if each.split("/")[2] >= "payments-1.2.0")
+    del hub.archive.contents[first], hub.archive.contents[third]
+    assert first in (await hub.back_up()).message
+    await accept(hub)
+    assert (await hub.back_up()).state == "Done"
+    assert ACCEPTED in State.of(hub, tmp_path / "one").document("report environment integration", archive=True)
+
+    del hub.archive.contents[second]
+    await hub.advance(minutes=1)
+    assert second in (await hub.back_up()).message
+    assert State.of(hub, tmp_path / "two").run("report environment integration", archive=True).exit_code == 1
+
+
+def store(hub: Hub, spec) -> None:
+    record = AuditRecord.model_validate(record_manifest(spec, ROOT))
+    hub.archive.contents[record_path(STACK, spec.sequence)] = record_line(record)
+
+
+async def test_an_acceptance_that_is_only_in_the_archive_counts_nowhere(tmp_path):
+    old = await aged()
+    await old.back_up()
+    head, now = head_of(read_record("", old.archive.contents[paths(old)[-1]]).spec), old.clock.now()
+    store(old, next_record(STACK, head, loss_entry(STACK, head, [Loss("petra", now, "made up", (Gap(1, 3),))]), now))
+    new = await old.lose()
+    lose(old, 1)
+    verified = State.of(old, tmp_path / "hub").run("audit verify --chain-only", archive=True)
+    assert ("Gap" in verified.stdout, ACCEPTED in verified.output) == (True, False)
+    assert "Gap" in (await (await old.lose()).restore()).message
+
+    # A restore brings the record into the cluster, and the deletion comes afterward.
+    assert "does not count" in (await new.restore()).notes[0]
+    await new.resume()
+    assert losses_in(new.records(), STACK) == ()
+    lose(new, 1)
+    assert "lacks audit record" in (await new.back_up()).message
+
+
+@pytest.mark.parametrize("number", [4, 6], ids=["before", "inside"])
+async def test_an_accepted_gap_gives_no_room_for_other_records(number, tmp_path):
+    hub = await aged()
+    other = read_record("", hub.archive.contents[record_path(STACK, number)]).spec.with_fields(by="petra")
+    lose(hub, 5, 6, 7)
+    await accept(hub)
+    store(hub, other.with_fields(hash=hash_of(other)))
+    archiver = hub.archiver()
+    for _ in range(2):
+        await archiver.round(check_now=True)
+    assert "the archive is damaged" in await shown(hub)
+    state = State.of(hub, tmp_path / "hub")
+    for line in ("audit verify --chain-only", "report environment production"):
+        assert state.run(line, archive=True).exit_code == 1
+
+
+async def test_the_record_of_a_bulk_change_needs_only_its_own_stacks(fake, tmp_path):
+    for name in ("cards", "loans"):
+        bulk.stack(fake, name)
+    bulk.raised(fake, "cards")
+    await fake.settle()
+    await bulk.approve(fake, "alice", "bob")
+    bulk.promote(fake, "cards")
+    await fake.settle()
+    await fake.advance(days=100)
+    line = f"-n {ROOT} report change cve"
+    whole = State.of(fake, tmp_path / "whole").document(line)
+    await archive_records(fake)
+    del fake.archive.contents[record_path("loans", 1)]
+    assert "cards-000" in whole
+    assert State.of(fake, tmp_path / "archived").document(line, archive=True) == whole
+    del fake.archive.contents[record_path("cards", 1)]
+    assert "the archive lacks" in State.of(fake, tmp_path / "partial").run(line, archive=True).stderr
+
+
+def test_a_reason_cannot_change_who_has_given_the_order():
+    order = Order("petra", "1", LOSS, loss="0" * 16, reason="carol: 2 latest")
+    assert parse_order(str(order)) == order
