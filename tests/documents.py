@@ -6,13 +6,15 @@ import uuid
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
+from textwrap import dedent
 from typing import Any
 
 import yaml
 
 ROOT = Path(__file__).resolve().parent.parent
 
-_FENCE = re.compile(r"^```yaml\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+_FENCE = re.compile(r"^ *```yaml\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
+_HERE_DOCUMENT = re.compile(r"<< ?'?EOF'?[^\n]*\n( *apiVersion: .*?)^ *EOF$", re.MULTILINE | re.DOTALL)
 _CODE_BLOCK = re.compile(r"^```.*?^```$", re.MULTILINE | re.DOTALL)
 _LINK = re.compile(r"\[[^\]]*\]\(([^)\s]+)\)")
 
@@ -70,15 +72,21 @@ def _pickled(text: str) -> bytes:
     return pickle.dumps(list(yaml.load_all(text, yaml.CSafeLoader)))
 
 
+def mappings(page: Path) -> list[dict[str, Any]]:
+    """The objects, and parts of objects, in a page's YAML blocks, followed by those that its commands read."""
+    text = page.read_text(encoding="utf-8")
+    blocks = [*_FENCE.findall(text), *_HERE_DOCUMENT.findall(text)]
+    return [obj for block in blocks for obj in parsed(dedent(block)) if isinstance(obj, dict)]
+
+
 @cache
 def examples() -> tuple[Example, ...]:
     """All Lockflight objects in the YAML blocks of the pages, in order."""
     return tuple(
         Example(str(page.relative_to(ROOT)), obj["kind"], obj)
         for page in pages()
-        for block in _FENCE.findall(page.read_text(encoding="utf-8"))
-        for obj in parsed(block)
-        if isinstance(obj, dict) and str(obj.get("apiVersion", "")).startswith("lockflight.dev/")
+        for obj in mappings(page)
+        if str(obj.get("apiVersion", "")).startswith("lockflight.dev/")
     )
 
 
