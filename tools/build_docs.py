@@ -2,6 +2,7 @@
 
 The generator, Zensical, is in a virtual environment of its own, so that nobody else has to install it. The site keeps
 the folders of the repository, so that links between pages work in both. Its navigation is read from docs/README.md.
+Folders for the sections would change the addresses that released messages print.
 """
 
 from __future__ import annotations

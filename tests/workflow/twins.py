@@ -1,4 +1,7 @@
-"""What has to be the same in two worlds with the same history, of which only one has retention."""
+"""What has to be the same in two worlds with the same history, of which only one has retention.
+
+Twins keep only two deployments instead of the product's 20, behind which a missing reason to keep a release would hide.
+"""
 
 import json
 import re

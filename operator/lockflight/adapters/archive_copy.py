@@ -1,4 +1,8 @@
-"""Copies an archive on a volume to a bucket or to another volume, while the operator goes on using it."""
+"""Copies an archive on a volume to a bucket or to another volume, while the operator goes on using it.
+
+A Job would miss what is archived after it has ended, and an init container would prevent rollbacks for hours. The price
+is that a failing copy stops archiving.
+"""
 
 import asyncio
 import os

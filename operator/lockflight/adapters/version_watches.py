@@ -1,6 +1,8 @@
 """Tells without a request whether a deployer would read the same again, by watching the versions of what it has read.
 
-A watch supplies no objects, so a broken one cannot cause a wrong result. See ADR 0309.
+A watch supplies no objects, so a broken one cannot cause a wrong result. With a cache of objects, a lagging watch could
+make Lockflight's own deployment look unauthorized. Each namespace is watched as its deployer, because one watch for all
+would need the right to read every pod and Secret.
 """
 
 import asyncio

@@ -1,4 +1,8 @@
-"""Builds ValidatingAdmissionPolicy and MutatingAdmissionPolicy objects with their bindings."""
+"""Builds ValidatingAdmissionPolicy and MutatingAdmissionPolicy objects with their bindings.
+
+The validating policies are the same on every server, because a second version would be tested less. The chart fills in
+placeholders: parameters (``paramKind``) could be edited, and do not work in static files.
+"""
 
 import re
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,9 @@
 """Routine work: what the role for purpose OnCall may do with its rights, and stamps that say who did it.
 
 RBAC has no verb for a restart, and none for running a CronJob. So the role has ``patch`` on workloads and ``create`` on
-Jobs, and this policy limits both in every target namespace, guarded or not.
+Jobs, and this policy limits both in every target namespace, guarded or not. A policy cannot read the CronJob of a Job.
+So Jobs are admitted only suspended, and the operator compares and resumes them. The purpose is separate so that no
+existing entry of ``access`` gains these rights.
 """
 
 from collections.abc import Iterator

@@ -1,4 +1,8 @@
-"""Protects rules, objects in use, status written by the operator, and the labels that bind namespaces."""
+"""Protects rules, objects in use, status written by the operator, and the labels that bind namespaces.
+
+The verb ``move`` permits editing only ``movedTrains``, because ``govern`` would also give release managers a calendar's
+freezes and lead times.
+"""
 
 from collections.abc import Iterator
 from typing import Any

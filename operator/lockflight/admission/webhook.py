@@ -4,7 +4,9 @@ A mutating webhook can change anything in a request that it is called for. So th
 is missing or wrong: what ``kubectl lockflight`` and the web pages send is complete, and never gets there.
 
 A new stamping policy needs a function in admission/stamps.py, and a condition here. Each pod publishes its own
-certificate, because Argo CD renders charts without ``lookup``, and kustomize has no hooks.
+certificate, because Argo CD renders charts without ``lookup``, and kustomize has no hooks. The webhook is a Deployment
+of its own, so that whoever takes over the operator cannot change people's decisions. Its failures are ignored, because
+the validating policies refuse what lacks a stamp. Kubernetes 1.36 does not need it.
 """
 
 import re

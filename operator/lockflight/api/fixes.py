@@ -1,4 +1,4 @@
-"""The fixes and rollbacks that production has had, and those that a release would undo. See ADR 0321."""
+"""The fixes and rollbacks that production has had, and those that a release would undo."""
 
 from typing import Annotated, Final, Literal
 

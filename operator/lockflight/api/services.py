@@ -1,4 +1,4 @@
-"""What an environment remembers of a service that was renamed or has left. See ADR 0327."""
+"""What an environment remembers of a service that was renamed or has left."""
 
 from typing import Final, Literal
 

@@ -1,7 +1,8 @@
 """Blackout schedules as FreezeWindows. One is never edited: its name has a digest of its content.
 
 What cannot be read or understood becomes a freeze, too, for all the time in which it might apply. So it closes the same
-environments as the blackout would, with the same exemptions, and people can lift it.
+environments as the blackout would, with the same exemptions, and people can lift it. Closing gate Ticket instead would
+miss the environments without tickets, and hold up exempt emergencies.
 """
 
 import hashlib

@@ -1,4 +1,9 @@
-"""Finds pull requests that bring earlier changes and undo them, so that their reviewers see neither. See ADR 0304."""
+"""Finds pull requests that bring earlier changes and undo them, so that their reviewers see neither.
+
+It compares content. Looking for unclean merges would miss a plain revert, and demanding an approval for every merge
+would fail teams that fast-forward. If the release's own branch never had the changes, the loss is only listed: the
+content is then what reviewers approved.
+"""
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from functools import partial

@@ -1,4 +1,8 @@
-"""Which audit records a report needs. Most are about builds below production, which few reports show."""
+"""Which audit records a report needs. Most are about builds below production, which few reports show.
+
+All records are verified, but only these are kept. Computing figures while reading would need each report twice, because
+packs are checked offline from whole records.
+"""
 
 from collections.abc import Callable, Iterable
 

@@ -1,4 +1,4 @@
-"""Reads releases and promotions, without the past builds that a question is not about. See ADR 0348.
+"""Reads releases and promotions, without the past builds that a question is not about.
 
 Whatever has no label is read, so the labels of the operator only save work.
 """

@@ -1,4 +1,8 @@
-"""Reads audit records, the archive, Helm's storage, and the objects to compare them with."""
+"""Reads audit records, the archive, Helm's storage, and the objects to compare them with.
+
+Reports select records by the label of their stack. Verification reads all, because no hash covers a label, so a forged
+record could hide behind a wrong one.
+"""
 
 import asyncio
 import heapq

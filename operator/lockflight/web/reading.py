@@ -1,6 +1,8 @@
 """Reads the objects for the pages with the credentials of whoever runs them, and keeps them up to date.
 
 Only a few objects are read before the first page. The many releases, promotions, and changes follow while it is open.
+Somebody without rights for the whole cluster needs a watch for each kind in each stack. So watches have their own
+connections, and take turns beyond a limit: 200 stacks would otherwise need 1,600 connections.
 """
 
 import asyncio

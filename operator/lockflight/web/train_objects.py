@@ -1,6 +1,7 @@
 """Reads what the page of the trains needs: little more than the store has, unless a release needs a forecast.
 
-See ADRs 0334 and 0369.
+Past builds stay as outlines, because gates would take a missing object for one that never existed. A gate that begins
+to read their details has to extend this module.
 """
 
 import asyncio

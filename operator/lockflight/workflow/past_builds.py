@@ -1,4 +1,4 @@
-"""Labels the releases and promotions that are past, so that commands need not read them. See ADR 0348."""
+"""Labels the releases and promotions that are past, so that commands need not read them."""
 
 import asyncio
 from collections import defaultdict

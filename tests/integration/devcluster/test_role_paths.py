@@ -1,4 +1,7 @@
-"""The commands of docs/roles, as printed, on one sample bank. They print what the pages show."""
+"""The commands of docs/roles, as printed, on one sample bank. They print what the pages show.
+
+The paths touch different applications, so that no reader has to follow another role's path first.
+"""
 
 import os
 import re

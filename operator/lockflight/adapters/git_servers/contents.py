@@ -1,4 +1,8 @@
-"""Compares the files of commits by their hashes, folder by folder. Only what differs is read."""
+"""Compares the files of commits by their hashes, folder by folder. Only what differs is read.
+
+Several merge bases are merged first, as Git does. A merge that is clean from only one of them could bring back what the
+other side has removed. Running Git would need a clone of each repository.
+"""
 
 import asyncio
 import hashlib

@@ -1,4 +1,7 @@
-"""Who moved a branch, and when, from the server's own log. In commits, authors choose names and dates."""
+"""Who moved a branch, and when, from the server's own log. In commits, authors choose names and dates.
+
+A pull request's own list omits whoever pushed before it was opened, and does not show that a merge was made by hand.
+"""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Container, Sequence

@@ -3,6 +3,8 @@
 The values that were given to Helm do not say all: a values file cannot have the whole numbers of ``--set``,
 ``--reuse-values`` keeps an earlier chart's defaults, and Helm 3 keeps nulls that Helm 4 drops. An edit for one of these
 is only made if it brings the rendering closer to what runs.
+
+Excusing such differences instead would let the next release deploy them.
 """
 
 import base64

@@ -1,4 +1,7 @@
-"""Helm's record of a deployed revision: the values and objects that really run, whatever a HelmRelease says now."""
+"""Helm's record of a deployed revision: the values and objects that really run, whatever a HelmRelease says now.
+
+Starting from the HelmRelease would mean imitating how each version of Flux merges values and patches objects.
+"""
 
 import base64
 import binascii

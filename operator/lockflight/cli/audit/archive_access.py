@@ -3,6 +3,8 @@
 The operator's chart names the bucket in a ConfigMap. That says where to look, but never where a login may go: whoever
 administers the cluster could otherwise collect its auditors' signed requests. So a store other than Amazon S3 is only
 asked at an address that the reader has given.
+
+Lockflight serves no archived files itself, because a bucket already checks people's rights by prefix.
 """
 
 import re

@@ -1,4 +1,8 @@
-"""Lets the visitor choose a sample person. The operator's image does not contain this: see ADR 0380."""
+"""Lets the visitor choose a sample person. The operator's image does not contain this.
+
+It holds a certificate for each person, because impersonation in web/ would be part of the image. The bank's past is
+played anew each time, because the dates in a stored copy of etcd would age.
+"""
 
 import asyncio
 from collections.abc import Callable, Container, Mapping

@@ -1,4 +1,4 @@
-"""The controls of the reference model, and their table. See ADR 0372."""
+"""The controls of the reference model, and their table."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""The environment and release strategy of a company, written from its rules. See ADR 0298."""
+"""The environment and release strategy of a company, written from its rules."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress

@@ -1,4 +1,8 @@
-"""What becomes of a breach of each control in one environment. None may claim more than is enforced. See ADR 0372."""
+"""What becomes of a breach of each control in one environment. None may claim more than is enforced.
+
+They rest on what the reader's own credentials show, so that an auditor need not take the operator's word. They repeat
+what the gates do, so loosening a gate needs an edit here.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass

@@ -1,4 +1,8 @@
-"""The sentences of any rule, and the fields that have none. See ADR 0298."""
+"""The sentences of any rule, and the fields that have none.
+
+The process document and the approval of an edit use the same sentences. A template that people fill in could promise
+what no gate enforces.
+"""
 
 from collections.abc import Mapping
 from functools import lru_cache

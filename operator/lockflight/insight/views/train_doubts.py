@@ -1,4 +1,7 @@
-"""Whether the stored statuses tell that a release can make its train, so that the page needs no forecast for it."""
+"""Whether the stored statuses tell that a release can make its train, so that the page needs no forecast for it.
+
+Forecasts for a whole train take seconds. A new gate that closes with time has to be added here.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime

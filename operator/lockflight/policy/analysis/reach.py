@@ -1,7 +1,8 @@
 """How far a query looks into the past, which may be the time of the previous release.
 
 Like ``queries``, this is no parser: it finds selectors, and the ranges and offsets that apply to each. What it makes of
-an invalid query does not matter, because the server refuses that.
+an invalid query does not matter, because the server refuses that. The first measurement waits that long. With shorter
+ranges, the query would no longer be the approved one.
 """
 
 import math

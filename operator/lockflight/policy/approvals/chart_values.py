@@ -1,4 +1,4 @@
-"""The values of the operator's chart that were last approved with a baseline, compared with today's. See ADR 0318."""
+"""The values of the operator's chart that were last approved with a baseline, compared with today's."""
 
 import json
 from collections.abc import Iterable, Mapping

@@ -1,4 +1,8 @@
-"""Which decisions leave the approvals of a rule, so that the list never fills up. See ADR 0342."""
+"""Which decisions leave the approvals of a rule, so that the list never fills up.
+
+They can leave from the middle, because one old version in force would block the front. So ``status.removedApprovals``
+keeps track of each entry's number in the audit trail.
+"""
 
 from collections.abc import Iterator
 from typing import Any, Final

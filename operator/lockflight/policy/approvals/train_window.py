@@ -1,7 +1,8 @@
-"""The train that a change takes, and what that means for its approvals. See ADR 0262.
+"""The train that a change takes, and what that means for its approvals.
 
 The gates and the status of a change both compute this from the release and the calendar. No gate reads it from the
-change's status.
+change's status. If the train's time were in ``spec.schedule``, moving a train would void approvals. A missed train does
+not expire the change, because expiry is final, and the train may still be moved.
 """
 
 from collections.abc import Sequence

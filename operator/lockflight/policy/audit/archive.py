@@ -247,7 +247,7 @@ def loss_entry(stack: str, head: Head, losses: Sequence[Loss]) -> AuditEntry:
 
 
 def lost_refusal(subject: AuditSubject, action: AuditAction, sequence: int, before: datetime) -> AuditRecord:
-    """Stands in for a missing record that said "no". It has no facts, so it counts as the worst (ADR 0329)."""
+    """Stands in for a missing record that said "no". It has no facts, so it counts as the worst."""
     stack = subject.namespace
     spec = next_record(stack, Head(sequence - 1, genesis(stack).hash), AuditEntry(action, subject), before)
     return AuditRecord.model_validate(

@@ -1,6 +1,8 @@
-"""The facts of the audit records on which gates rely, and their one reader. See ADR 0329.
+"""The facts of the audit records on which gates rely, and their one reader.
 
-A model names only what is read, so a record may have further facts. An event, a failure, or a scan has to fit whole.
+A model names only what is read, so a record may have further facts. An event, a failure, or a scan has to fit whole. An
+unreadable record counts as the worst that it may have said. It cannot be corrected, so closing the stack would close it
+for good. A model may only gain optional fields.
 """
 
 from collections.abc import Mapping

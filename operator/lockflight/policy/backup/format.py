@@ -1,7 +1,9 @@
 """A backup as it is stored in the archive: all objects and the ends of all audit chains, signed by the operator.
 
 It is a gzip file of several members. The first has two lines: the head as JSON, and its signature. Each further member
-is a page of objects, one in each line, and the head has their digest. In format v1, the objects are in the head.
+is a page of objects, one in each line, and the head has their digest. In format v1, the objects are in the head. Pages
+save memory, because an Ed25519 signature cannot be computed in parts. They share one file, so that a backup is never
+incomplete.
 """
 
 import base64

@@ -1,6 +1,7 @@
 """Who is on a train: the train of a release, and whether people have held that train or dropped the service from it.
 
-Gates, forecasts, commands, and pages all ask ``place_of``. See ADR 0324.
+Gates, forecasts, commands, and pages all ask ``place_of``. A hold is a FreezeWindow with ``spec.train``. A hold on each
+release would miss what joins later, and a list in the calendar would need the CAB's approval.
 """
 
 from collections.abc import Collection, Iterable, Iterator

@@ -1,4 +1,8 @@
-"""What is created automatically: promotions (spec.autoPromote), and drafts of changes (changeControl.draft)."""
+"""What is created automatically: promotions (spec.autoPromote), and drafts of changes (changeControl.draft).
+
+If a gate denies a release's own content, a row in ``status.refusals`` replaces the rejected promotion, which saves
+storage. The row stays, or loosening a rule would promote all old builds at once.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,4 +1,8 @@
-"""Back-outs: rollbacks that the original change still covers, so that they need no change of their own."""
+"""Covered rollbacks: those that the original change still covers, so that they need no change of their own.
+
+The plan Uninstall is carried out as a removal, so that there is only one way to uninstall and to protect data. A failed
+watch period never starts it, because the service may still answer most requests.
+"""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,8 @@
-"""The promotions with which a release follows its change (spec.routes.automatic). See docs/routes.md and ADR 0362.
+"""The promotions with which a release follows its change (spec.routes.automatic). See docs/routes.md.
 
 A change gets one promotion per environment, and only where its release has never been. Whatever ends that promotion,
-the next one is a person's decision.
+the next one is a person's decision. All are created at once, so that their closed gates show early. ``autoPromote``
+would send every build, with or without a change, and bar nobody from signing off.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence

@@ -1,5 +1,8 @@
 """When planned work leaves production to an incident, and an automatic promotion leaves a test environment to the
-release that is there. See ADR 0362, ADR 0363, and ADR 0394.
+release that is there.
+
+Newer builds wait for a test only for ``protectedFor``. With its whole ``timeout``, one crashed pipeline would stop a
+service for days.
 """
 
 from collections.abc import Iterator

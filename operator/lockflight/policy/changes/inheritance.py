@@ -1,4 +1,8 @@
-"""What a fix takes over from the release that it starts from. See docs/fixes.md and ADR 0311."""
+"""What a fix takes over from the release that it starts from. See docs/fixes.md.
+
+Commands copy it, and the operator only warns. If the operator inherited through ``basedOn``, a Release would change its
+meaning when its base is deleted.
+"""
 
 from collections.abc import Mapping
 

@@ -1,4 +1,8 @@
-"""Tests are owed for what runs: when such a debt lapses, who takes it over, and when it is owed again."""
+"""Tests are owed for what runs: when such a debt lapses, who takes it over, and when it is owed again.
+
+A replacement ends the debt only if it owes nothing at that gate. Otherwise, each emergency could put off the tests of
+the one before.
+"""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

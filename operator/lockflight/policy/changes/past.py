@@ -3,7 +3,8 @@
 The operator stores it in ``status.history``, so that whoever can read the change sees all of it, also after the objects
 in which it happened were deleted. The decisions on the change itself are not stored twice: see ``decision_events``.
 
-The history is not part of the plan digest, or every sign-off would void approvals and replace the ticket.
+The history is not part of the plan digest, or every sign-off would void approvals and replace the ticket. The hold of a
+whole train is shown, but needs no discussion. Otherwise, the CAB would have to approve each of its changes separately.
 """
 
 from collections import defaultdict

@@ -1,4 +1,4 @@
-"""Which builds are past, so that an overview says the same without them. See ADR 0348."""
+"""Which builds are past, so that an overview says the same without them."""
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence

@@ -1,4 +1,8 @@
-"""Repairs: emergencies and rollbacks, which go on under the last approved rules. See ADR 0318."""
+"""Repairs: emergencies and rollbacks, which go on under the last approved rules.
+
+They leave no debt for that, because no approved rule is skipped. Planned releases wait, or nobody would have a reason
+to finish the approvals.
+"""
 
 from dataclasses import replace
 from datetime import datetime

@@ -1,6 +1,8 @@
 """Which releases are history, so that the operator can put all other work first.
 
-The answer only decides when a release is reconciled, never whether: gates do not depend on it.
+The answer only decides when a release is reconciled, never whether: gates do not depend on it. None can be left out,
+because a release has no final phase. Whatever only a resync notices, and cannot wait for an hour, has to be a condition
+here.
 """
 
 from collections.abc import Iterable, Mapping, Sequence

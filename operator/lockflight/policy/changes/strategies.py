@@ -1,4 +1,8 @@
-"""Which rollback strategies can take back a deployment. Gate RollbackPlan, drafts, and back-outs all ask here."""
+"""Which rollback strategies can take back a deployment. Gate RollbackPlan, drafts, and back-outs all ask here.
+
+They are judged by the state after the deployment, which can take away the Helm history or the name that a rollback
+needs.
+"""
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,9 @@
 """In which roles people decide in a change system, and who holds those roles.
 
 Being asked proves nothing: in Jira, whoever may edit a request chooses its approvers. So each role needs groups or a
-list of accounts. Only in ServiceNow, the group that is asked is also a group of people.
+list of accounts. Only in ServiceNow, the group that is asked is also a group of people. A relayed approval counts only
+while the latest reading lists its person with the role. Withdrawing it instead would record a decision that nobody
+made.
 """
 
 from collections.abc import Iterable, Mapping

@@ -1,4 +1,8 @@
-"""A service that was removed or handed over stays away until somebody asks for it again. See ADR 0328."""
+"""A service that was removed or handed over stays away until somebody asks for it again.
+
+Whatever was created before the removal ends, including emergencies and rollbacks, because its approvers read that the
+service runs. Voiding the approvals instead would affect all environments of a change.
+"""
 
 from collections.abc import Iterable
 from datetime import datetime

@@ -1,4 +1,9 @@
-"""Applications that were removed and kept running, for another deployer or for another name."""
+"""Applications that were removed and kept running, for another deployer or for another name.
+
+A renaming is a handover followed by a deployment. With a field such as ``renamedFrom`` instead, any gate that forgot to
+ask for both names could be bypassed. An old copy is removed on request, because only people know when traffic has
+moved.
+"""
 
 from collections.abc import Iterator
 from datetime import datetime

@@ -1,6 +1,8 @@
 """What protects the next cluster: the pause after the one before, and the watch period there.
 
-Both belong to the cluster, not to a promotion. One that continues where another has stopped waits for them, too.
+Both belong to the cluster, not to a promotion. One that continues where another has stopped waits for them, too. An
+emergency skips the pause only by a setting, so that no upgrade loosens approved rules. It never skips the watch period,
+or an unhealthy fix could take down every region.
 """
 
 from datetime import datetime, timedelta

@@ -1,7 +1,8 @@
-"""Who goes first: emergencies and rollbacks, then what has a change, then other builds. See ADR 0394.
+"""Who goes first: emergencies and rollbacks, then what has a change, then other builds.
 
 Nothing waits in a queue for a lower rank, and what an incident needs has the rank of the incident. So no two promotions
-wait for each other.
+wait for each other. In production, planned work also waits for an emergency that is not ready yet, or every train could
+overtake it.
 """
 
 from collections.abc import Iterator

@@ -1,4 +1,8 @@
-"""How long a release has soaked: the time that it ran, without that in which it did not serve."""
+"""How long a release has soaked: the time that it ran, without that in which it did not serve.
+
+An outage pauses the soak, because a restart would cost days for an hour without the test database. Each workload has to
+serve, or a ready database could hide a dead API.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timedelta

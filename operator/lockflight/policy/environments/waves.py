@@ -4,6 +4,7 @@ Between two clusters, the promotion waits as it did before the first one, and th
 
 What was deployed carries the digest of all plans in each cluster, so another promotion of the release sees where
 nothing is left to do. External steps are not supported, because their results would not say for which cluster they are.
+If one cluster fails, only that one is backed out, because the others were verified.
 """
 
 from collections import defaultdict

@@ -1,4 +1,8 @@
-"""The part of gate Version for tier Production: no fix and no rollback is undone unseen."""
+"""The part of gate Version for tier Production: no fix and no rollback is undone unseen.
+
+A promotion that was waiting before a hotfix keeps waiting, or it would miss its train if the hotfix is rolled back. A
+new one is rejected, so that no pipeline waits for something so rare.
+"""
 
 from collections.abc import Sequence
 from datetime import datetime
@@ -43,7 +47,7 @@ def with_fixes(otherwise: Verdict, inputs: GateInput, now: datetime) -> Verdict:
 
 
 def _outlasts_hotfix(s: Snapshot) -> bool:
-    """Whether the promotion was already waiting, and is still wanted if the hotfix is rolled back. See ADR 0336."""
+    """Whether the promotion was already waiting, and is still wanted if the hotfix is rolled back."""
     is_urgent = s.change is not None and is_emergency(s.change)
     status = s.promotion.status
     return bool(status.gates) and status.phase in (Phase.WAITING, Phase.ON_HOLD) and not is_urgent

@@ -1,4 +1,8 @@
-"""Gate Rules: the environment is as strict as its tier requires, and its rules are approved where required."""
+"""Gate Rules: the environment is as strict as its tier requires, and its rules are approved where required.
+
+An edit that lowers or removes ``governance`` needs the approvals that were last in force, or it would approve itself. A
+GitOps tool counts as the editor of what it applies, so this gate cannot bar the author of the commit.
+"""
 
 import json
 from collections.abc import Callable, Iterator, Sequence

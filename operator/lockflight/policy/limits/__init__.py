@@ -1,1 +1,1 @@
-"""Which limit an installation reaches next, and when. See ADR 0343."""
+"""Which limit an installation reaches next, and when."""

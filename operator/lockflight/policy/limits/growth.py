@@ -1,4 +1,8 @@
-"""Measures how fast things grow, and finds the day on which a limit is reached."""
+"""Measures how fast things grow, and finds the day on which a limit is reached.
+
+Rates come from daily counts of objects, because measured memory falls with each restart. A forecast in Prometheus would
+know nothing of retention, and leave ``doctor`` without an answer.
+"""
 
 from bisect import bisect_left
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,8 @@
-"""What Argo Rollouts and Flagger make of a release's objects: copies, pods, and fields that they keep changing."""
+"""What Argo Rollouts and Flagger make of a release's objects: copies, pods, and fields that they keep changing.
+
+Unapproved images are detected in the pods, so one can run until the next look. An admission policy would also refuse
+the Jobs of an analysis, which are in no plan, and the pods that an abort starts after a sidecar's upgrade.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final

@@ -1,4 +1,8 @@
-"""The health of a target, from its workloads, their pods, and its health at the last check."""
+"""The health of a target, from its workloads, their pods, and its health at the last check.
+
+Crashes are judged by the kubelet's counts and times. Readiness alone would mislead: it drops with every drain, and a
+pod that exits every minute is mostly ready.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,4 +1,8 @@
-"""Which objects hold data, and which of them a promotion may delete."""
+"""Which objects hold data, and which of them a promotion may delete.
+
+The Release names them, and not the change, so that a deletion is rehearsed and every environment is protected.
+Rollbacks keep all data, because a permission would take a new release in the middle of an incident.
+"""
 
 from collections.abc import Mapping
 from hashlib import sha256

@@ -1,7 +1,8 @@
 """Objects of an earlier release whose kind the cluster no longer has, as after an add-on was retired.
 
 They do not exist today, so a rollback loses nothing by leaving them out. A workload is different: the rollback would
-delete its successor, and nothing would run.
+delete its successor, and nothing would run. The Helm engine does not decide this, because it would also skip an API
+that is only down.
 """
 
 from collections.abc import Collection, Iterable, Sequence

@@ -1,4 +1,8 @@
-"""Finds out early what later environments will refuse, and whether others may carry out a change right now."""
+"""Finds out early what later environments will refuse, and whether others may carry out a change right now.
+
+For gates that need a plan, a change takes the verdicts of its waiting promotion. Evaluating them here would render the
+charts again, and never authorize a change that another tool carries out.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime

@@ -1,4 +1,4 @@
-"""Keeps the promotions of one target far enough apart that each is recorded, in order (ADRs 0388 and 0389)."""
+"""Keeps the promotions of one target far enough apart that each is recorded, in order (ADR 0389)."""
 
 from collections.abc import Iterator
 from datetime import datetime, timedelta

@@ -1,7 +1,8 @@
-"""When a promotion may be deleted. See ADR 0388.
+"""When a promotion may be deleted.
 
-The status of environments and releases is worked out from promotions, a moment after those have changed. What a
-deleted promotion has not left there by then is lost.
+The status of environments and releases is worked out from promotions, a moment after those have changed. What a deleted
+promotion has not left there by then is lost. So ``status.inUse`` makes the API server refuse the deletion. A finalizer
+would make it hang while no operator runs.
 """
 
 from collections.abc import Iterable, Mapping

@@ -1,4 +1,7 @@
-"""Tells readers who may not read the audit trail for which times a report needs the archive."""
+"""Tells readers who may not read the audit trail for which times a report needs the archive.
+
+A notice on every report would soon be ignored.
+"""
 
 from collections.abc import Iterable
 from datetime import datetime

@@ -1,4 +1,8 @@
-"""Joins the readings of an application's releases into the commits that one adds to another. See ADR 0252."""
+"""Joins the readings of an application's releases into the commits that one adds to another.
+
+Releases share readings, so a reading may grow, but never change. A frozen one would leave a lasting gap after a
+deletion or a rollback.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,4 +1,7 @@
-"""What tells releases with the same digest apart: a tag that has moved gives them other images. See ADR 0392."""
+"""What tells releases with the same digest apart: a tag that has moved gives them other images.
+
+Images in the digest would void stored approvals, and are only known once a chart has been rendered.
+"""
 
 from collections.abc import Iterable
 

@@ -1,6 +1,8 @@
-"""Which service is this? The one answer: all of its names, and whether it has left an environment. See ADR 0327.
+"""Which service is this? The one answer: all of its names, and whether it has left an environment.
 
-Whatever restricts a service asks here. Whatever permits something goes by the name in the release alone.
+Whatever restricts a service asks here. Whatever permits something goes by the name in the release alone. The
+Environment's status remembers this, because most people may not read the audit trail, and they would forget to declare
+former names.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence

@@ -1,7 +1,8 @@
 """A central Argo CD: what shows in the target itself that a destination is the approved cluster.
 
 Only Argo CD's cluster Secrets say where a destination leads, and they can change. So the account has rights in one
-cluster only (see ``Tool.account_namespace``), and each object carries a stamp that Lockflight looks for there.
+cluster only (see ``Tool.account_namespace``), and each object carries a stamp that Lockflight looks for there. Reading
+those Secrets would give the operator an administrator's credentials for every cluster.
 """
 
 from collections.abc import Iterable, Mapping, Sequence

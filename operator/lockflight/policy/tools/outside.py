@@ -1,7 +1,8 @@
 """What stays out of an artifact, so that Lockflight applies it itself, as Helm would.
 
 The answer depends on nothing but the objects, so a rollback builds the same artifact again. A new rule may only cover
-objects that no tool has deployed before.
+objects that no tool has deployed before. Hooks stay out because Argo CD runs them on every sync, and Flux never.
+Secrets stay out because everybody who can pull an artifact can read it.
 """
 
 import json

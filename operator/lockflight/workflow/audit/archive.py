@@ -3,6 +3,9 @@
 Years of records do not belong in etcd, but the chain has to stay verifiable. So records leave only from its start,
 after they were read back from the archive. First, an Archived record names the last one to go, and keeps what is needed
 to avoid recording anything twice.
+
+It takes over only the failed evidence of the records that leave with it, because the whole list would outgrow a record.
+Forgetting a failure would let the same content be released again.
 """
 
 import asyncio

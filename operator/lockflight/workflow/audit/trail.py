@@ -390,7 +390,11 @@ class AuditTrail:
                 self._tell_progress()
 
     async def _read(self) -> None:
-        """Read all chains that an earlier attempt has not. See ADR 0346 for why none is asked for by its label."""
+        """Read all chains that an earlier attempt has not.
+
+        None is asked for by its label: an API server that lists from etcd would decode all other records for one page,
+        and time out. A stored summary would be quicker, but gates would then trust what the chain does not prove.
+        """
         unfinished: dict[str, _Chain] = {}
         async for record in stream_records(self._hub, self._root):
             spec, self._passed = record.spec, max(self._passed, record.metadata.name)

@@ -1,4 +1,9 @@
-"""Which records an ended promotion or change still lacks, even if its other records are in the archive (ADR 0387)."""
+"""Which records an ended promotion or change still lacks, even if its other records are in the archive.
+
+A decision has no time, so each record Archived lists those that may have come after the end. Searching the archive
+would take a request for each record. Without that list, as after an upgrade or a restore, nothing is recorded about
+such objects, and ``audit verify --archive`` reports what is missing.
+"""
 
 from collections.abc import Iterable
 

@@ -1,4 +1,8 @@
-"""Deletes old backups from a volume, which has no lifecycle rules. See ADR 0344."""
+"""Deletes old backups from a volume, which has no lifecycle rules.
+
+A CronJob would need a second pod on a volume that often only one node can mount. The Archive port cannot delete, so
+that no other code can remove a record.
+"""
 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass

@@ -1,4 +1,7 @@
-"""Plan a removal, also of an application that is already gone, as with its namespace."""
+"""Plan a removal, also of an application that is already gone, as with its namespace.
+
+The operator never drops such an application by itself: a lost namespace is more often an accident than a retirement.
+"""
 
 from collections.abc import Collection
 from dataclasses import replace

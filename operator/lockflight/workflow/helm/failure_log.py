@@ -1,4 +1,7 @@
-"""Read the log of the container that explains a failure."""
+"""Read the log of the container that explains a failure.
+
+In production, it is kept in a Secret of the target namespace, because a status has more readers than the logs there.
+"""
 
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,4 +1,8 @@
-"""Hooks around an action that did not reach its end: resume its revision, record what runs again, stop what is left."""
+"""Hooks around an action that did not reach its end: resume its revision, record what runs again, stop what is left.
+
+A new revision would restart a running migration, and generate other names and passwords. A hook whose result is unknown
+runs again, because failing would back out a healthy release.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

@@ -1,4 +1,8 @@
-"""What Helm leaves when it uninstalls: a removal deletes the hooks, and names the rest. All raise PortError."""
+"""What Helm leaves when it uninstalls: a removal deletes the hooks, and names the rest. All raise PortError.
+
+In a guarded namespace, hooks that stayed would need a second change. They go last, because ``pre-delete`` hooks may use
+them.
+"""
 
 from collections.abc import Iterable, Sequence
 from contextlib import suppress

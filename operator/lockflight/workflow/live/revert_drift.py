@@ -1,4 +1,8 @@
-"""Correct drift: the deployer applies the drifted objects again, after the intent is written and sealed."""
+"""Correct drift: the deployer applies the drifted objects again, after the intent is written and sealed.
+
+Applying all objects would run finished Jobs again, and undo permitted scaling. Patching without Helm would not replace
+a revision that somebody made by hand.
+"""
 
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager

@@ -1,4 +1,8 @@
-"""Resolve the images of a release to digests: once, for all environments, and frozen in its status."""
+"""Resolve the images of a release to digests: once, for all environments, and frozen in its status.
+
+Most public charts name tags, so demanding digests from them would mean forking them. The tag stays in the image's name,
+because people and some controllers read it.
+"""
 
 import asyncio
 from collections.abc import Collection, Iterable, Mapping

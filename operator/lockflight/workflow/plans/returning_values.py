@@ -1,4 +1,7 @@
-"""Find the values that a rollback would bring back, which only Helm's storage has."""
+"""Find the values that a rollback would bring back, which only Helm's storage has.
+
+They are named, but not replaced by default: today's values need the chart, and may have caused the incident.
+"""
 
 from collections.abc import Mapping, Sequence
 

@@ -1,4 +1,8 @@
-"""The plan of a rollback that restores revisions: see ADR 0391."""
+"""The plan of a rollback that restores revisions.
+
+It is made from their objects, because the earlier chart with today's values is never applied. The rendered plan stays
+where it has the same values and images, because approvals rely on its digest.
+"""
 
 import asyncio
 from collections.abc import Collection, Mapping

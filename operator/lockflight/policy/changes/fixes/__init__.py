@@ -1,1 +1,1 @@
-"""The fixes that production has, and what a release would undo of them. See ADR 0321."""
+"""The fixes that production has, and what a release would undo of them."""

@@ -1,4 +1,8 @@
-"""Whether the loss of a fix or of a rollback holds a release back, and who has accepted it. See ADR 0322."""
+"""Whether the loss of a fix or of a rollback holds a release back, and who has accepted it.
+
+An approval names the loss, so the rules for approvals apply as they are. If all approvals were voided instead, one
+given out of habit would accept what nobody has read.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime

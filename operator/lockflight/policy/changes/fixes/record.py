@@ -1,7 +1,9 @@
 """Keeps the record of fixes and rollbacks in a production environment up to date with what has happened there.
 
 The record is in the status of the Environment, which cannot be deleted while something runs. Promotions and the audit
-trail continue it, and they begin it on an installation whose earlier operator kept none.
+trail continue it, and they begin it on an installation whose earlier operator kept none. The audit trail alone would
+not do, because most people may not read it. Builds are compared with the time at which a fix was built: the time of its
+deployment would stop every build that was made during its tests.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

@@ -3,6 +3,9 @@
 See assets/model.conf, util/rbac/rbac.go, and server/rbacpolicy/rbacpolicy.go. Argo CD asks for the default role, the
 user, and each group separately, and one "yes" is enough. A rule has no wildcard for its subject. So nobody is allowed
 only if each subject that a rule allows is also denied, by itself or by one of its roles.
+
+Admission cannot tell Argo CD's server from its controller, because both impersonate one account. Lockflight only prints
+the rules: the right to write them would make it an administrator of Argo CD.
 """
 
 import csv
