@@ -58,9 +58,10 @@ def _readings(excerpt: dict[str, Any]) -> Iterator[dict[str, Any]]:
 
 
 def _mistakes(excerpt: dict[str, Any]) -> list[str]:
-    """What is wrong in the reading that fits best. An excerpt may leave out required fields."""
+    """What is wrong in the reading that fits best. An excerpt may leave out fields, and shorten a value with "…"."""
     problems = (validate(obj).invalid_fields for obj in _readings(excerpt))
-    return min(([each for each in found if "it is missing" not in each] for found in problems), key=len, default=[])
+    mistakes = ([each for each in found if "it is missing" not in each and "…" not in each] for found in problems)
+    return min(mistakes, key=len, default=[])
 
 
 def test_the_schemas_accept_every_excerpt() -> None:
