@@ -74,6 +74,7 @@ class ReleaseType(StrEnum):
     CONFIG = "Config"
 
 
+MAX_RELEASE_AUTHORS: Final = 1000
 MAX_RUN_URL: Final = 1024
 REVISION_EXTRA: Final = f"{GROUP}/revision"
 STARTED_BY_EXTRA: Final = f"{GROUP}/started-by"
@@ -91,8 +92,8 @@ class Source(Schema):
     tag: Annotated[str, Field(max_length=128)] | None = Field(
         None, description="Git tag. It must match the version where environments require tagged builds."
     )
-    authors: Annotated[tuple[Annotated[str, Field(max_length=256)], ...], Field(max_length=64)] = Field(
-        (), description="Authors of the code."
+    authors: Annotated[tuple[Annotated[str, Field(max_length=256)], ...], Field(max_length=MAX_RELEASE_AUTHORS)] = (
+        Field((), description="Authors of the code.")
     )
     committed_at: Time | None = Field(
         None, description="Time of the commit. Lead times start then, or else when the Release was created."

@@ -3,7 +3,7 @@
 import os
 import re
 import subprocess
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
@@ -100,6 +100,18 @@ class Checkout:
         prefix = "refs/remotes/origin/" if has_remote else "refs/heads/"
         refs = self.run("for-each-ref", "--contains", "HEAD", "--format=%(refname)", prefix).split()
         return [ref.removeprefix(prefix) for ref in refs if ref != f"{prefix}HEAD"]
+
+    def trailers(self, key: str, start: str | None, paths: Sequence[str] = ()) -> list[str]:
+        """The values of a trailer in the commits that ``start`` lacks; with ``paths``, in those that change one."""
+        literals = [f":(literal){path}" for path in paths]
+        for path, literal in zip(paths, literals, strict=True):
+            if not path or not self.ask("ls-tree", "HEAD", "--", literal):
+                msg = f"--path {path!r} is not in this commit: name a folder of the repository, as seen from here"
+                raise CliError(msg)
+        # Git would leave out the merge that brought a change, and often only that has the pull request's text.
+        merges = ["--show-pulls"] if paths else []
+        shown = f"--format=%(trailers:key={key},valueonly,unfold)"
+        return self.run("log", shown, *merges, *_since(start), *literals).split("\n")
 
     def authors(self, start: str | None) -> list[str]:
         """Authors and co-authors of the commits that ``start`` lacks, latest first.

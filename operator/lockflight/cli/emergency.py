@@ -183,7 +183,7 @@ def deploy(
 
 
 def _creates_release(app: App, name: str, content: Content) -> bool:
-    if content.has_charts or content.settings or content.env_values or content.push or content.plain_http:
+    if content.has_charts or content.has_settings or content.env_values or content.push or content.plain_http:
         return True
     if content.is_empty:
         return False
@@ -199,7 +199,7 @@ def _identity(name: str, application: str | None, version: str | None, content: 
     """The application and version of a new release. Those of a hotfix may be in its name."""
     if application and version:
         return application, version
-    if content.has_charts and not (content.settings or content.hotfix_of):
+    if content.has_charts and not (content.has_settings or content.hotfix_of):
         option = "--chart" if content.chart else "--manifests" if content.manifests else "--component"
         msg = f"{option} creates a release: also give --application and --version, or --hotfix-of"
         raise click.UsageError(msg)

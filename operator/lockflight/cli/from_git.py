@@ -16,7 +16,7 @@ from urllib.parse import urlsplit, urlunsplit
 import click
 
 from lockflight.api.common import Meta, Ref
-from lockflight.api.release import MAX_RUN_URL, Release, ReleaseSpec, ReleaseType, Source
+from lockflight.api.release import MAX_RELEASE_AUTHORS, MAX_RUN_URL, Release, ReleaseSpec, ReleaseType, Source
 from lockflight.cli.checkout import WITHOUT_GIT, Checkout, distinct
 from lockflight.cli.ci_run import CiRun, read_ci_run
 from lockflight.cli.commands import CliError
@@ -24,7 +24,7 @@ from lockflight.policy.approvals.coverage import contained_releases, coverage
 from lockflight.policy.terms.git_refs import matches_branch, version_tags
 from lockflight.policy.terms.versions import parse_version, version_order, without_config
 
-MAX_AUTHORS: Final = 64
+MAX_AUTHORS: Final = MAX_RELEASE_AUTHORS
 MAX_SCOPE: Final = 128
 MAX_TITLE: Final = 256
 
@@ -49,6 +49,8 @@ class Surroundings:
     """What the release records instead of the ID of HEAD."""
     fix_branches: Sequence[Collection[str]] = ()
     """``entry.fixBranches`` of the same environments."""
+    paths: Sequence[str] = ()
+    """The application's folders in the repository. They limit its work items, but never its authors."""
 
     def existing(self, version: str, revision: str | None) -> ReleaseSpec | None:
         """The release that an earlier run has created from this commit."""
@@ -109,14 +111,16 @@ def read_scope(
     """Read ID and title from the trailers ``Scope: ID TITLE`` of all commits since the release before ``version``.
 
     Without such a release, they count since the previous tag. Without a title, the ID is used. Raises CliError without
-    Git or a repository.
+    Git or a repository, and for a path that HEAD lacks.
     """
-    checkout = Checkout(folder)
-    start = _History(checkout, version, surroundings or Surroundings()).start() if version else None
-    before = start.commit if start else checkout.ask("describe", "--tags", "--abbrev=0", "HEAD^")
-    commits = f"{before}..HEAD" if before else "HEAD"
+    checkout, known = Checkout(folder), surroundings or Surroundings()
+    start = _History(checkout, version, known).start() if version else None
+    before = start.commit if start else None
+    # In a shared repository, the previous tag may be that of another service.
+    if start is None and not known.paths:
+        before = checkout.ask("describe", "--tags", "--abbrev=0", "HEAD^")
     titles: dict[str, str] = {}
-    for text in checkout.run("log", "--format=%(trailers:key=Scope,valueonly,unfold)", commits).split("\n"):
+    for text in checkout.trailers("Scope", before, known.paths):
         key, _, title = " ".join(text.split()).partition(" ")
         if key:
             titles.setdefault(key, (title or key)[:MAX_TITLE])

@@ -77,6 +77,9 @@ def build_release(app: App, request: ReleaseRequest) -> PlannedRelease:
     if request.config_of and content.current_images:
         msg = "a Config release has the images of its base: leave out --current-images, or give --hotfix-of instead"
         raise click.UsageError(msg)
+    if content.paths and not content.from_git:
+        msg = "--path chooses the commits whose work items count: add --from-git"
+        raise click.UsageError(msg)
     registry = registry_for(content.manifests, content.push, content.helm, plain_http=content.plain_http)
     for each in content.evidence:
         if each.remark:
@@ -112,7 +115,7 @@ def _origin(request: ReleaseRequest, runs: WhatRuns) -> tuple[Origin, Release | 
         start = (existing.spec.based_on or existing.metadata) if existing else running and running.metadata
         name = start.name if start else None
         # With nothing but its own charts, it may as well be a build of the main branch.
-        if request.repairs.spec.tier is Tier.PRODUCTION and (content.settings or not content.has_charts):
+        if request.repairs.spec.tier is Tier.PRODUCTION and (content.has_settings or not content.has_charts):
             hotfix_of = name
     if existing is None and is_version(request.version):
         if hotfix_of:
@@ -137,7 +140,7 @@ def _components(request: ReleaseRequest, base: Release | None, built: BuiltCompo
             values=content.values,
             built=built.components if built else None,
         )
-    if not (content.settings or content.values or content.env_values or content.current_images):
+    if not (content.has_settings or content.values or content.env_values or content.current_images):
         msg = f"this would change nothing in {base.metadata.name}: give --set PATH=VALUE, --values, or --chart"
         raise click.UsageError(msg)
     if base.spec.adopts and any(part.manifests for part in base.spec.parts()):
@@ -149,7 +152,7 @@ def _components(request: ReleaseRequest, base: Release | None, built: BuiltCompo
 def _as_given(app: App, request: ReleaseRequest, runs: WhatRuns, origin: Origin, parts: dict[str, Any]) -> ReleaseSpec:
     content, version, from_git = request.content, request.version, request.content.from_git
     based_on = origin.config_of or origin.hotfix_of
-    known = read_surroundings(app, request.application, based_on, runs) if from_git else None
+    known = read_surroundings(app, request.application, based_on, runs, content.paths) if from_git else None
     told = {name: getattr(content, name) for name in ("repository", "revision", "branch", "tag", "authors")}
     found = source(version, {k: v for k, v in told.items() if v}, from_git=from_git, surroundings=known)
     existing = known.existing(version, found.revision) if known and found else None
@@ -174,7 +177,9 @@ def _completed(given: ReleaseSpec, content: Content, runs: WhatRuns, base: Relea
     """``given`` with what it takes from its base, and with ``--set``."""
 
     def finished(spec: ReleaseSpec) -> ReleaseSpec:
-        return ReleaseSpec.model_validate(with_settings(spec, content.settings, runs.rules).dump())
+        return ReleaseSpec.model_validate(
+            with_settings(spec, content.settings, runs.rules, content.json_settings).dump()
+        )
 
     existing = runs.existing(given.version)
     # Earlier versions inherited nothing, and a pipeline has to be repeatable across an upgrade.

@@ -45,6 +45,13 @@ class Content:
     from_git: bool
     plain_http: bool
     helm: str
+    json_settings: Sequence[str] = ()
+    paths: Sequence[str] = ()
+
+    @property
+    def has_settings(self) -> bool:
+        """Whether they set single values."""
+        return bool(self.settings or self.json_settings)
 
     @property
     def has_charts(self) -> bool:
@@ -145,6 +152,13 @@ _OPTIONS: Final[Sequence[Callable[[Callable[..., None]], Callable[..., None]]]] 
         help="One value on top of all others, such as image.tag=1.4.1; repeat.",
     ),
     click.option(
+        "--set-json",
+        "json_settings",
+        metavar=FORM,
+        multiple=True,
+        help="Like --set, with a text, number, or list in JSON; repeat.",
+    ),
+    click.option(
         "--evidence",
         metavar="TYPE=Passed[:URL] | [TYPE=]PATH",
         multiple=True,
@@ -156,6 +170,13 @@ _OPTIONS: Final[Sequence[Callable[[Callable[..., None]], Callable[..., None]]]] 
     ignore_option,
     click.option(
         "--from-git", is_flag=True, help="Read repository, revision, branch, tag, authors, and scope from Git."
+    ),
+    click.option(
+        "--path",
+        "paths",
+        metavar="DIR",
+        multiple=True,
+        help="With --from-git: take the scope only from commits that change this folder; repeat. All authors count.",
     ),
     click.option("--repository", help="URL of the source repository."),
     click.option("--revision", help="The commit."),

@@ -1,5 +1,6 @@
-"""``--set``: single values on top of all others of a release."""
+"""``--set`` and ``--set-json``: single values on top of all others of a release."""
 
+import json
 import re
 from collections.abc import Collection, Sequence
 from typing import Any, Final
@@ -17,39 +18,51 @@ from lockflight.policy.plans.release_values import (
     with_value,
     yielding,
 )
+from lockflight.policy.plans.values_file import PRINTED_WITH_EXPONENT, read_values_file, write_values_file
 
 FORM: Final = "[[ENV][/COMPONENT]:]PATH=VALUE"
 _EVERYWHERE: Final = "*"
-_KEY: Final = r"(?:\\\.|[^\s\\.=:\[\]])+"
+_KEY: Final = r"(?:\\\.|[^\s\\.,=:\[\]])+"
 # An unset variable must neither empty a tag nor give one environment's value to all.
 _SETTING: Final = re.compile(
     rf"(?:(?!:)(?P<environment>[-a-z0-9]*|\*)(?:/(?P<component>[-a-z0-9]+))?:)?(?P<path>{_KEY}(?:\.{_KEY})*)=(?P<text>.+)",
     re.DOTALL,
 )
 _WORDS: Final = {"true": True, "false": False, "null": None}
+_WHOLE_NUMBER: Final = re.compile(r"(?P<sign>[-+]|(?!0.))0*(?P<digits>[0-9]{1,19})")
+"""Helm takes 007 for text, but -007 for a number."""
+_INT64: Final = range(-(2**63), 2**63)
+_ESCAPED: Final = re.compile(r"\\(.)", re.DOTALL)
 
 
-def with_settings(spec: ReleaseSpec, given: Sequence[str], environments: Collection[str]) -> ReleaseSpec:
-    """``spec`` with the values of ``--set``. ``environments`` is empty if unknown. Raises click.UsageError."""
-    for text in given:
+def with_settings(
+    spec: ReleaseSpec, given: Sequence[str], environments: Collection[str], as_json: Sequence[str] = ()
+) -> ReleaseSpec:
+    """``spec`` with the values of ``--set-json``, and then those of ``--set``, which is Helm's order.
+
+    ``environments`` is empty if unknown. Raises click.UsageError.
+    """
+    for option, text in (*(("--set-json", each) for each in as_json), *(("--set", each) for each in given)):
         setting = _SETTING.fullmatch(text)
         if setting is None:
-            msg = f"--set: write {FORM}, such as image.tag=1.4.1; lists and empty values need --values"
+            msg = f"{option}: write {FORM}, such as pool.size=20; give a whole list or an empty text with --set-json"
             raise click.UsageError(msg)
         try:
-            spec = _with_setting(spec, setting, environments)
+            spec = _with_setting(spec, setting, environments, is_json=option == "--set-json")
         except click.UsageError as error:
-            msg = f"--set {text.partition('=')[0]}: {error.message}"
+            msg = f"{option} {text.partition('=')[0]}: {error.message}"
             raise click.UsageError(msg) from error
     return spec
 
 
-def _with_setting(spec: ReleaseSpec, setting: re.Match[str], environments: Collection[str]) -> ReleaseSpec:
+def _with_setting(
+    spec: ReleaseSpec, setting: re.Match[str], environments: Collection[str], *, is_json: bool
+) -> ReleaseSpec:
     part, entries = _component(spec, setting["component"]), dict(spec.environments or {})
     path = tuple(key.replace("\\.", ".") for key in re.findall(_KEY, setting["path"]))
     place = None if setting["environment"] == _EVERYWHERE else setting["environment"]
     before = _values_at(spec, part, path, [place] if place else ["", *entries])
-    value = _typed(setting["text"], is_text=selects_image(path) or any(isinstance(each, str) for each in before))
+    value = _from_json(setting["text"]) if is_json else _typed(setting, path, before)
     if place:
         if environments and place not in environments:
             msg = f"there is no environment {place}: use one of {', '.join(sorted(environments))}, or /COMPONENT"
@@ -96,12 +109,69 @@ def _values_at(spec: ReleaseSpec, part: ChartComponent, path: ValuePath, environ
     return found
 
 
-def _typed(text: str, *, is_text: bool) -> Any:
-    """As Helm reads it, but a text stays one: a chart would print the tag 20261230 as 2.026123e+07."""
-    if re.search(rf"(?<!\\),{_KEY}(\.{_KEY})*=", text):
-        msg = "repeat --set for each value, or write \\, for a comma in this one"
+def _typed(setting: re.Match[str], path: ValuePath, before: Sequence[Any]) -> Any:
+    """What to store, so that the chart renders it as with Helm's ``--set``. Raises click.UsageError if nothing does.
+
+    Helm gets a release's values as a file, where each number is a float. A template prints a large one with an
+    exponent, and ``toYaml`` puts quotes around its digits as text, so only the author knows which the chart needs.
+    Where the chart is known to take digits as text, as for a tag, they stay text.
+    """
+    text = _unescaped(setting["text"])
+    value, texts = _as_helm_reads(text), [each for each in before if isinstance(each, str)]
+    if not isinstance(value, int):
+        return value
+    is_large = abs(value) >= PRINTED_WITH_EXPONENT
+    # As text, false and 0 would count as true in a condition.
+    is_switch = isinstance(value, bool) or value == 0
+    takes_digits = selects_image(path) or any(is_large or each.isdecimal() for each in texts)
+    if takes_digits and not is_switch and str(value) == text:
+        return text
+    option = f"--set-json '{setting.string.partition('=')[0]}="
+    as_text, as_typed = f"{option}{json.dumps(text)}'", f"{option}{json.dumps(value)}'"
+    if is_large:
+        msg = (
+            f"a template would print this number with an exponent, like 1e+06: write {as_text}, or {as_typed} if the "
+            "chart needs a number, as for toYaml or its schema"
+        )
         raise click.UsageError(msg)
-    if text == "null" or (text in _WORDS and not is_text):
-        return _WORDS[text]
-    is_number = not is_text and re.fullmatch(r"0|-?[1-9][0-9]{0,14}", text)
-    return int(text) if is_number else text.replace("\\,", ",")
+    if texts and (is_switch or str(value) != text):
+        msg = f"it was text so far, but Helm reads this as {json.dumps(value)}: write {as_typed}, or {as_text} for text"
+        raise click.UsageError(msg)
+    return value
+
+
+def _unescaped(text: str) -> str:
+    """Without the backslashes that Helm removes. Raises click.UsageError if Helm would not take it for one value."""
+    syntax = _ESCAPED.sub("_", text)
+    if syntax.startswith("{"):
+        msg = """give a list like --set-json 'hosts=["a","b"]', or write \\{ for a brace at the start of a text"""
+    elif syntax.endswith(",") or not set(syntax.partition(",")[2]).isdisjoint("=["):
+        msg = "repeat --set for each value, or write \\, for a comma in this one"
+    elif syntax.endswith("\\"):
+        msg = "write \\\\ for a backslash"
+    else:
+        return _ESCAPED.sub(r"\1", text)
+    raise click.UsageError(msg)
+
+
+def _as_helm_reads(text: str) -> str | int | None:
+    if text.casefold() in _WORDS:
+        return _WORDS[text.casefold()]
+    found = _WHOLE_NUMBER.fullmatch(text)
+    return number if found and (number := int(found["sign"] + found["digits"])) in _INT64 else text
+
+
+def _from_json(text: str) -> Any:
+    """With the numbers and the limits of a values file. Raises click.UsageError."""
+    try:
+        given = {"value": json.loads(text)}
+        # Unlike Helm, Python reads NaN and infinite numbers.
+        json.dumps(given, allow_nan=False)
+        value = read_values_file(write_values_file(given))["value"]
+    except (ValueError, RecursionError) as error:
+        msg = """write one value in JSON, such as 'limit="10485760"' or 'hosts=["a","b"]'"""
+        raise click.UsageError(msg) from error
+    if isinstance(value, dict):
+        msg = "set each value of a map by its own path"
+        raise click.UsageError(msg)
+    return value

@@ -16,12 +16,14 @@ from lockflight.cli.releasespec import (
 )
 
 
-def read_surroundings(app: App, application: str, based_on: str | None, runs: WhatRuns | None = None) -> Surroundings:
+def read_surroundings(
+    app: App, application: str, based_on: str | None, runs: WhatRuns | None = None, paths: Sequence[str] = ()
+) -> Surroundings:
     """What ``--from-git`` needs from the cluster."""
     runs = runs or WhatRuns(app, application)
     entries = [each.entry for each in runs.rules.values() if each.entry and each.entry.branches]
     allowed, fixes = [each.branches or () for each in entries], [each.fix_branches or () for each in entries]
-    return Surroundings(application, based_on, runs.releases, allowed, fix_branches=fixes)
+    return Surroundings(application, based_on, runs.releases, allowed, fix_branches=fixes, paths=paths)
 
 
 def source(

@@ -189,12 +189,55 @@ def test_without_any_start_the_whole_history_counts(project: Project) -> None:
 
 
 def test_too_many_authors_are_never_dropped_silently(project: Project) -> None:
-    project.commit("jo", "work\n\n" + "".join(f"Co-authored-by: <a{number}@bank.example>\n" for number in range(64)))
+    project.commit("jo", "work\n\n" + "".join(f"Co-authored-by: <a{number}@bank.example>\n" for number in range(1000)))
     refused = project.create("1.1.0")
     assert (refused.exit_code, project.api.writes) == (1, [])
-    assert "65 authors since payments-1.0.0" in refused.stderr
+    assert "1001 authors since payments-1.0.0" in refused.stderr
     project.api = FakeApi()
-    assert "can approve it: a63@bank.example, old@bank.example, founder@" in project.create("1.1.0").stderr
+    assert "can approve it: a999@bank.example, old@bank.example, founder@" in project.create("1.1.0").stderr
+
+
+def _change(project: Project, folder: str, author: str, message: str) -> None:
+    Path(folder).mkdir(exist_ok=True)
+    Path(folder, author).write_text(message)
+    project.git("add", folder)
+    project.commit(author, f"work\n\n{message}")
+
+
+def _scope(project: Project, version: str) -> set[str]:
+    return {each["id"] for each in project.api.objects["Release", STACK, f"payments-{version}"]["spec"]["scope"]}
+
+
+def test_a_path_limits_the_work_items_but_not_the_authors(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
+    others = {f"a{number}" for number in range(300)}
+    for folder in ("pay", "payroll"):
+        project.git("checkout", "-b", f"of-{folder}", "main")
+        _change(project, folder, "alice", f"Scope: {folder}-1")
+    project.git("checkout", "main")
+    _change(project, "lib", "kim", "Scope: lib-1\n" + "".join(f"Co-authored-by: {a}@bank.example\n" for a in others))
+    for folder in ("pay", "payroll"):
+        project.git("merge", "--no-ff", f"of-{folder}", "-m", f"Merge\n\nScope: {folder}-2")
+    assert project.authors("1.1.0", "--path", "pay") == {"alice", "kim", "jo", *others}
+    assert _scope(project, "1.1.0") == {"pay-1", "pay-2"}
+    monkeypatch.chdir("pay")
+    project.source("1.0.5", "--path", ".", "--path", "../lib/")
+    assert _scope(project, "1.0.5") == {"pay-1", "pay-2", "lib-1"}
+
+
+def test_the_tag_of_another_service_hides_no_work_item_of_a_first_release(project: Project) -> None:
+    project.api = FakeApi()
+    _change(project, "pay", "alice", "Scope: PAY-1")
+    project.git("tag", "cards-v0.1.0")
+    project.commit("jo")
+    project.source("1.0.0", "--path", "pay")
+    assert _scope(project, "1.0.0") == {"PAY-1"}
+
+
+@pytest.mark.parametrize("path", ["pya", "", "p*", "../elsewhere"])
+def test_a_path_that_the_commit_lacks_is_refused(project: Project, path: str) -> None:
+    _change(project, "pay", "alice", "Scope: PAY-1")
+    assert "is not in this commit" in project.create("1.1.0", "--path", path).stderr
+    assert not project.api.writes
 
 
 def test_a_second_run_changes_nothing_although_all_else_has_moved(project: Project) -> None:

@@ -68,7 +68,7 @@ CONTENT = (
     "--application --version --hotfix-of --includes --replace --delete-data --take-over --release-name --requires "
     "--chart --chart-version --repo --digest --component --manifests --push --plain-http --helm --values --env-values "
     "--set --evidence --ignore-report --from-git --repository --revision --branch --tag --author --scope "
-    "--current-images"
+    "--current-images --set-json --path"
 )
 READ = {
     "abort": "",

@@ -25,6 +25,7 @@ from lockflight.cli.adoption.archive import file_in_chart
 from lockflight.cli.adoption.helm_record import Values
 from lockflight.cli.releasespec import values_from
 from lockflight.policy.plans.approved_objects import identity_of
+from lockflight.policy.plans.values_file import PRINTED_WITH_EXPONENT
 from lockflight.policy.terms.status_text import join_names
 
 _Path = tuple[str | int, ...]
@@ -32,8 +33,6 @@ _Edit = tuple[_Path, Any]
 _Words = Counter[tuple[_Path, Any]]
 
 _REMOVED: Final = object()
-_PRINTED_WITH_EXPONENT: Final = 1_000_000
-"""From here on, a template prints a number from a values file as 1e+06."""
 _REUSED: Final = "the values have the defaults that run instead of the chart's, as after --reuse-values"
 _NUMBERS: Final = "numbers are quoted, so that they are printed as with --set"
 _NULLS: Final = "nulls are set so that Helm 4 renders what Helm 3 did"
@@ -139,7 +138,7 @@ def _other_defaults(recorded: Values, published: Values, given: Values, path: _P
 
 def _quoted_numbers(values: Values) -> Iterator[_Edit]:
     numbers = ((path, value) for path, value in _leaves(values) if type(value) is int)
-    return ((path, str(value)) for path, value in numbers if abs(value) >= _PRINTED_WITH_EXPONENT)
+    return ((path, str(value)) for path, value in numbers if abs(value) >= PRINTED_WITH_EXPONENT)
 
 
 def _nulls(defaults: Values, given: Values, path: _Path = ()) -> Iterator[_Edit]:

@@ -10,6 +10,8 @@ from lockflight.policy.plans.typed_file import InvisibleCauseError as InvisibleC
 from lockflight.policy.plans.typed_file import decode_text as decode_text
 from lockflight.policy.plans.yaml import Budget, YamlError
 
+PRINTED_WITH_EXPONENT: Final = 1_000_000
+"""From here on, a template prints a number from a values file as 1e+06."""
 _SPECIAL_IN_YAML: Final = re.compile("[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]")
 """JSON allows these characters in a string. YAML refuses them, or takes them for line breaks."""
 _MAX_SIMPLE_KEY: Final = 1000
