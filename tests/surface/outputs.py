@@ -5,6 +5,7 @@ Most cases were recorded with the released versions, so their command lines and 
 
 import json
 import os
+from collections import Counter
 from collections.abc import Iterator
 from datetime import datetime
 from pathlib import Path
@@ -41,6 +42,22 @@ def fields(group: str, data: Any) -> Groups:
             yield from fields(f"{group}.{names[name]}", value)
 
 
+def _paths(path: str, data: Any) -> Iterator[str]:
+    if isinstance(data, list):
+        for entry in data:
+            yield from _paths(f"{path}[]", entry)
+    elif isinstance(data, dict):
+        for name, value in data.items():
+            yield from _paths(f"{path}.{name.replace(' ', '_')}", value)
+    else:
+        yield path
+
+
+def shape(data: Any) -> set[str]:
+    """The fields that are set in each printed spec. A CRD may allow two forms, but a script reads only one."""
+    return {path for path in _paths("", data) if ".spec." in path}
+
+
 def replay(case: dict[str, Any]) -> tuple[int, Any]:
     """The exit code, and the data that was printed."""
     api, clock = FakeApi(), Clock()
@@ -58,7 +75,11 @@ def replay(case: dict[str, Any]) -> tuple[int, Any]:
 
 
 def json_fields() -> Groups:
+    numbers = Counter[str]()
     for case in cases():
         exit_code, data = replay(case)
         yield f"exit codes of {case['command']}", [str(exit_code)]
         yield from fields(f"json {case['command']} $", data)
+        # By case, because another one may still have the field. So new cases go to the end of the file.
+        numbers[case["command"]] += 1
+        yield f"shape of {case['command']}, case {numbers[case['command']]}", shape(data)

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.parsing import parse
-from tests.surface import snapshot
+from tests.surface import outputs, snapshot
 from tests.surface.snapshot import HERE, SNAPSHOTS, UPDATE, Surface, added, read, removed, text
 
 pytestmark = pytest.mark.xdist_group("surface")
@@ -46,6 +46,12 @@ def test_the_snapshot_has_all_additions(current: Surface) -> None:
 def test_removals_and_new_requirements_are_found(today: str, missing: str) -> None:
     found = removed({"x": {"--a=", "--b=", "needs:--a"}}, {"x": set(today.split())})
     assert found == ({"x": {missing}} if missing else {})
+
+
+def test_another_form_of_the_same_kind_is_found() -> None:
+    chart = {"chart": {"version": "1.0.0"}}
+    short, long = ({"x": outputs.shape({"kind": "Release", "spec": spec})} for spec in (chart, {"components": [chart]}))
+    assert removed(short, long) == {"x": {".spec.chart.version"}}
 
 
 def test_an_update_only_adds(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
