@@ -213,7 +213,7 @@ bench: setup ## Measure the time from approval to Helm revision, compared with r
 surface: setup ## Add new commands, fields, values, metrics, and routes to the snapshot of the public surface
 	@$(RUN) tests.surface.snapshot
 
-crds: setup ## Generate crds/ from the models, then policies, manifests and docs/cli.md
+crds: setup ## Generate crds/ and schemas/ from the models, then policies, manifests and docs/cli.md
 	@$(RUN) lockflight.crdgen
 	@$(RUN) lockflight.admission
 	@$(RUN) lockflight.cli.reference

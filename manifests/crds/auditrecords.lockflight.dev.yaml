@@ -11,8 +11,6 @@ metadata:
 spec:
   group: lockflight.dev
   names:
-    categories:
-    - lockflight
     kind: AuditRecord
     listKind: AuditRecordList
     plural: auditrecords

@@ -113,11 +113,12 @@ spec:
                 x-kubernetes-list-type: set
               end:
                 description: End of the freeze. Without end and recurrence, it lasts until it is lifted.
-                maxLength: 19
+                maxLength: 40
                 pattern: ^2[0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}$
                 type: string
                 x-kubernetes-validations:
-                - message: 'this date or time does not exist: use the form 2026-12-18T18:00:00'
+                - message: 'this date or time does not exist, or has a zone: use the form 2026-12-18T18:00:00, without
+                    Z or an offset, and name the zone in spec.timeZone'
                   rule: self.matches('-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])T([01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]$')
                     && !self.matches('-(02-3|(04|06|09|11)-31)') && (!self.contains('-02-29') || int(self.substring(0,
                     4)) % 4 == 0 && (int(self.substring(0, 4)) % 100 != 0 || int(self.substring(0, 4)) % 400 == 0))
@@ -278,11 +279,12 @@ spec:
                 type: object
               start:
                 description: Local date and time in timeZone, such as 2026-12-18T18:00:00.
-                maxLength: 19
+                maxLength: 40
                 pattern: ^2[0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}$
                 type: string
                 x-kubernetes-validations:
-                - message: 'this date or time does not exist: use the form 2026-12-18T18:00:00'
+                - message: 'this date or time does not exist, or has a zone: use the form 2026-12-18T18:00:00, without
+                    Z or an offset, and name the zone in spec.timeZone'
                   rule: self.matches('-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])T([01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]$')
                     && !self.matches('-(02-3|(04|06|09|11)-31)') && (!self.contains('-02-29') || int(self.substring(0,
                     4)) % 4 == 0 && (int(self.substring(0, 4)) % 100 != 0 || int(self.substring(0, 4)) % 400 == 0))

@@ -546,7 +546,7 @@ spec:
                     items:
                       maxLength: 256
                       type: string
-                    maxItems: 64
+                    maxItems: 1000
                     type: array
                   branch:
                     description: Branch that contains the commit. Environments can require certain branches.

@@ -1,7 +1,8 @@
-"""Generates the CRDs and the field tables in the docs from the models. With ``--check``, shows what is out of date."""
+"""Generates the CRDs, JSON Schemas, and field tables from the models. With ``--check``, shows what is out of date."""
 
 import copy
 import difflib
+import json
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -13,7 +14,8 @@ from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
 from pydantic_core import core_schema
 
 from lockflight.api import legacy
-from lockflight.api.common import GROUP, VERSION, Cel
+from lockflight.api.common import API_VERSION, GROUP, VERSION, Cel
+from lockflight.api.freezewindow import WALL_CLOCK, WALL_CLOCK_ADVICE
 from lockflight.api.kinds import KINDS, Column, Kind
 
 Json = dict[str, Any]
@@ -189,7 +191,8 @@ def crd(kind: Kind) -> Json:
                 "plural": kind.plural,
                 "singular": kind.name.lower(),
                 "shortNames": [kind.short],
-                "categories": ["lockflight"],
+                # Few may list audit records, and kubectl fails for a category if one of its kinds is forbidden.
+                **({} if kind.name == "AuditRecord" else {"categories": ["lockflight"]}),
             },
             "scope": "Namespaced",
             "versions": [
@@ -249,6 +252,55 @@ def crd_yaml(kind: Kind) -> str:
 def _column(column: Column) -> Json:
     printed: Json = {"name": column.name, "type": column.type, "jsonPath": column.path}
     return printed | {"priority": column.priority} if column.priority else printed
+
+
+# JSON Schemas for editors and CI. They cannot express the rules in CEL.
+
+
+_DRAFT: Json = {"$schema": "http://json-schema.org/draft-07/schema#", "$comment": HEADER.strip("# \n")}
+
+
+def _json_schema(kind: Kind) -> Json:
+    """What people write of a kind, which leaves out the fields of its status."""
+    schema = crd(kind)["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
+    schema["properties"] |= {
+        "apiVersion": {"type": "string", "enum": [API_VERSION]},
+        "kind": {"type": "string", "enum": [kind.name]},
+        "status": {"type": "object"},
+    }
+    return _DRAFT | _strict(schema | {"required": [*_THEIR_OWN, *schema["required"]]})
+
+
+def _strict(schema: Json, *, is_optional: bool = False) -> Json:
+    """Without the extensions of Kubernetes. Like kubectl, it refuses unknown fields, and allows empty optional ones."""
+    result = {key: value for key, value in schema.items() if not key.startswith("x-") and value != "int64"}
+    result |= {key: _strict(schema[key]) for key in ("items", "additionalProperties") if key in schema}
+    if "properties" in schema:
+        fields, required = schema["properties"].items(), schema.get("required", ())
+        result["properties"] = {name: _strict(each, is_optional=name not in required) for name, each in fields}
+        result["additionalProperties"] = PRESERVE in schema
+    if schema.get("x-kubernetes-list-type") == "set":
+        result["uniqueItems"] = True
+    if schema.get("pattern") == WALL_CLOCK:
+        result["patternErrorMessage"] = WALL_CLOCK_ADVICE
+    if is_optional and "enum" not in schema:
+        result["type"] = [schema["type"], "null"]
+    return result
+
+
+def _schema_files() -> Iterator[tuple[str, Json]]:
+    """One for each kind, as kubeconform looks them up. Editors take one schema for a file, so the last has them all."""
+    choices = []
+    for kind in KINDS:
+        name = f"{GROUP}/{kind.name.lower()}_{VERSION}.json"
+        yield name, _json_schema(kind)
+        choices.append({"if": _having("kind", kind.name), "then": {"$ref": name}})
+    ours = {"properties": {"kind": {"enum": [kind.name for kind in KINDS]}}, "allOf": choices}
+    yield "all.json", _DRAFT | {"if": _having("apiVersion", API_VERSION), "then": ours}
+
+
+def _having(field: str, value: str) -> Json:
+    return {"type": "object", "properties": {field: {"const": value}}, "required": [field]}
 
 
 # Generates the part of a kind's page that comes from its schema: all fields, and all rules of the API server.
@@ -338,13 +390,15 @@ def generated_files(root: Path) -> Iterator[tuple[Path, str]]:
         yield root / "crds" / f"{kind.plural}.{GROUP}.yaml", crd_yaml(kind)
         page = root / "docs" / "kinds" / f"{kind.name.lower()}.md"
         yield page, replaced(page.read_text(encoding="utf-8"), kind)
+    for name, schema in _schema_files():
+        yield root / "schemas" / name, json.dumps(schema, sort_keys=True, separators=(",", ":")) + "\n"
 
 
 @click.command()
 @click.option("--check", is_flag=True, help="Write nothing; show the differences and fail if a file is out of date.")
 @click.option("--root", type=click.Path(path_type=Path, exists=True), default=Path(), help="Root of the repository.")
 def main(*, check: bool, root: Path) -> None:
-    """Generate crds/ and the tables in docs/kinds/ from the models."""
+    """Generate crds/, schemas/, and the tables in docs/kinds/ from the models."""
     stale = False
     for path, wanted in generated_files(root):
         current = path.read_text(encoding="utf-8") if path.exists() else ""

@@ -101,7 +101,7 @@ def test_an_impossible_freeze_is_refused_and_one_with_an_unknown_zone_blocks(sta
     assert "end must be after start" in stack.refusal_of("FreezeWindow", "year-end", backwards, person="alice")
     said = stack.refusal_of("FreezeWindow", "feb", {**backwards, "start": "2026-02-30T00:00:00"}, person="alice")
     assert "spec.start" in said
-    assert "does not exist: use the form" in said
+    assert "does not exist, or has a zone: use the form" in said
     for rule, duration, says in (
         ("FREQ=SECONDLY", "2h", "FREQ must be HOURLY"),
         ("FREQ=DAILY", "0h", "spec.recurrence.duration"),

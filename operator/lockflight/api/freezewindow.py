@@ -28,11 +28,14 @@ from lockflight.api.common import (
 from lockflight.api.governance import RuleStatus
 from lockflight.api.in_force import Versioned, as_approved, as_written, has_edit
 
+WALL_CLOCK = r"^2[0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}$"
+WALL_CLOCK_ADVICE = "use the form 2026-12-18T18:00:00, without Z or an offset, and name the zone in spec.timeZone"
 WallClock = Annotated[
     str,
     Field(
-        pattern=r"^2[0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}$",
-        max_length=19,
+        pattern=WALL_CLOCK,
+        # With room for a zone: for a text that is too long, the API server would not show the advice.
+        max_length=40,
         description="Local date and time in timeZone, such as 2026-12-18T18:00:00.",
         json_schema_extra=validations(
             Cel(
@@ -40,7 +43,7 @@ WallClock = Annotated[
                 "&& !self.matches('-(02-3|(04|06|09|11)-31)') && (!self.contains('-02-29') || "
                 "int(self.substring(0, 4)) % 4 == 0 && (int(self.substring(0, 4)) % 100 != 0 || "
                 "int(self.substring(0, 4)) % 400 == 0))",
-                "this date or time does not exist: use the form 2026-12-18T18:00:00",
+                f"this date or time does not exist, or has a zone: {WALL_CLOCK_ADVICE}",
             )
         ),
     ),

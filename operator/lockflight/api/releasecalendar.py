@@ -42,13 +42,13 @@ Day = Annotated[
     str,
     Field(
         pattern=r"^2[0-9]{3}-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])$",
-        max_length=10,
+        max_length=40,
         json_schema_extra=validations(
             Cel(
-                "!self.matches('-(02-3|(04|06|09|11)-31)') && (!self.contains('-02-29') || "
+                "size(self) == 10 && !self.matches('-(02-3|(04|06|09|11)-31)') && (!self.contains('-02-29') || "
                 "int(self.substring(0, 4)) % 4 == 0 && (int(self.substring(0, 4)) % 100 != 0 || "
                 "int(self.substring(0, 4)) % 400 == 0))",
-                "this date does not exist: use the form 2026-11-02",
+                "this date does not exist, or has a time: use the form 2026-11-02",
             )
         ),
     ),

@@ -13,6 +13,7 @@ from pydantic import ValidationError
 
 from lockflight.api.ballots import signed
 from lockflight.api.common import listed
+from lockflight.api.freezewindow import WALL_CLOCK, WALL_CLOCK_ADVICE
 from lockflight.api.kinds import BY_NAME, PROMOTION, RELEASE, Kind
 from lockflight.api.promotion import Phase
 from lockflight.api.schema import MOST_LEVELS, TOO_DEEP
@@ -74,6 +75,8 @@ _ADVICE = {
     "^sha256:": "{} is not a digest: write sha256: and 64 hexadecimal digits",
     "^([0-9]{1,4}[wd]": "{} is not a duration: use numbers with w, d, h, m or s, such as 24h or 2w",
     "^[12][0-9]{3}-": "{} is not a time: write one such as 2026-12-01T09:00:00+01:00",
+    WALL_CLOCK: f"{{}} is not a local time: {WALL_CLOCK_ADVICE}",
+    "^2[0-9]{3}-(": "{} is not a date: write one such as 2026-11-02",
     "^https?://": "write an address that begins with https://, without spaces or a password",
     r"\S": "it must not be empty",
 }

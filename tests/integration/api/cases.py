@@ -33,7 +33,10 @@ _HOLD_OF_TRAIN = {
     **{f"spec.{name}": DROP for name in ("end", "environments", "exempt", "override", "onRunning")},
     "spec.train": {"name": "2026.13"},
 }
-NO_DAY = "this date or time does not exist: use the form 2026-12-18T18:00:00"
+NO_DAY = (
+    "this date or time does not exist, or has a zone: use the form 2026-12-18T18:00:00, without Z or an offset, "
+    "and name the zone in spec.timeZone"
+)
 MOVED: Json = {"name": "2026.13", "production": "2027-01-07T09:00:00", "reason": "holidays"}
 AFTER = "must not be after"
 IN_ORDER = "the order is cutOff, candidate, production (defaults -3bd 17:00, +0bd 09:00, +1bd 09:00)"
@@ -1286,7 +1289,7 @@ CASES = [
     Case(
         "ReleaseCalendar",
         "spec.holidays.dates[]",
-        "this date does not exist: use the form 2026-11-02",
+        "this date does not exist, or has a time: use the form 2026-11-02",
         {"spec.holidays.dates": ["2028-02-29"]},
         {"spec.holidays.dates": ["2026-11-31"]},
     ),
@@ -1345,7 +1348,7 @@ CASES = [
     Case(
         "ReleaseCalendar",
         "spec.sprint.start",
-        "this date does not exist: use the form 2026-11-02",
+        "this date does not exist, or has a time: use the form 2026-11-02",
         {"spec.sprint.start": "2028-02-29"},
         {"spec.sprint.start": "2100-02-29"},
     ),

@@ -95,3 +95,10 @@ def test_every_constraint_of_an_entry_is_enforced(server: Server, kind: str) -> 
 def test_an_unknown_field_is_named(server: Server) -> None:
     with pytest.raises(RefusedError, match=r'unknown field "spec.entry.branch"'):
         server.try_create(put(full("Environment")[0], ("spec", "entry", "branch"), "main"))
+
+
+@pytest.mark.parametrize("zone", ["Z", "+01:00", ".000Z"])
+def test_a_time_with_a_zone_is_refused_with_the_right_spelling(server: Server, zone: str) -> None:
+    freeze = full("FreezeWindow")[0]
+    with pytest.raises(RefusedError, match="use the form 2026-12-18T18:00:00, without Z"):
+        server.try_create({**freeze, "spec": {**freeze["spec"], "start": f"2026-01-01T00:00:00{zone}"}})

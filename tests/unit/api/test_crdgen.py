@@ -1,5 +1,6 @@
 """The generated CRDs: what they contain, what they omit, and which models are refused."""
 
+import json
 from enum import StrEnum
 from pathlib import Path
 from typing import Annotated, Any, Literal
@@ -7,7 +8,9 @@ from typing import Annotated, Any, Literal
 import pytest
 import yaml
 from click.testing import CliRunner
+from jsonschema import Draft7Validator
 from pydantic import BaseModel, Field
+from referencing import Registry
 
 from lockflight import crdgen
 from lockflight.api.common import Cel, Duration, Schema, Time, Values, rules
@@ -297,3 +300,35 @@ def _inside(annotations: list[Any]) -> list[type[BaseModel]]:
 
 def test_a_duration_explains_itself() -> None:
     assert _property(Duration)["description"] == "Elapsed time: numbers with w, d, h, m or s, such as 24h."
+
+
+def _schema_errors(*documents: Json) -> list[str]:
+    folder = ROOT / "schemas"
+    schemas = {str(path.relative_to(folder)): json.loads(path.read_text()) for path in folder.rglob("*.json")}
+    validator = Draft7Validator(schemas["all.json"], registry=Registry().with_contents(schemas.items()))
+    return [error.json_path for each in documents for error in validator.iter_errors(each)]
+
+
+def test_the_json_schemas_accept_the_examples() -> None:
+    documents = [each for path in (ROOT / "manifests/examples").rglob("*.yaml") for each in parsed(path.read_text())]
+    assert {each.get("kind") for each in documents} >= {kind.name for kind in LIVING}
+    assert _schema_errors(*documents) == []
+
+
+@pytest.mark.parametrize(
+    ("fields", "errors"),
+    [
+        ({"values": {"any": {"thing": None}}, "hold": None}, []),
+        ({"soke": "1h"}, ["$.spec"]),
+        ({"tier": "Prod"}, ["$.spec.tier"]),
+        ({"soak": "1 hour"}, ["$.spec.soak"]),
+        ({"applications": {"api": {"value": {}}}}, ["$.spec.applications.api"]),
+    ],
+)
+def test_the_json_schemas_find_mistakes_only_in_our_kinds(fields: Json, errors: list[str]) -> None:
+    document = {"kind": "Environment", "metadata": {"name": "uat"}, "spec": {"tier": "UAT", **fields}}
+    assert _schema_errors(*(document | {"apiVersion": each} for each in ("lockflight.dev/v1alpha1", "x/v1"))) == errors
+
+
+def test_the_category_has_only_the_kinds_that_every_role_may_list() -> None:
+    assert [kind.name for kind in KINDS if "categories" not in crdgen.crd(kind)["spec"]["names"]] == ["AuditRecord"]

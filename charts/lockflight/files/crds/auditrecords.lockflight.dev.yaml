@@ -12,8 +12,6 @@ metadata:
 spec:
   group: lockflight.dev
   names:
-    categories:
-    - lockflight
     kind: AuditRecord
     listKind: AuditRecordList
     plural: auditrecords

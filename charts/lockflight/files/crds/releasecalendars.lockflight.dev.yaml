@@ -390,14 +390,16 @@ spec:
                   dates:
                     description: Additional holidays.
                     items:
-                      maxLength: 10
+                      maxLength: 40
                       pattern: ^2[0-9]{3}-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])$
                       type: string
                       x-kubernetes-validations:
-                      - message: 'this date does not exist: use the form 2026-11-02'
-                        rule: '!self.matches(''-(02-3|(04|06|09|11)-31)'') && (!self.contains(''-02-29'')
-                          || int(self.substring(0, 4)) % 4 == 0 && (int(self.substring(0,
-                          4)) % 100 != 0 || int(self.substring(0, 4)) % 400 == 0))'
+                      - message: 'this date does not exist, or has a time: use the
+                          form 2026-11-02'
+                        rule: size(self) == 10 && !self.matches('-(02-3|(04|06|09|11)-31)')
+                          && (!self.contains('-02-29') || int(self.substring(0, 4))
+                          % 4 == 0 && (int(self.substring(0, 4)) % 100 != 0 || int(self.substring(0,
+                          4)) % 400 == 0))
                     maxItems: 64
                     type: array
                     x-kubernetes-list-type: set
@@ -491,11 +493,13 @@ spec:
                     candidate:
                       description: 'When it may enter tier UAT. Default: moved by
                         as many days as production.'
-                      maxLength: 19
+                      maxLength: 40
                       pattern: ^2[0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}$
                       type: string
                       x-kubernetes-validations:
-                      - message: 'this date or time does not exist: use the form 2026-12-18T18:00:00'
+                      - message: 'this date or time does not exist, or has a zone:
+                          use the form 2026-12-18T18:00:00, without Z or an offset,
+                          and name the zone in spec.timeZone'
                         rule: self.matches('-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])T([01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]$')
                           && !self.matches('-(02-3|(04|06|09|11)-31)') && (!self.contains('-02-29')
                           || int(self.substring(0, 4)) % 4 == 0 && (int(self.substring(0,
@@ -503,11 +507,13 @@ spec:
                     cutOff:
                       description: 'Its cut-off. Default: moved by as many days as
                         production.'
-                      maxLength: 19
+                      maxLength: 40
                       pattern: ^2[0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}$
                       type: string
                       x-kubernetes-validations:
-                      - message: 'this date or time does not exist: use the form 2026-12-18T18:00:00'
+                      - message: 'this date or time does not exist, or has a zone:
+                          use the form 2026-12-18T18:00:00, without Z or an offset,
+                          and name the zone in spec.timeZone'
                         rule: self.matches('-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])T([01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]$')
                           && !self.matches('-(02-3|(04|06|09|11)-31)') && (!self.contains('-02-29')
                           || int(self.substring(0, 4)) % 4 == 0 && (int(self.substring(0,
@@ -521,11 +527,13 @@ spec:
                     production:
                       description: When the train may enter tier Production, in timeZone,
                         such as 2027-03-22T09:00:00.
-                      maxLength: 19
+                      maxLength: 40
                       pattern: ^2[0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}$
                       type: string
                       x-kubernetes-validations:
-                      - message: 'this date or time does not exist: use the form 2026-12-18T18:00:00'
+                      - message: 'this date or time does not exist, or has a zone:
+                          use the form 2026-12-18T18:00:00, without Z or an offset,
+                          and name the zone in spec.timeZone'
                         rule: self.matches('-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])T([01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]$')
                           && !self.matches('-(02-3|(04|06|09|11)-31)') && (!self.contains('-02-29')
                           || int(self.substring(0, 4)) % 4 == 0 && (int(self.substring(0,
@@ -566,14 +574,16 @@ spec:
                   start:
                     description: First day of any sprint. All other sprints are calculated
                       from it.
-                    maxLength: 10
+                    maxLength: 40
                     pattern: ^2[0-9]{3}-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])$
                     type: string
                     x-kubernetes-validations:
-                    - message: 'this date does not exist: use the form 2026-11-02'
-                      rule: '!self.matches(''-(02-3|(04|06|09|11)-31)'') && (!self.contains(''-02-29'')
-                        || int(self.substring(0, 4)) % 4 == 0 && (int(self.substring(0,
-                        4)) % 100 != 0 || int(self.substring(0, 4)) % 400 == 0))'
+                    - message: 'this date does not exist, or has a time: use the form
+                        2026-11-02'
+                      rule: size(self) == 10 && !self.matches('-(02-3|(04|06|09|11)-31)')
+                        && (!self.contains('-02-29') || int(self.substring(0, 4))
+                        % 4 == 0 && (int(self.substring(0, 4)) % 100 != 0 || int(self.substring(0,
+                        4)) % 400 == 0))
                 required:
                 - start
                 type: object
