@@ -44,11 +44,8 @@ def gates() -> str:
         f"{'all' if rule.lowest_tier is Tier.LOCAL else f'{rule.lowest_tier} and above'} |"
         for gate, rule in APPLIES.items()
     ]
-    return (
-        f"| gate | {' | '.join(PromotionKind)} | tiers |\n|{'---|' * (len(PromotionKind) + 2)}\n"
-        + "\n".join(rows)
-        + "\n"
-    )
+    columns = ["Covered rollback" if kind is PromotionKind.BACK_OUT else kind for kind in PromotionKind]
+    return f"| gate | {' | '.join(columns)} | tiers |\n|{'---|' * (len(columns) + 2)}\n" + "\n".join(rows) + "\n"
 
 
 def old_names() -> str:
