@@ -303,11 +303,36 @@ def _having(field: str, value: str) -> Json:
     return {"type": "object", "properties": {field: {"const": value}}, "required": [field]}
 
 
-# Generates the part of a kind's page that comes from its schema: all fields, and all rules of the API server.
+# Generates the part of a kind's page that comes from its schema: the spec, the main status fields, and the rules.
 
 
 BEGIN = "<!-- generated from the model: python -m lockflight.crdgen -->"
 END = "<!-- end of the generated part -->"
+
+_OF_A_RULE = "conditions approvals approvalsSummary missingApprovals howToApprove approvedSpec"
+_STATUS_ON_PAGE = {
+    "ChangeRequest": "phase waitsFor nextSteps conditions approvals approvalsSummary missingApprovals "
+    "uncountedApprovals howToApprove planDigest plans risk route train debts tickets review outcome",
+    "ChangeSystem": f"{_OF_A_RULE} connector",
+    "Cluster": "conditions kubernetesVersion lastContact credentialsExpire",
+    "Delegation": "phase conditions",
+    "Environment": f"running targets health drift configuration access usedBy {_OF_A_RULE}",
+    "FreezeWindow": f"phase active next affected {_OF_A_RULE}",
+    "Notifier": "conditions lastMessage failure refusedRecipients",
+    "Promotion": "phase waitsFor nextSteps conditions gates forecast plan verification failureLog attestations "
+    "howToAttest signOffs missingSignOffs howToSignOff watch waves deployedAt finishedAt",
+    "Release": "nextSteps conditions digest images environments passed evidence route train obstacles refusals "
+    "neededBecause",
+    "ReleaseCalendar": f"sprint trains nextMeeting windows freezes {_OF_A_RULE}",
+    "StandardChange": f"used {_OF_A_RULE}",
+}
+"""The status fields that people read. The rest is mostly the operator's bookkeeping, which kubectl explain describes."""
+_WRITTEN_BY_PEOPLE = {
+    "ChangeRequest": ("approvals", "review"),
+    "Promotion": ("attestations", "signOffs"),
+    "Release": ("evidence",),
+}
+"""The lists whose entries a page describes, too."""
 
 
 class MarkersMissingError(ValueError):
@@ -327,10 +352,10 @@ def replaced(page: str, kind: Kind) -> str:
 def _generated(kind: Kind) -> str:
     # Without former spellings, which only docs/former-names.md lists.
     schema = structural(kind.model, without=frozenset(_THEIR_OWN))
-    parts: list[str] = []
-    for name in [part for part in ("spec", "status") if part in schema["properties"]]:
-        rows = "\n".join(_field_rows(schema["properties"][name], ""))
-        parts.append(f"### {name}\n\n| field | type | meaning |\n|---|---|---|\n{rows}\n")
+    parts = [f"### spec\n\n{_table(_field_rows(schema['properties']['spec'], ''))}"]
+    if status := schema["properties"].get("status"):
+        rest = f"These are the main fields. `kubectl explain {kind.short}.status` describes all of them."
+        parts.append(f"### status\n\n{rest}\n\n{_table(_status_rows(status, kind))}")
     if rules := list(dict.fromkeys(_messages(schema))):
         parts.append(
             "### Validation rules\n\nThe API server refuses objects that violate one of these rules:\n\n"
@@ -340,11 +365,28 @@ def _generated(kind: Kind) -> str:
     return "\n" + "\n".join(parts)
 
 
+def _table(rows: Iterator[str]) -> str:
+    return "\n".join(["| field | type | meaning |", "|---|---|---|", *rows, ""])
+
+
+def _status_rows(status: Json, kind: Kind) -> Iterator[str]:
+    for name in _STATUS_ON_PAGE[kind.name].split():
+        field = status["properties"][name]
+        yield _row(status, name, name)
+        if name in _WRITTEN_BY_PEOPLE.get(kind.name, ()):
+            yield from (_row(field["items"], each, f"{name}[].{each}") for each in field["items"]["properties"])
+
+
+def _row(parent: Json, name: str, path: str) -> str:
+    field = parent["properties"][name]
+    mark = " (required)" if name in parent.get("required", []) else ""
+    return f"| `{path}` | {_type(field)}{mark} | {_cell(field.get('description', ''))} |"
+
+
 def _field_rows(schema: Json, prefix: str) -> Iterator[str]:
     for name, field in schema.get("properties", {}).items():
-        mark = " (required)" if name in schema.get("required", []) else ""
         path = f"{prefix}{name}"
-        yield f"| `{path}` | {_type(field)}{mark} | {_cell(field.get('description', ''))} |"
+        yield _row(schema, name, path)
         yield from _field_rows(field, f"{path}.")
         yield from _field_rows(field.get("items", {}), f"{path}[].")
         yield from _field_rows(field.get("additionalProperties", {}), f"{path}.<name>.")

@@ -3,7 +3,7 @@
 import copy
 from typing import Any
 
-from tests.documents import examples
+from tests.documents import ROOT, examples
 
 Json = dict[str, Any]
 Path = tuple[str | int, ...]
@@ -47,7 +47,10 @@ def change(obj: Json, fields: Json) -> Json:
 
 def documented(kind: str) -> list[Json]:
     """The examples on the kind's own page, the most complete one first."""
-    return [copy.deepcopy(e.obj) for e in examples() if e.kind == kind and e.page == f"docs/kinds/{kind.lower()}.md"]
+    page = f"docs/kinds/{kind.lower()}.md"
+    first, *others = (copy.deepcopy(e.obj) for e in examples() if e.kind == kind and e.page == page)
+    begins_with_a_short_one = "## Most fields in one example" in (ROOT / page).read_text(encoding="utf-8")
+    return [*others, first] if begins_with_a_short_one else [first, *others]
 
 
 _RELATIVE = {"maxIncreasePercent": 20, "maxDecreasePercent": 20, "tolerance": 0.001, "window": "1h"}

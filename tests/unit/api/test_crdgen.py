@@ -258,6 +258,8 @@ def test_writing_makes_the_check_pass_and_keeps_peoples_words(checkout: Path) ->
     assert page.startswith("# Release\n\nWords.\n")
     assert page.endswith("\n\nMore words.\n")
     assert "| `application` | string (required) | Name of the application. |" in page
+    assert "| `evidence[].result` |" in page
+    assert "observedGeneration" not in page
     result = CliRunner().invoke(main, ["--check", "--root", str(checkout)])
     assert (result.exit_code, result.output) == (0, "")
 
