@@ -256,7 +256,7 @@ spec:
                 - account
                 x-kubernetes-list-type: map
               roles:
-                description: 'The role of each group of approvers. Default: the change boards of an unchanged instance.'
+                description: 'The role of each group of approvers. Default: the CABs of an unchanged instance.'
                 items:
                   description: The role in which the members of a group decide.
                   properties:
@@ -449,7 +449,7 @@ spec:
                         pattern: ^[A-Za-z0-9][-A-Za-z0-9_.]*$
                         type: string
                       low:
-                        description: 'Default: that of medium if a board has to approve, and otherwise 4 (Low).'
+                        description: 'Default: that of medium if a CAB has to approve, and otherwise 4 (Low).'
                         maxLength: 128
                         pattern: ^[A-Za-z0-9][-A-Za-z0-9_.]*$
                         type: string
@@ -877,7 +877,7 @@ spec:
                 maxItems: 64
                 type: array
               observed:
-                description: When each decision was first seen, for the minutes of the board.
+                description: When each decision was first seen, for the minutes of the CAB.
                 items:
                   description: When the operator first saw the decision at `index`.
                   properties:

@@ -3309,7 +3309,7 @@ spec:
                 maxItems: 64
                 type: array
               observed:
-                description: When each decision was first seen, for the minutes of the board.
+                description: When each decision was first seen, for the minutes of the CAB.
                 items:
                   description: When the operator first saw the decision at `index`.
                   properties:

@@ -86,8 +86,7 @@ spec:
             - createdAt
             type: object
           spec:
-            description: What is pre-approved. Every edit creates a new generation, which the change board must approve
-              again.
+            description: What is pre-approved. Every edit creates a new generation, which the CAB must approve again.
             properties:
               maxUses:
                 description: 'Maximum number of uses over all generations. Default: no limit.'
@@ -162,7 +161,7 @@ spec:
                 type: object
               securityImpact:
                 description: Impact on security of every change that follows this pattern, or that there is none. The
-                  change board cannot approve the pattern without it.
+                  CAB cannot approve the pattern without it.
                 maxLength: 1024
                 pattern: \S
                 type: string
@@ -394,7 +393,7 @@ spec:
                 maxItems: 64
                 type: array
               observed:
-                description: When each decision was first seen, for the minutes of the board.
+                description: When each decision was first seen, for the minutes of the CAB.
                 items:
                   description: When the operator first saw the decision at `index`.
                   properties:

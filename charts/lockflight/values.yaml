@@ -1,4 +1,4 @@
-# The operator's own namespace, the root namespace, is the one this chart is installed into.
+# The operator's namespace is the one this chart is installed into.
 
 image:
   # Repository of the image built with the Dockerfile.

@@ -237,7 +237,7 @@ spec:
                     type: array
                     x-kubernetes-list-type: set
                   description:
-                    description: Exact description of the work. The change board approves this text.
+                    description: Exact description of the work. The CAB approves this text.
                     maxLength: 4096
                     pattern: \S
                     type: string
@@ -666,7 +666,7 @@ spec:
                 pattern: ^[A-Za-z0-9][-A-Za-z0-9_]*$
                 type: string
               title:
-                description: One-line summary for the agenda of the change board.
+                description: One-line summary for the agenda of the CAB.
                 maxLength: 256
                 minLength: 1
                 type: string
@@ -1985,7 +1985,7 @@ spec:
                 format: int64
                 type: integer
               observedReviews:
-                description: When each review was first seen, for the minutes of the board.
+                description: When each review was first seen, for the minutes of the CAB.
                 items:
                   description: When the operator first saw the decision at `index`.
                   properties:

@@ -183,8 +183,8 @@ spec:
                 - reason
                 type: object
               onRunning:
-                description: 'Finish: promotions that are running when the freeze starts may finish or roll back. Abort:
-                  they are canceled and rolled back. Rollbacks are never canceled. Default Finish.'
+                description: 'Finish: promotions that are running when the freeze starts may finish or back out. Abort:
+                  they are canceled and backed out. Rollbacks are never canceled. Default Finish.'
                 enum:
                 - Finish
                 - Abort
@@ -651,7 +651,7 @@ spec:
                 pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                 type: string
               observed:
-                description: When each decision was first seen, for the minutes of the board.
+                description: When each decision was first seen, for the minutes of the CAB.
                 items:
                   description: When the operator first saw the decision at `index`.
                   properties:

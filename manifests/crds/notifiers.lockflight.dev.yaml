@@ -117,7 +117,7 @@ spec:
                 description: 'What is reported here: Deployed, Failed (also rolled back, due and unable to start, not
                   serving in production, a candidate that would undo a fix, and a cluster that is down), Decided (changes
                   approved, rejected or expired, and sign-offs), Freeze, Unauthorized (also tampered policies and temporary
-                  access) and Meeting (of the change board, a day before).'
+                  access) and Meeting (of the CAB, a day before).'
                 items:
                   description: The events that a channel reports.
                   enum:

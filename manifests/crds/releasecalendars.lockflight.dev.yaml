@@ -91,16 +91,16 @@ spec:
             description: When releases go to production.
             properties:
               cab:
-                description: Meetings of the change board, and minimum lead times for changes.
+                description: Meetings of the CAB, and minimum lead times for changes.
                 properties:
                   exemptRollbacks:
                     description: 'true: a rollback to the verified release before the running one needs no lead time.
                       Approvals, freezes, and change windows still apply.'
                     type: boolean
                   meetings:
-                    description: A recurring meeting of the change board.
+                    description: A recurring meeting of the CAB.
                     items:
-                      description: A recurring meeting of the change board.
+                      description: A recurring meeting of the CAB.
                       properties:
                         at:
                           description: Start time in timeZone.
@@ -968,7 +968,7 @@ spec:
                 maxItems: 64
                 type: array
               nextMeeting:
-                description: Next meeting of the change board.
+                description: Next meeting of the CAB.
                 properties:
                   at:
                     description: Start of the meeting.
@@ -991,7 +991,7 @@ spec:
                 type: object
                 x-kubernetes-map-type: atomic
               observed:
-                description: When each decision was first seen, for the minutes of the board.
+                description: When each decision was first seen, for the minutes of the CAB.
                 items:
                   description: When the operator first saw the decision at `index`.
                   properties:

@@ -326,7 +326,7 @@ _STATUS_ON_PAGE = {
     "ReleaseCalendar": f"sprint trains nextMeeting windows freezes {_OF_A_RULE}",
     "StandardChange": f"used {_OF_A_RULE}",
 }
-"""The status fields that people read. The rest is mostly the operator's bookkeeping, which kubectl explain describes."""
+"""The status fields that people read. The rest is mostly the operator's bookkeeping."""
 _WRITTEN_BY_PEOPLE = {
     "ChangeRequest": ("approvals", "review"),
     "Promotion": ("attestations", "signOffs"),

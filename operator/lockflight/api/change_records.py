@@ -28,7 +28,7 @@ class Activity(Schema):
 
     kind: ActivityKind
     description: Annotated[str, Field(pattern=r"\S", max_length=4096)] = Field(
-        description="Exact description of the work. The change board approves this text."
+        description="Exact description of the work. The CAB approves this text."
     )
     duration: Timeout = Field(
         description="Expected duration. The work cannot start if a freeze begins within this time."

@@ -341,7 +341,7 @@ class ChangeRequestSpec(WithRemovalOptions):
 
     type: ChangeType = Field(description="Standard, Normal or Emergency.")
     title: Annotated[str, Field(min_length=1, max_length=256)] = Field(
-        description="One-line summary for the agenda of the change board."
+        description="One-line summary for the agenda of the CAB."
     )
     reason: Text = Field(description="Why the change is needed.")
     expected_outcome: Comment | None = Field(None, description="What improves with this change.")
@@ -710,7 +710,7 @@ class ChangeRequestStatus(Schema):
         None, description="The command that reviews this change. Replace the words in capitals."
     )
     observed_reviews: SeenDecisions = Field(
-        (), description="When each review was first seen, for the minutes of the board."
+        (), description="When each review was first seen, for the minutes of the CAB."
     )
     findings: Annotated[
         tuple[FindingStatus, ...],

@@ -67,7 +67,7 @@ class ByRisk(Schema):
     """The value of the ticket's risk for each of Lockflight's levels."""
 
     low: Identifier | None = Field(
-        None, description="Default: that of medium if a board has to approve, and otherwise 4 (Low)."
+        None, description="Default: that of medium if a CAB has to approve, and otherwise 4 (Low)."
     )
     medium: Identifier | None = Field(None, description="Default: 3 (Moderate).")
     high: Identifier | None = Field(None, description="Default: 2 (High).")
@@ -198,7 +198,7 @@ class ChangeSystemSpec(Schema):
     )
     states: TicketStates | None = None
     roles: Annotated[tuple[GroupRole, ...], Field(max_length=64, json_schema_extra=keyed("group", "role"))] = Field(
-        (), description="The role of each group of approvers. Default: the change boards of an unchanged instance."
+        (), description="The role of each group of approvers. Default: the CABs of an unchanged instance."
     )
     default_role: Label | None = Field(
         None, description="Role of approvers in any other group, or in none, if they hold it. Default: no role."

@@ -414,7 +414,7 @@ class Debt(Schema):
 
 
 RATIFICATION = "Ratification"
-"""The debt that the change board ratifies the change afterwards."""
+"""The debt that the CAB ratifies the change afterwards."""
 REVIEW = "Review"
 """The debt that people review how the change went."""
 

@@ -196,8 +196,8 @@ class FreezeWindowSpec(Schema):
     )
     on_running: OnRunning | None = Field(
         None,
-        description="Finish: promotions that are running when the freeze starts may finish or roll back. Abort: "
-        "they are canceled and rolled back. Rollbacks are never canceled. Default Finish.",
+        description="Finish: promotions that are running when the freeze starts may finish or back out. Abort: "
+        "they are canceled and backed out. Rollbacks are never canceled. Default Finish.",
     )
     lift: Reason | None = Field(
         None,

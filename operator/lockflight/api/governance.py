@@ -70,7 +70,7 @@ class RuleStatus(Schema):
     approvals: Annotated[tuple[Approval, ...], Field(max_length=LONGEST, json_schema_extra={"default": []})] = Field(
         (), description="Decisions of people about this rule."
     )
-    observed: SeenDecisions = Field((), description="When each decision was first seen, for the minutes of the board.")
+    observed: SeenDecisions = Field((), description="When each decision was first seen, for the minutes of the CAB.")
     plan_digest: Digest | None = Field(None, description="Digest of the current rule, to which approvals are bound.")
     missing_approvals: RoleCounts | None = Field(
         None, description="The roles that are asked now, with the number of approvals that each still lacks."

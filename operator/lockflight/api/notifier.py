@@ -149,7 +149,7 @@ class NotifierSpec(Schema):
         description="What is reported here: Deployed, Failed (also rolled back, due and unable to start, not serving "
         "in production, a candidate that would undo a fix, and a cluster that is down), Decided (changes approved, "
         "rejected or expired, and sign-offs), Freeze, Unauthorized (also tampered policies and temporary access) and "
-        "Meeting (of the change board, a day before).",
+        "Meeting (of the CAB, a day before).",
     )
     tiers: Annotated[tuple[Tier, ...], Field(max_length=5, json_schema_extra=SET)] = Field(
         (), description="Only what concerns environments of these tiers. Default: all."

@@ -208,7 +208,7 @@ class MovedTrain(Schema):
 
 
 class CabMeeting(Schema):
-    """A recurring meeting of the change board."""
+    """A recurring meeting of the CAB."""
 
     model_config = rules(
         Cel(
@@ -240,7 +240,7 @@ class CabMeeting(Schema):
 
 
 class Cab(Schema):
-    """Meetings of the change board, and minimum lead times for changes."""
+    """Meetings of the CAB, and minimum lead times for changes."""
 
     model_config = rules(
         Cel(
@@ -451,7 +451,7 @@ class FrozenTrain(Schema):
 
 
 class MeetingStatus(Schema):
-    """A meeting of the change board."""
+    """A meeting of the CAB."""
 
     name: ObjectName = Field(description="Name of the meeting.")
     at: Time = Field(description="Start of the meeting.")
@@ -491,7 +491,7 @@ class ReleaseCalendarStatus(RuleStatus):
     frozen_trains: Annotated[tuple[FrozenTrain, ...], Field(max_length=32)] = Field(
         (), description="Trains of the next 12 months that freezes keep out of production completely."
     )
-    next_meeting: MeetingStatus | None = Field(None, description="Next meeting of the change board.")
+    next_meeting: MeetingStatus | None = Field(None, description="Next meeting of the CAB.")
     freezes: Annotated[tuple[Period, ...], Field(max_length=6)] = Field(
         (), description="Current or next freezes around critical dates."
     )

@@ -1,4 +1,4 @@
-"""StandardChange: a pre-approved type of change from the change board's catalog."""
+"""StandardChange: a pre-approved type of change from the CAB's catalog."""
 
 from datetime import date
 from enum import StrEnum
@@ -78,7 +78,7 @@ class Pattern(Schema):
 
 
 class StandardChangeSpec(Schema):
-    """What is pre-approved. Every edit creates a new generation, which the change board must approve again."""
+    """What is pre-approved. Every edit creates a new generation, which the CAB must approve again."""
 
     model_config = rules(
         Cel(
@@ -93,7 +93,7 @@ class StandardChangeSpec(Schema):
     security_impact: Text | None = Field(
         None,
         description="Impact on security of every change that follows this pattern, or that there is none. The "
-        "change board cannot approve the pattern without it.",
+        "CAB cannot approve the pattern without it.",
     )
     max_uses: Annotated[int, Field(ge=1, le=MOST_USES)] | None = Field(
         None, description="Maximum number of uses over all generations. Default: no limit."
@@ -128,7 +128,7 @@ class StandardChangeStatus(Schema):
         None, description="The command that approves this standard change."
     )
     approvals: Annotated[tuple[Approval, ...], Field(max_length=LONGEST, json_schema_extra={"default": []})] = ()
-    observed: SeenDecisions = Field((), description="When each decision was first seen, for the minutes of the board.")
+    observed: SeenDecisions = Field((), description="When each decision was first seen, for the minutes of the CAB.")
     approved_spec: ApprovedSpec | None = Field(
         None, description="The last approved spec, as JSON. lockflight rule approve shows what has changed since."
     )

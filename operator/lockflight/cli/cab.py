@@ -68,7 +68,7 @@ _everywhere = click.option("-A", "--all-namespaces", is_flag=True, help="All sta
 def agenda(
     app: App, *, meeting: datetime | None, selector: str | None, all_namespaces: bool, delivery: Delivery, root: str
 ) -> None:
-    """List what the board has to decide, ratify, and review, with everything that it needs for that.
+    """List what the CAB has to decide, ratify, and review, with everything that it needs for that.
 
     Lists undecided changes that were raised by the day of the meeting and whose schedule has not ended by then,
     emergencies to ratify, unauthorized modifications and other changes to review, and rules that wait for approval.

@@ -87,7 +87,7 @@ def activity_options(function: Callable[..., None]) -> Callable[..., None]:
             help="Activity: an application that it affects; repeat. [default: all]",
         ),
         click.option("--duration", metavar="DURATION", help="Activity: how long it takes, such as 2h."),
-        click.option("--description", help="Activity: exactly what will be done; the board approves this text."),
+        click.option("--description", help="Activity: exactly what will be done; the CAB approves this text."),
         click.option(
             "--activity",
             type=click.Choice([k.value for k in ActivityKind]),

@@ -44,7 +44,7 @@ ENTRIES = {
         "Remove an application from an environment: uninstall its Helm releases and delete their history.",
     ),
     "bring-back": _own("bring_back", "bring_back", "Bring back to all test environments what fixes have displaced."),
-    "abort": _own("promote", "abort", "Abort a promotion, and roll back what it has already deployed."),
+    "abort": _own("promote", "abort", "Abort a promotion, and back out what it has already deployed."),
     "canary": _own(
         "canary", "canary", "Decide about a canary of Argo Rollouts or Flagger. To abort one, abort its promotion."
     ),

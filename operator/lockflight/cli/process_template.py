@@ -22,7 +22,7 @@ from lockflight.policy.plans.yaml import is_text_without_quotes, read_document
 
 COMPANY_ROLES: Final = {
     "cab": ("lockflight-cab", "The change advisory board (CAB) approves changes and rules, and lifts freezes."),
-    "ecab": ("lockflight-emergency-cab", "The emergency board approves emergencies, at any hour."),
+    "ecab": ("lockflight-emergency-cab", "The emergency CAB approves emergencies, at any hour."),
     "incident": (
         "lockflight-incident-manager",
         "Incident managers open the guard. rules.yaml says who may then write.",

@@ -172,7 +172,7 @@ def describe_result(app: App, promotion: Promotion) -> str:
 @command_options
 @pass_app
 def abort(app: App, promotion: str) -> None:
-    """Abort a promotion, and roll back what it has already deployed."""
+    """Abort a promotion, and back out what it has already deployed."""
     manifest, result = abort_promotion(app, promotion)
     current = parse(Promotion, manifest)
     output.show_object(app, manifest, PROMOTION.plural, result)

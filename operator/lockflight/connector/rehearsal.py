@@ -252,7 +252,7 @@ class Rehearsal:
         if change_type is not ChangeType.STANDARD and not (counted and reading.approval is TicketApproval.APPROVED):
             message = f"{ticket.number} is in state {reading.state} without an approval that could be relayed"
             fix = "let the account read approvals and their approvers, and check spec.roles and spec.people"
-            fix += f"; if the board was not asked, have it asked at the risk {self.risk.value}"
+            fix += f"; if the CAB was not asked, have it asked at the risk {self.risk.value}"
             self.report(Finding("approval", Level.PROBLEM, message, fix))
         elif change_type is not ChangeType.STANDARD:
             self.report(self._quorum(ticket, counted))

@@ -90,8 +90,8 @@ def _change(s: Steps, name: str, release: str, *options: str) -> None:
 
 def _first(s: Steps) -> None:
     s.n.chapter(
-        "Second act: another team, and the change board's rules",
-        "cards 1.0.0 is in production, with a normal change approved by the change board.",
+        "Second act: another team, and the CAB's rules",
+        "cards 1.0.0 is in production, with a normal change approved by the CAB.",
     )
     s.install(_values())
     for version in ("1.0.0", "1.0.1", "1.0.2", "1.0.3", "1.0.4", "1.1.0", "1.2.0"):
@@ -107,7 +107,7 @@ def _first(s: Steps) -> None:
 def _standard(s: Steps) -> None:
     s.n.chapter(
         "A standard change is pre-approved",
-        'The board approves the pattern "patch upgrade" once. Changes within the pattern need no further approval.',
+        'The CAB approves the pattern "patch upgrade" once. Changes within the pattern need no further approval.',
     )
     s.write("petra", "StandardChange", "patch-upgrade", PATTERN)
     s.planned("lfstd", "patch-upgrade")
@@ -140,7 +140,7 @@ def _beyond(s: Steps) -> None:
 def _emergency(s: Steps) -> None:
     s.n.chapter(
         "An emergency bypasses gates, but must catch up later",
-        "INC-77 at night: one command creates everything, one member of the emergency board approves. The sign-off "
+        "INC-77 at night: one command creates everything, one member of the emergency CAB approves. The sign-off "
         "is still missing.",
     )
     release = s.release("1.0.3")
@@ -154,7 +154,7 @@ def _emergency(s: Steps) -> None:
     _owes(s, change)
 
     s.n.chapter(
-        "The next morning", "The sign-off is given, and the board ratifies and reviews the change. Then it is closed."
+        "The next morning", "The sign-off is given, and the CAB ratifies and reviews the change. Then it is closed."
     )
     s.sign("carol", uat, "business")
     s.approve("alice", "lfchg", change)

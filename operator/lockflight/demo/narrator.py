@@ -229,7 +229,7 @@ class Steps:
         self.passed(promotion, "Succeeded")
 
     def approve(self, person: str, kind: str, name: str, *, refused: bool = False) -> None:
-        """Approve with kubectl, as the change board does."""
+        """Approve with kubectl, as the CAB does."""
         self._append(person, kind, name, "approvals", "cab", refused=refused)
 
     def _append(self, person: str, kind: str, name: str, entries: str, role: str, *, refused: bool = False) -> None:

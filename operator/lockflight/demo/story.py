@@ -121,11 +121,11 @@ def _production(s: Steps) -> None:
     s.lockflight("alice", "diff", "chg-1042")
 
     s.n.chapter(
-        "The change board approves with plain kubectl",
+        "The CAB approves with plain kubectl",
         "The API server records who approved. Nobody can approve in another person's name.",
     )
     s.approve("dora", "lfchg", "chg-1042", refused=True)
-    s.n.because("dora is a member of the board but created this change, so she cannot approve it")
+    s.n.because("dora is a member of the CAB but created this change, so she cannot approve it")
     s.approve("alice", "lfchg", "chg-1042")
     s.approve("bob", "lfchg", "chg-1042")
     s.n.until("the approval to be counted", lambda: s.condition("lfchg", "chg-1042", "Approved") == "True")

@@ -238,7 +238,7 @@ def test_control_characters_become_blanks() -> None:
 def test_the_change_record_has_decisions_deployments_and_review() -> None:
     wanted = _expected("change", "chg-1042")
     for fact in (
-        "Normal: change board, risk assessment, rollback plan",
+        "Normal: CAB, risk assessment, rollback plan",
         "jo@example.com",
         "2026-11-20 09:00 UTC",
         "this version",

@@ -250,8 +250,8 @@ spec:
                     type: array
                     x-kubernetes-list-type: set
                   description:
-                    description: Exact description of the work. The change board approves
-                      this text.
+                    description: Exact description of the work. The CAB approves this
+                      text.
                     maxLength: 4096
                     pattern: \S
                     type: string
@@ -707,7 +707,7 @@ spec:
                 pattern: ^[A-Za-z0-9][-A-Za-z0-9_]*$
                 type: string
               title:
-                description: One-line summary for the agenda of the change board.
+                description: One-line summary for the agenda of the CAB.
                 maxLength: 256
                 minLength: 1
                 type: string
@@ -2150,7 +2150,7 @@ spec:
                 type: integer
               observedReviews:
                 description: When each review was first seen, for the minutes of the
-                  board.
+                  CAB.
                 items:
                   description: When the operator first saw the decision at `index`.
                   properties:

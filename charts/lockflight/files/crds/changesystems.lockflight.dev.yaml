@@ -271,8 +271,8 @@ spec:
                 - account
                 x-kubernetes-list-type: map
               roles:
-                description: 'The role of each group of approvers. Default: the change
-                  boards of an unchanged instance.'
+                description: 'The role of each group of approvers. Default: the CABs
+                  of an unchanged instance.'
                 items:
                   description: The role in which the members of a group decide.
                   properties:
@@ -478,7 +478,7 @@ spec:
                         pattern: ^[A-Za-z0-9][-A-Za-z0-9_.]*$
                         type: string
                       low:
-                        description: 'Default: that of medium if a board has to approve,
+                        description: 'Default: that of medium if a CAB has to approve,
                           and otherwise 4 (Low).'
                         maxLength: 128
                         pattern: ^[A-Za-z0-9][-A-Za-z0-9_.]*$
@@ -928,7 +928,7 @@ spec:
                 type: array
               observed:
                 description: When each decision was first seen, for the minutes of
-                  the board.
+                  the CAB.
                 items:
                   description: When the operator first saw the decision at `index`.
                   properties:

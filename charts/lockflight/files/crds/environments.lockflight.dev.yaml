@@ -3623,7 +3623,7 @@ spec:
                 type: array
               observed:
                 description: When each decision was first seen, for the minutes of
-                  the board.
+                  the CAB.
                 items:
                   description: When the operator first saw the decision at `index`.
                   properties:

@@ -191,8 +191,8 @@ spec:
                 type: object
               onRunning:
                 description: 'Finish: promotions that are running when the freeze
-                  starts may finish or roll back. Abort: they are canceled and rolled
-                  back. Rollbacks are never canceled. Default Finish.'
+                  starts may finish or back out. Abort: they are canceled and backed
+                  out. Rollbacks are never canceled. Default Finish.'
                 enum:
                 - Finish
                 - Abort
@@ -691,7 +691,7 @@ spec:
                 type: string
               observed:
                 description: When each decision was first seen, for the minutes of
-                  the board.
+                  the CAB.
                 items:
                   description: When the operator first saw the decision at `index`.
                   properties:

@@ -124,7 +124,7 @@ spec:
                   that would undo a fix, and a cluster that is down), Decided (changes
                   approved, rejected or expired, and sign-offs), Freeze, Unauthorized
                   (also tampered policies and temporary access) and Meeting (of the
-                  change board, a day before).'
+                  CAB, a day before).'
                 items:
                   description: The events that a channel reports.
                   enum:

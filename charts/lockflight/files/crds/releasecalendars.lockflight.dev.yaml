@@ -94,8 +94,7 @@ spec:
             description: When releases go to production.
             properties:
               cab:
-                description: Meetings of the change board, and minimum lead times
-                  for changes.
+                description: Meetings of the CAB, and minimum lead times for changes.
                 properties:
                   exemptRollbacks:
                     description: 'true: a rollback to the verified release before
@@ -103,9 +102,9 @@ spec:
                       change windows still apply.'
                     type: boolean
                   meetings:
-                    description: A recurring meeting of the change board.
+                    description: A recurring meeting of the CAB.
                     items:
-                      description: A recurring meeting of the change board.
+                      description: A recurring meeting of the CAB.
                       properties:
                         at:
                           description: Start time in timeZone.
@@ -1055,7 +1054,7 @@ spec:
                 maxItems: 64
                 type: array
               nextMeeting:
-                description: Next meeting of the change board.
+                description: Next meeting of the CAB.
                 properties:
                   at:
                     description: Start of the meeting.
@@ -1079,7 +1078,7 @@ spec:
                 x-kubernetes-map-type: atomic
               observed:
                 description: When each decision was first seen, for the minutes of
-                  the board.
+                  the CAB.
                 items:
                   description: When the operator first saw the decision at `index`.
                   properties:

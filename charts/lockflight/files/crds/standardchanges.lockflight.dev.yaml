@@ -91,7 +91,7 @@ spec:
             type: object
           spec:
             description: What is pre-approved. Every edit creates a new generation,
-              which the change board must approve again.
+              which the CAB must approve again.
             properties:
               maxUses:
                 description: 'Maximum number of uses over all generations. Default:
@@ -168,8 +168,8 @@ spec:
                 type: object
               securityImpact:
                 description: Impact on security of every change that follows this
-                  pattern, or that there is none. The change board cannot approve
-                  the pattern without it.
+                  pattern, or that there is none. The CAB cannot approve the pattern
+                  without it.
                 maxLength: 1024
                 pattern: \S
                 type: string
@@ -417,7 +417,7 @@ spec:
                 type: array
               observed:
                 description: When each decision was first seen, for the minutes of
-                  the board.
+                  the CAB.
                 items:
                   description: When the operator first saw the decision at `index`.
                   properties:

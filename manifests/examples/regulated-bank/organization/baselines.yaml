@@ -1,4 +1,4 @@
-# The floor of the tier for every stack. Its rules count only once two of the board approved them.
+# The floor of the tier for every stack. Its rules count only once two of the CAB approved them.
 apiVersion: lockflight.dev/v1alpha1
 kind: Environment
 metadata: {name: production, namespace: lockflight-system}
@@ -19,11 +19,11 @@ spec:
     emergency:
       approvals: [{role: ecab, count: 1}]
       severities: [Sev1]
-      # UAT is closed between trains. What passed System test may go to production; the board accepts in its review that
+      # UAT is closed between trains. What passed System test may go to production; the CAB accepts in its review that
       # nobody tested it in UAT.
       bypass: [Soak, Cadence, ChangeWindow, SignOffs, Evidence, Order]
       orderDownTo: SystemTest
-      # The board meets once a week: eight days always include a meeting.
+      # The CAB meets once a week: eight days always include a meeting.
       ratify: {approvals: [{role: cab, count: 2}], within: 192h}
       reviewWithin: 192h
     draft: true

@@ -1,4 +1,4 @@
-# The change board gets one mail a day with what it has to decide. The security team learns of modifications at once.
+# The CAB gets one mail a day with what it has to decide. The security team learns of modifications at once.
 apiVersion: lockflight.dev/v1alpha1
 kind: Notifier
 metadata:

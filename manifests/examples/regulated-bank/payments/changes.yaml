@@ -31,7 +31,7 @@ spec:
   standardChangeRef: {name: patch-upgrade}
   rollbackPlan: {strategy: HelmRollback}
 ---
-# Emergency: one of the emergency board lets it through; what it skips is owed.
+# Emergency: one of the emergency CAB lets it through; what it skips is owed.
 apiVersion: lockflight.dev/v1alpha1
 kind: ChangeRequest
 metadata: {name: inc-77, namespace: payments}

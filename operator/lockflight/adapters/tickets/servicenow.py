@@ -186,7 +186,7 @@ class ServiceNow:
         needs_board = draft.roles is None or not self._boards.isdisjoint(draft.roles)
         if draft.risk in (None, RiskLevel.LOW) and needs_board and draft.type is not ChangeType.STANDARD:
             rating = f"rates the risk as {draft.risk.value}" if draft.risk else "has not rated the risk"
-            note = f"Lockflight {rating}. The field Risk is higher only so that the board is asked."
+            note = f"Lockflight {rating}. The field Risk is higher only so that the CAB is asked."
             return chosen(RiskLevel.MEDIUM) or _RISKS[RiskLevel.MEDIUM], note
         return _RISKS[draft.risk] if draft.risk else "", ""
 

@@ -34,7 +34,7 @@ OTHERS: Final = (
     Employee("kim", "cards-developers", "Developer in cards", "See how far the emergency fix of authorizer has come."),
     Employee("lena", "lending-developers", "Developer in lending", "See what the releases of lending wait for."),
     Employee("dora", "cab", "Change advisory board (CAB)", "Review the emergency and the rollback.", "cab"),
-    Employee("erin", "ecab", "Emergency board", "Approve the next emergency, at any hour."),
+    Employee("erin", "ecab", "Emergency CAB", "Approve the next emergency, at any hour."),
     Employee("petra", "platform", "Platform team", "See the trains and the coming freeze.", "calendar"),
     Employee("audra", "auditors", "Auditor", "Read the audit trail and the governance document.", "audit"),
 )

@@ -30,7 +30,7 @@ _PAGE: Final = """<!doctype html>
 <body style="font-family: system-ui; max-width: 50rem; margin: 2rem auto">
 <h1>{{ system }} stand-in</h1>
 <p>This is not {{ system }}. It imitates its API, and lets you act as anybody.</p>
-<form method="post"><p>A ticket moves on after {{ tickets.approvals_needed }} approval(s) by the board.
+<form method="post"><p>A ticket moves on after {{ tickets.approvals_needed }} approval(s) by the CAB.
 {% for count in (1, 2) %}<button formaction="/wait-for/{{ count }}">Wait for {{ count }}</button> {% endfor %}</p>
 </form>
 {% for number in tickets.numbers()|reverse %}

@@ -22,7 +22,7 @@ _TERMS: tuple[tuple[str, str], ...] = (
         "Emergency change",
         "made because of an incident, with fewer approvals. What it skips is made up for, or accepted, later",
     ),
-    ("Ratification", "the board accepts an emergency change. Unlike an approval, the deployment does not wait for it"),
+    ("Ratification", "the CAB accepts an emergency change. Unlike an approval, the deployment does not wait for it"),
     (
         "Unauthorized change",
         "a modification without an approved change, or through emergency access, to be reviewed",

@@ -320,7 +320,7 @@ def _size(block: Facts | Listed) -> int:
 
 MEANING = {
     ChangeType.STANDARD: "pre-approved pattern, inside agreed windows",
-    ChangeType.NORMAL: "change board, risk assessment, rollback plan",
+    ChangeType.NORMAL: "CAB, risk assessment, rollback plan",
     ChangeType.EMERGENCY: "incident, review afterwards",
 }
 """The change types of the reference model."""

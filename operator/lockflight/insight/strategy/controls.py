@@ -79,7 +79,7 @@ CONTROLS: Final[Mapping[str, Control]] = {
     "3.7": Control("Production follows only a sign-off in UAT.", judgments.signed_off_in(Tier.UAT)),
     "4.1": Control("Standard changes follow pre-approved patterns.", judgments.standard_patterns),
     "4.2": Control("Standard changes run within agreed windows, after a short lead time.", judgments.standard_windows),
-    "4.3": Control("The board reviews normal changes.", judgments.approved_by_board),
+    "4.3": Control("The CAB reviews normal changes.", judgments.approved_by_board),
     "4.4": Control(
         "Normal changes have a risk assessment and a rollback plan.",
         judgments.with_change("A normal change needs both. The approvers judge what they say."),

@@ -20,7 +20,7 @@ _LEGEND: Final = {
     EntryKind.PRODUCTION: "a train enters production",
     EntryKind.CANDIDATE: "a train may enter UAT",
     EntryKind.CUT_OFF: "the cut-off of a train",
-    EntryKind.MEETING: "the board meets",
+    EntryKind.MEETING: "the CAB meets",
     EntryKind.WINDOW: "a change window",
 }
 _DAY_OFF: Final = "·"

@@ -12,6 +12,8 @@ _ACRONYMS = frozenset({"cab", "ecab", "qa", "uat", "sre", "dba", "ciso"})
 
 def role_name(role: str) -> str:
     """A role as people write it."""
+    if role == "change board":  # Statuses keep this value, because programs may compare it.
+        return "CAB"
     return role.upper() if role in _ACRONYMS else role
 
 
@@ -30,7 +32,7 @@ def who_is_next(step: NextStep) -> str:
     if step.who is None:
         return ""
     if not step.action.is_decision:
-        return f"the {step.who}"
+        return f"the {role_name(step.who)}"
     if step.action is StepAction.REPORT:
         return f"role {step.who}"
     return f"{role_name(step.who)} ({step.count} people)" if step.count and step.count > 1 else role_name(step.who)

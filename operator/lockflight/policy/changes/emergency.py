@@ -241,7 +241,7 @@ def unauthorized_change_debts(
 
 @dataclass(frozen=True, slots=True)
 class Ratification:
-    """The state of the change board's ratification of an emergency."""
+    """The state of the CAB's ratification of an emergency."""
 
     count: Count
 

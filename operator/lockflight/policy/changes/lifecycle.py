@@ -493,7 +493,7 @@ def _setbacks(uses: Sequence[Use]) -> Iterator[str]:
     def describe(name: str) -> str:
         if name in unhealthy:
             return f"{'backed out' if name in backed_out else 'not backed out'} after a failed watch period in {name}"
-        return f"backed out in {name}" if name in backed_out else f"the rollback did not succeed in {name}"
+        return f"rolled back in {name}" if name in backed_out else f"the rollback did not succeed in {name}"
 
     return (describe(name) for name in deployed if name in unhealthy or name in attempted)
 

@@ -1,6 +1,6 @@
 """Tells ratifications from approvals. Both are entries in the approvals of a change, and recorded as Approved.
 
-An approval lets an emergency start. A ratification lets nothing start: the change board accepts what was done.
+An approval lets an emergency start. A ratification lets nothing start: the CAB accepts what was done.
 """
 
 from collections.abc import Iterable, Mapping, Sequence

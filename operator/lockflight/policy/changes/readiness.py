@@ -1,4 +1,4 @@
-"""Whether it is time for the change board to decide."""
+"""Whether it is time for the CAB to decide."""
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.policy.changes.emergency import owes_ratification

@@ -17,7 +17,7 @@ def appointment(
     source: ChangeRequest | FreezeWindow | ReleaseCalendar, release: Release | None, now: datetime
 ) -> Entry | None:
     """The schedule of a change, else the time in which its release train goes to production; the next time of a freeze;
-    or the next meeting of the change board. None if there is none ahead."""
+    or the next meeting of the CAB. None if there is none ahead."""
     match source:
         case ChangeRequest():
             found = build_schedule((), (), (source,), now, now + _AHEAD).entries

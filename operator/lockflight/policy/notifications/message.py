@@ -54,7 +54,7 @@ class Item:
     only_for: frozenset[str] = frozenset()
     """If given, other people's personal notifiers do not report it, and shared ones only if it has a role."""
     meeting: datetime | None = None
-    """The meeting of the change board at which the decision is due."""
+    """The meeting of the CAB at which the decision is due."""
     is_later: bool = False
     """Whether other steps come before the decision."""
     patience: timedelta = timedelta()

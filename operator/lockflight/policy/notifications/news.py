@@ -237,7 +237,7 @@ def announcements(
     *,
     root: str = "",
 ) -> Iterator[Item]:
-    """Freezes and meetings of the change board that begin within a day. ``undecided`` changes are on the agenda.
+    """Freezes and meetings of the CAB that begin within a day. ``undecided`` changes are on the agenda.
 
     A calendar in the namespace ``root`` is for all stacks.
     """

@@ -222,7 +222,7 @@ def _decisions(change: ChangeRequest, release: Release | None) -> Iterator[NextS
     action, verb = (StepAction.RATIFY, "ratify") if is_owed else (StepAction.APPROVE, "approve")
     for request in asked_to_approve(change, release):
         kubectl, why = how_to_approve(change, request.role, status.plan_digest), not_ready or status.waits_for
-        why = "it was carried out as an emergency, which the board has to approve afterward" if is_owed else why
+        why = "it was carried out as an emergency, which the CAB has to approve afterward" if is_owed else why
         what = f"{verb} change {name}"
         yield decision(
             action,

@@ -31,7 +31,7 @@ class Deadlines:
     start: datetime | None = None
     """For all that production's gates wait for."""
     approval: datetime | None = None
-    """The last meeting of the change board before that."""
+    """The last meeting of the CAB before that."""
     change: datetime | None = None
     """For raising its change: in time for that meeting, and for the lead time."""
     acceptance: datetime | None = None

@@ -83,7 +83,7 @@ def _steps(deps: Deps, subject: ChangeRequest | Promotion) -> tuple[NextStep, ..
 
 
 def _meetings(deps: Deps, stack: str, name: str) -> list[Meeting]:
-    """The next meetings of the change board in the calendar of an environment; none if that cannot be read."""
+    """The next meetings of the CAB in the calendar of an environment; none if that cannot be read."""
     environment, now = deps.store.get(Environment, stack, name), deps.clock.now()
     calendar = calendar_of(deps, stack, effective_environment(deps, environment)) if environment else None
     try:
