@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 from pydantic import BaseModel
 
 from lockflight.api import reasons
@@ -15,8 +16,17 @@ from lockflight.api.kinds import BY_NAME
 from tests.documents import ROOT
 from tests.integration.admission.attacks import ATTACKS
 
-THREATS, COMPLIANCE = ROOT / "docs/threat-model.md", ROOT / "docs/compliance.md"
-BAD_INPUT = ROOT / "docs/bad-input.md"
+COMPLIANCE = ROOT / "docs/compliance.md"
+
+
+@cache
+def claims(name: str) -> Any:
+    """A file of tests/claims, which says how the statements of a page are tested."""
+    return yaml.safe_load((ROOT / f"tests/claims/{name}.yaml").read_text(encoding="utf-8"))
+
+
+def threats() -> list[dict[str, Any]]:
+    return [threat for section in claims("threats").values() for threat in section]
 
 
 def rows(page: Path) -> list[list[str]]:
@@ -35,27 +45,30 @@ def defined() -> set[str]:
 
 
 def test_every_test_that_the_threat_model_names_exists() -> None:
-    named = set(re.findall(r"`(test_\w+)`", THREATS.read_text(encoding="utf-8")))
+    named = {name for threat in threats() for name in threat.get("tests", [])}
     assert named
     assert named - defined() == set()
 
 
 def test_every_kind_of_bad_input_is_shown_by_tests_that_exist() -> None:
-    shown = {row[0]: set(re.findall(r"`(test_\w+)`", row[-1])) for row in rows(BAD_INPUT)}
+    shown = {case["input"]: set(case["tests"]) for case in claims("bad-input")}
     assert shown
     assert {name: tests - defined() for name, tests in shown.items() if not tests or tests - defined()} == {}
 
 
 def test_every_attempt_that_the_threat_model_names_is_made() -> None:
-    named = {text for row in rows(THREATS) for text in re.findall(r"(?<!\*)\*([^*]+)\*(?!\*)", row[-1])}
+    named = {name for threat in threats() for name in threat.get("attempts", [])}
     assert named
     assert named - {attack.name for attack in ATTACKS} == set()
 
 
 def test_every_way_round_is_stopped_by_something_shown_or_plainly_by_nothing() -> None:
-    silent = [row[0] for row in rows(THREATS) if not row[2] and not row[1].startswith("nothing in the API server")]
-    assert rows(THREATS)
-    assert silent == []
+    untested = [threat for threat in threats() if not threat.get("tests") and not threat.get("attempts")]
+    assert [threat for threat in untested if not threat["defense"].startswith("nothing in the API server")] == []
+
+
+def test_every_invariant_says_what_is_checked_of_it() -> None:
+    assert [int(row[0]) for row in rows(ROOT / "docs/invariants.md")] == list(claims("invariants"))
 
 
 GUIDES = [ROOT / "CONTRIBUTING.md", ROOT / "docs/architecture.md", *sorted((ROOT / "docs/contributing").glob("*.md"))]
@@ -115,8 +128,8 @@ def test_every_kind_that_the_compliance_page_names_exists() -> None:
 
 
 def test_every_claim_of_the_compliance_page_has_a_test_that_exists() -> None:
-    shown = {row[0]: set(re.findall(r"`(test_\w+)`", row[3])) for row in rows(COMPLIANCE) if len(row) == 4}
-    assert shown
+    shown = {control: set(tests) for control, tests in claims("controls").items()}
+    assert list(shown) == [row[0] for row in rows(COMPLIANCE) if len(row) == 3]
     assert {name: tests - defined() for name, tests in shown.items() if not tests or tests - defined()} == {}
 
 
@@ -135,8 +148,8 @@ def bodies() -> dict[str, str]:
 def test_every_gate_of_a_claim_is_tested_by_one_of_its_tests() -> None:
     constants = {gate: name for name, gate in vars(reasons).items() if gate in reasons.GATES and name.isupper()}
     tests, missing = bodies(), []
-    for claim, how, _, named in (row for row in rows(COMPLIANCE) if len(row) == 4):
-        shown = "\n".join(tests[name] for name in re.findall(r"`(test_\w+)`", named))
+    for claim, how, _ in (row for row in rows(COMPLIANCE) if len(row) == 3):
+        shown = "\n".join(tests[name] for name in claims("controls")[claim])
         gates = [name for name in re.findall(r"`(\w+)`", how) if name in reasons.GATES]
         missing += [
             (claim, gate) for gate in gates if not re.search(rf"\b(reasons\.{constants[gate]}|{gate})\b", shown)
