@@ -1,5 +1,6 @@
 """Retention with the rights and policies of the chart, and the way back to a release in the archive."""
 
+import re
 from datetime import timedelta
 
 import pytest
@@ -20,12 +21,16 @@ pytestmark = pytest.mark.own_cluster
 @pytest.fixture
 def retained(operator: Operator, monkeypatch: pytest.MonkeyPatch):
     with served(Bucket("trail", "AKID", "s3cret")) as bucket:
+        people = {"restorers": [{"kind": "User", "name": "petra"}]}
         retention = {"buildDays": 14, "releaseDays": 90}
-        install(operator.cluster, {"archive": bucket.chart_values(operator.cluster), "retention": retention})
+        install(
+            operator.cluster,
+            {"archive": bucket.chart_values(operator.cluster), "retention": retention, "people": people},
+        )
         log_in(monkeypatch, bucket.url, bucket.access, bucket.secret)
         assert operator.stop() == 0
         operator.start()
-        yield
+        yield bucket
         install(operator.cluster, CHART_VALUES)
 
 
@@ -61,6 +66,24 @@ def test_an_old_release_moves_to_the_archive_and_comes_back(clock: MovableClock,
     assert rollback.returncode == 0, rollback.stderr
     stack.wait_for_phase(f"{releases[0]}-uat-rollback", "Succeeded")
     assert "message: 1.0.0" in stack.helm("get", "values", f"{stack.name}-app", "-n", f"{stack.name}-uat")
+    only_a_restorer_accepts_that_a_record_is_lost(clock, retained, stack)
+
+
+def only_a_restorer_accepts_that_a_record_is_lost(clock: MovableClock, bucket: Bucket, stack: Stack) -> None:
+    def is_reported() -> bool:
+        clock.move_to(clock.now() + timedelta(minutes=20))
+        return "the archive lacks" in str(stack.status("lfenv", "uat")["conditions"])
+
+    del bucket.objects[min(name for name in bucket.objects if f"records/{stack.name}/" in name)]
+    eventually(is_reported, "the gap")
+    assert "LockflightAuditNotArchived" in stack.lockflight("doctor", person="admin").stdout
+    listed = stack.lockflight("audit", "accept-loss", person="petra")
+    command = "audit", "accept-loss", re.search(r"accept-loss (\w{16})", listed.stderr)[1], "--reason", "INC-9"
+    assert "only through a wildcard" in stack.lockflight(*command, person="admin").stderr
+    accepted = stack.lockflight(*command, person="petra")
+    assert accepted.returncode == 0, accepted.stderr
+    eventually(lambda: not is_reported(), "the end of the alarm")
+    assert "which petra accepted" in stack.lockflight("report", "environment", "uat", person="admin").stdout
 
 
 def test_a_removed_stack_leaves_its_change_and_its_debt(clock: MovableClock, retained, stack: Stack) -> None:

@@ -19,7 +19,7 @@ from tests.workflow import test_bulk as bulk
 from tests.workflow.histories.test_pruned_reports import State
 from tests.workflow.hubs import Hub, backed_up_hub
 from tests.workflow.retention import archive_records, prune
-from tests.workflow.world import ROOT
+from tests.workflow.world import EVIDENCE, ROOT
 
 STACK, REASON = "payments", "INC-9: the volume is gone"
 ACCEPTED = "which petra accepted on"
@@ -190,6 +190,29 @@ async def test_a_hold_outlives_its_release_and_its_record(has_ended):
     await hub.release("2.0.0")
     await hub.settle()
     assert ("earlierHold" in (await hub.raw("Release", release))["status"]) != has_ended
+
+
+async def test_a_rejection_and_failed_evidence_outlive_their_records():
+    hub = await backed_up_hub()
+    await hub.approve("chg-1.1.0", "bob", "Rejected", comment="corrupts the ledger")
+    failed = await hub.release("2.0.0", evidence=[{**EVIDENCE[0], "result": "Failed"}])
+    await hub.settle()
+    (rejected,) = (each.spec.subject for each in hub.records(AuditAction.RELEASE_REJECTED))
+    await hub.delete("Release", failed)
+    await aged(hub)
+    hub.archive.contents.clear()
+    await accept(hub)
+    assert (await hub.process.deps.audit.rule(rejected.kind, STACK, rejected.name)).spec.action == "ReleaseRejected"
+    await hub.release("2.0.0")
+    await hub.settle()
+    status = (await hub.raw("Release", failed))["status"]
+    assert ("digest" in status, "cannot be read" in str(status["conditions"])) == (False, True)
+
+
+async def test_a_backup_is_not_done_if_the_archive_could_not_be_checked():
+    hub = await backed_up_hub()
+    hub.archive.contents[f"records/{STACK}/notes.txt"] = b"moved"
+    assert "notes.txt is not the name of a record" in (await hub.back_up()).message
 
 
 async def test_only_what_was_shown_is_accepted():

@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any, Final
@@ -76,7 +77,8 @@ class Sources:
     def of_change(self, name: str) -> tuple[ChangeRequest, Material]:
         """A change, with what else was deployed to its environments."""
         change = self._find(ChangeRequest, name)
-        records, read_for = self._records_of_change(name, change), change
+        read_for = change or self._last_copy(name)
+        records = self._records_of_change(name, read_for)
         files = self._files(records)
         copied: list[Pruned] = []
         remarks: list[str] = []
@@ -90,8 +92,9 @@ class Sources:
                 remarks = remarks_on_copy(change, made_at, records)
         if change is None:
             raise self._not_in_cluster(ChangeRequest, name, files, records)
-        if read_for is None and change.spec.releases:
+        if _extent(read_for) != _extent(change) if read_for else change.spec.releases:
             records = self._records_of_change(name, change)
+            files = self._files(records)
         m = self._of_environments(change.spec.environments, change.spec.release)
         subjects = subjects_of(records_of_change(records or (), self._stack, name)) | {(change.kind, name)}
         archived = [*_holding(files, subjects), *self._around(files, m, change.spec.release)]
@@ -135,6 +138,13 @@ class Sources:
                 return None
             objects += archived.objects if archived else ()
         return _first_created(objects) if any(isinstance(each, Release) for each in objects) else None
+
+    def _last_copy(self, name: str) -> ChangeRequest | None:
+        """It only tells which records to read first, so a damaged one does not matter here."""
+        with suppress(CliError):
+            if self._archive is not None and (copy := copied_change(self._archive, self._stack, name)):
+                return copy[0]
+        return None
 
     def _records_of_change(self, name: str, change: ChangeRequest | None) -> Sequence[AuditRecord] | None:
         """From when the change or its release was created. Those of a bulk change are in the stacks, too."""
@@ -349,6 +359,11 @@ def _in_environment(records: Iterable[AuditRecord], name: str, start: datetime |
     needed += (record for starts in before.values() for record in starts[-_NEIGHBORS:])
     needed += (record for starts in after.values() for record in starts[:_NEIGHBORS])
     return subjects_of(needed)
+
+
+def _extent(change: ChangeRequest) -> object:
+    """What decides which records a change needs."""
+    return change.metadata.creation_timestamp, change.spec.release, change.spec.releases
 
 
 def _first_created(objects: Iterable[Pruned | None]) -> datetime | None:

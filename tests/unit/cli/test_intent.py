@@ -72,6 +72,7 @@ CONTENT = (
 )
 READ = {
     "abort": "",
+    "audit accept-loss": "--reason",
     "audit hold": "--all --reason",
     "audit unhold": "--all",
     "canary resume": "--canary --comment",

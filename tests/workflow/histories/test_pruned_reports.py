@@ -307,3 +307,11 @@ def test_a_report_skips_the_records_before_its_subject(states: dict[str, State],
     monkeypatch.setattr(FolderArchive, "get", lambda self, name: (read.append(name), get(self, name))[1])
     assert state.document(line, archive=True) == states["whole"].document(line)
     assert sum(name.startswith("records/") for name in read) < len(list(state.folder.glob("records/*/*"))) / 3
+
+
+@pytest.mark.parametrize("start", ["2026-12-03T09:30:00Z", "2026-12-03T10:30:00Z", "2026-12-05"])
+def test_a_history_reads_further_back_for_what_began_earlier(states: dict[str, State], monkeypatch, start: str) -> None:
+    monkeypatch.setattr("lockflight.operations.documents._LEAD", timedelta())
+    monkeypatch.setattr("lockflight.operations.trail._CLOCK_SKEW", timedelta())
+    line = f"report environment production --from {start}"
+    assert states["archived"].document(line, archive=True) == states["whole"].document(line)

@@ -9,7 +9,7 @@ Forgetting a failure would let the same content be released again.
 """
 
 import asyncio
-from collections.abc import Awaitable, Mapping, Sequence
+from collections.abc import Awaitable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -89,7 +89,7 @@ def with_archive_condition(
         reasons.ARCHIVED,
         False,  # noqa: FBT003
         reasons.ARCHIVE_FAILING,
-        f"audit records are not archived, and stay in the cluster: {problem}",
+        f"audit records stay in the cluster until the archive works: {problem}",
         generation=environment.metadata.generation,
         now=deps.clock.now(),
     )
@@ -121,21 +121,27 @@ class Archiver:
         async with self._working:
             orders = await self.deps.hub.orders(self.deps.options.root_namespace)
             problems: dict[str, str] = {}
+            for check in self._checks.values() if check_now else ():
+                check.checked_at = None
             for stack, text in orders.restores.items():
                 await self._run_and_report(stack, self._restore(stack, text), problems)
             spans = await self.trail.spans()
             for stack, span in spans.items():
-                await self._run_and_report(
-                    stack, self._archive_stack(stack, span, orders, check_now=check_now), problems
-                )
+                await self._run_and_report(stack, self._archive_stack(stack, span, orders), problems)
             # A new stack has no record yet, and gets none until the archive answers.
             for stack in sorted({each.metadata.namespace for each in self.deps.store.list(Environment)} - set(spans)):
                 await self._run_and_report(stack, self.archive.names(stack_folder(stack)), problems)
             await self._show(problems)
 
-    def gaps(self) -> list[str]:
-        """Why the archive does not continue the chains, according to the last checks."""
-        return [check.problem for _, check in sorted(self._checks.items()) if check.problem]
+    def gaps(self, stacks: Iterable[str]) -> Iterator[str]:
+        """After a round: why the archive is not known to continue the chains of these stacks."""
+        for stack in sorted(stacks):
+            check = self._checks.get(stack)
+            if check is None or check.checked_at is None:
+                cause = self.deps.last_seen.archive_problems.get(stack, "it is still catching up")
+                yield f"the archive of {stack} was not checked: {cause}"
+            elif check.problem:
+                yield check.problem
 
     async def require_whole(self, stack: str) -> None:
         """Check now. Raises BrokenChainError if the archive does not continue the stack's chain, and PortError."""
@@ -187,7 +193,7 @@ class Archiver:
                 status = environment.status.with_fields(conditions=conditions)
                 await write_status(self.deps, environment, status, guarded=True)
 
-    async def _archive_stack(self, stack: str, span: Span, orders: TrailOrders, *, check_now: bool) -> None:
+    async def _archive_stack(self, stack: str, span: Span, orders: TrailOrders) -> None:
         root = self.deps.options.root_namespace
         # A legal hold on all stacks is recorded in the chain of the operator's namespace.
         text = orders.holds.get(ALL_STACKS if stack == root else stack, "")
@@ -207,7 +213,7 @@ class Archiver:
                 self._done[stack] = archived
         finally:
             self.deps.metrics.gauge("audit_archive_behind", span.head.sequence - archived.sequence, stack=stack)
-        await self._check(stack, span, only_if_due=not check_now)
+        await self._check(stack, span, only_if_due=True)
         await self._prune(stack, span)
 
     async def _archive_next(self, stack: str, archived: Head) -> Head:

@@ -51,14 +51,14 @@ class ContinuityCheck:
     """Copies the record with this number from the cluster. Returns False if it is not there."""
     problem: str = ""
     """What the last check has found, with what to do."""
-    _checked_at: datetime | None = None
+    checked_at: datetime | None = None
     _listed_at: datetime | None = None
     _next: int = 0
     """Where the next part begins. It stays at a part with a fault."""
 
     def is_due(self, now: datetime) -> bool:
         """Whether it is time for a check, although neither a backup nor retention has asked for one."""
-        return self._checked_at is None or now - self._checked_at >= _INTERVAL
+        return self.checked_at is None or now - self.checked_at >= _INTERVAL
 
     async def run(self, span: Span, archived: Head, now: datetime) -> None:
         """Set ``problem``. Records after ``archived`` still await their turn. Raises PortError."""
@@ -69,7 +69,7 @@ class ContinuityCheck:
             self.problem = f"the archive lacks {error}: copy back what is missing, or {_ACCEPT}"
         except (TamperedError, ValueError) as error:
             self.problem = f"the archive is damaged: {error}: put back the original, or remove the file and {_ACCEPT}"
-        self._checked_at = now
+        self.checked_at = now
 
     async def _check(self, span: Span, archived: Head, now: datetime) -> None:
         # An operator that restarts often must not always read the same part.

@@ -145,10 +145,10 @@ class BackupOrders:
         await archiver.round(check_now=True)
         await store.check_archived(backup)
         self.last_bytes = await store.save(backup)
-        if gaps := archiver.gaps():
+        if gaps := list(archiver.gaps(backup.chains)):
             # It was saved all the same: with the loss accepted, it is the best that a restore can get.
             self.schedule.postpone(self.deps.clock.now())
-            msg = f"backup {backup.name} was written, but cannot be restored as it is, because {'; '.join(gaps)}"
+            msg = f"backup {backup.name} was written, but cannot be relied on, because {'; '.join(gaps)}"
             raise BackupError(msg)
         await self._remove_old_backups(archiver)
         self._last, self._is_empty = backup.name, False
@@ -168,13 +168,14 @@ class BackupOrders:
         if await self.is_paused():
             msg = "the hub is being restored: lockflight restore --dry-run shows the gaps, and how to accept them"
             raise BackupError(msg)
-        gaps = await find_gaps(self.deps, self.archiver.archive, await self.archiver.trail.spans())
+        spans = await self.archiver.trail.spans()
+        gaps = await find_gaps(self.deps, self.archiver.archive, spans)
         losses = accepted_by(replace(order, loss="") if order.dry_run else order, gaps, self.deps.clock.now())
         for stack, loss in losses.items():
             await self.archiver.accept(stack, loss)
         await self.archiver.round(check_now=True)
         notes = tuple(text for stack, loss in losses.items() for text in describe_losses(stack, [loss]))
-        if remaining := self.archiver.gaps():
+        if remaining := list(self.archiver.gaps(spans)):
             raise BackupError("\n".join([*notes, *remaining]))
         self.schedule.postpone(self.deps.clock.now(), SOON)
         message = "the loss is on record" if losses else "the archive has no gap to accept"
