@@ -132,16 +132,44 @@ async def test_a_ready_release_names_what_its_group_lacks_before_the_train(tmp_p
     await company.run("carl", f"reject {pair[1]}-production --role cab --reason Unclear")
     first, then = await steps(company, "Release", pair[0])
     assert (first["action"], first["object"]["name"], then["action"]) == ("RaiseChange", pair[1], "Wait")
+    await company.until("2027-02-19")
+    assert (await steps(company, "Release", pair[0]))[0]["by"] == "2027-02-19T22:59:00Z", "Sunday is too late"
 
     await company.until("2027-02-22")
     first, _ = await steps(company, "Release", pair[0])
     assert first["what"].endswith("too little lead time is left for 2027.02")
     await company.run("jo", f"{NEW} {pair[1]} --name again")
+    first, *_ = await steps(company, "Release", pair[1])
+    assert (first["action"], first["by"]) == ("Approve", "2027-03-18T13:00:00Z")
+    assert first["why"].endswith("rules out 2027.02")
     for person in ("carl", "cora"):
         await company.run(person, "approve again --role cab")
     (wait,) = await steps(company, "Release", pair[0])
     assert wait["what"] == "a later train, because it will miss train 2027.02"
     assert f"train drop {pair[1]}" in wait["why"]
+    assert "approved again" not in (await steps(company, "Release", pair[1]))[0]["why"]
+
+
+async def test_a_new_schedule_saves_the_train_of_an_expired_change(company):
+    release = await accepted_candidate(company)
+    schedule = "--schedule-start 2027-02-23T10:00:00Z --schedule-end 2027-02-23T12:00:00Z"
+    await company.run("jo", f"change edit {release}-production {schedule}")
+    await company.until("2027-02-24")
+    first, *_ = await steps(company, "Release", release)
+    await company.run("jo", first["command"].replace("START", "2027-02-24T13:00:00Z"))
+    for person in ("carl", "cora"):
+        await company.run(person, f"approve {release}-production --role cab")
+    await company.advance(hours=5)
+    assert await company.running("production") == {"app": "1.1.0"}
+
+
+async def test_a_candidate_that_lacks_a_hotfix_is_built_again_before_it_is_tested_further(company):
+    release = await candidate(company)
+    await company.until("2027-02-16")
+    fix = await emergency(company)
+    await company.run("erin", "approve inc --role ecab")
+    first, *_ = await steps(company, "Release", release)
+    assert first["command"].endswith(f"--application payments --version VERSION --chart CHART --includes {fix}")
 
 
 async def test_nobody_is_asked_to_approve_a_rejected_release_and_its_fix_asks_for_its_place(company):
@@ -200,3 +228,10 @@ async def test_a_release_that_will_miss_its_train_says_so(company):
     (wait,) = await steps(company, "Release", release)
     assert wait["what"] == "a later train, because it will miss train 2027.02 unless the freeze is lifted"
     assert "has to be approved again" in wait["why"]
+
+
+async def test_testers_read_of_a_hold_first(company):
+    release = await company.build("payments", "1.1.0")
+    await company.run("jo", f"hold {release} --reason Leak")
+    for kind, name in (("Release", release), ("Promotion", f"{release}-system-test")):
+        assert [each["action"] for each in await steps(company, kind, name)][:2] == ["Unhold", "SignOff"]

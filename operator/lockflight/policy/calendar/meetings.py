@@ -81,10 +81,22 @@ def latest_to_raise(calendar: ReleaseCalendar, kind: ChangeType, start: datetime
 
 @lru_cache(maxsize=256)
 def _latest_before(calendar_trains: Trains, lead_time: str, start: datetime) -> datetime:
-    """All releases of a train ask this at each of their steps."""
-    raised = start
-    while add_time_span(raised, lead_time, calendar_trains.zone, calendar_trains.is_business_day) > start:
+    """All releases of a train ask this at each of their steps.
+
+    On a day off, the lead time counts from the same time of the next business day. So Monday morning can be in time
+    although Sunday evening is not, and the deadline is then the end of Friday.
+    """
+    zone, raised = calendar_trains.zone, start
+
+    def is_late(time: datetime) -> bool:
+        return add_time_span(time, lead_time, zone, calendar_trains.is_business_day) > start
+
+    while is_late(raised):
         raised -= _STEP
+    evening = raised.astimezone(zone).replace(hour=23, minute=59) - timedelta(days=1)
+    while is_late(evening):
+        evening -= timedelta(days=1)
+        raised = evening.astimezone(start.tzinfo)
     return raised
 
 

@@ -42,7 +42,8 @@ def with_fixes(otherwise: Verdict, inputs: GateInput, now: datetime) -> Verdict:
         return passed("; ".join(map(describe_undone, undone))[:_MAX_MESSAGE], reason, otherwise.retry_at)
     if any(each.refused for each in undone):
         closed = waiting if _outlasts_hotfix(inputs.snapshot) else denied
-        return closed(reasons.HOTFIX_NOT_INCLUDED, message)
+        hotfixes = (inputs.snapshot.releases_by_name.get(each.fix) for each in undone if each.refused)
+        return closed(reasons.HOTFIX_NOT_INCLUDED, message).because_of(*filter(None, hotfixes))
     return _awaiting_acceptance(undone, message)
 
 

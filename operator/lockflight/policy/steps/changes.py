@@ -24,6 +24,7 @@ from lockflight.policy.changes.lifecycle import asked_to_accept, asked_to_approv
 from lockflight.policy.changes.outcome import actual_outcome
 from lockflight.policy.changes.readiness import why_not_ready
 from lockflight.policy.changes.review import owes_security_impact, review_command_for
+from lockflight.policy.steps.deadlines import train_missed_by
 from lockflight.policy.terms.commands import schedule_command, step_option
 from lockflight.policy.terms.debts import SETTLED_BY_REVIEW, acceptance, debt_title, open_debts
 from lockflight.policy.terms.steps import (
@@ -194,6 +195,20 @@ def schedule_step(change: ChangeRequest, start: datetime) -> NextStep:
     )
 
 
+def reschedule_step(change: ChangeRequest) -> NextStep:
+    """An edit revives a change whose schedule has ended."""
+    meta = change.metadata
+    return step(
+        StepAction.EDIT_CHANGE,
+        REQUESTER,
+        f"give change {meta.name} a new schedule, and have it approved again",
+        change,
+        why="its schedule ended before it was used; unlike a new change, it needs no new lead time",
+        command=schedule_command(meta.namespace, meta.name, "START"),
+        kubectl=patch_spec(change, SCHEDULE),
+    )
+
+
 def _answers(change: ChangeRequest) -> Iterator[NextStep]:
     """A deferral only matters while the change lacks approvals."""
     unanswered = [each for each in standing_deferrals(change) if not each.answers]
@@ -223,6 +238,8 @@ def _decisions(change: ChangeRequest, release: Release | None) -> Iterator[NextS
     for request in asked_to_approve(change, release):
         kubectl, why = how_to_approve(change, request.role, status.plan_digest), not_ready or status.waits_for
         why = "it was carried out as an emergency, which the CAB has to approve afterward" if is_owed else why
+        if (missed := train_missed_by(change, release)) is not None:
+            why = f"{why}; it is for a later train, because its lead time or its schedule rules out {missed.name}"
         what = f"{verb} change {name}"
         yield decision(
             action,

@@ -33,7 +33,7 @@ class Deadlines:
     approval: datetime | None = None
     """The last meeting of the CAB before that."""
     change: datetime | None = None
-    """For raising its change: in time for that meeting, and for the lead time."""
+    """For raising its change: in time for that meeting, and for the lead time. None once that is too late."""
     acceptance: datetime | None = None
     """For passing UAT, which the board wants to see."""
     tests: datetime | None = None
@@ -60,6 +60,12 @@ def train_to_take(
     train = current_train(release, calendar, now)
     place = place_of(release, calendar, now, freezes, production.names_of(release))
     return None if train is None or place.drop_from(train) else train
+
+
+def train_missed_by(change: ChangeRequest, release: Release | None) -> Boarded | None:
+    """The train that the release is still on, if the change already knows that it can only take a later one."""
+    taken, trains = change.status.train, release.status.trains if release is not None else ()
+    return next((each for each in trains if taken is not None and each.production_until <= taken.start), None)
 
 
 def deadlines_of(
@@ -102,6 +108,5 @@ def deadlines_of(
     acceptance = start if is_approved else approval
     # The soak time begins when the release enters UAT.
     tests = min(acceptance, start - parse_duration(production.spec.soak or "0s"))
-    return Deadlines(
-        start, approval, change, acceptance, min(tests, train.candidate) if train and now <= train.candidate else tests
-    )
+    tests = min(tests, train.candidate) if train and now <= train.candidate else tests
+    return Deadlines(start, approval, change if now <= change else None, acceptance, tests)

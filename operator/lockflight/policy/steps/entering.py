@@ -17,7 +17,7 @@ from lockflight.policy.changes.bulk import change_name_in_stack
 from lockflight.policy.changes.expected_route import lacks_only_a_change
 from lockflight.policy.changes.following import Follower, followed_destination, following_promotions, missing_change
 from lockflight.policy.changes.giving_way import tests_for_changes
-from lockflight.policy.changes.replacement import current_train, place_in
+from lockflight.policy.changes.replacement import current_train, obstacle_to_replacing, place_in
 from lockflight.policy.changes.route_advice import change_command, how_to_go_as_standard, how_to_replace, place_to_take
 from lockflight.policy.changes.strategies import advised_strategy, reversal_of
 from lockflight.policy.changes.two_lines import displaced_release
@@ -25,7 +25,7 @@ from lockflight.policy.environments.queue import creation_order, superseded_by
 from lockflight.policy.forecast.path import is_promoted_automatically
 from lockflight.policy.promotion.refusals import change_refusal, release_refusal
 from lockflight.policy.snapshot import GateInput, Snapshot
-from lockflight.policy.steps.changes import cancel_step
+from lockflight.policy.steps.changes import cancel_step, reschedule_step
 from lockflight.policy.steps.stops import unhold_step
 from lockflight.policy.terms.commands import create_release_command, promote_command
 from lockflight.policy.terms.progress import failed_watch
@@ -182,18 +182,17 @@ def raise_step(inputs: GateInput, environment: str, earlier: Sequence[ChangeRequ
         default=None,
     )
     if last is not None and (ending := find(last.status.conditions, reasons.APPROVED)) is not None:
+        if ending.reason == reasons.SCHEDULE_ENDED and last.metadata.namespace == stack:
+            return reschedule_step(last)
         why = f"change {last.metadata.name} cannot be used anymore ({ending.message})"
     if (rejected := last_rejected(earlier, name, environment)) is not None:
         why = f"it has to answer the rejection of change {rejected.metadata.name}{quoted_objection(rejected)}"
     train = current_train(release, s.calendar, now)
-    if (
-        s.calendar is not None
-        and train is not None
-        and (drop := place_in(s, release, s.calendar, None, now).drop_from(train))
-    ):
+    drop = place_in(s, release, s.calendar, None, now).drop_from(train) if s.calendar and train else None
+    if drop is not None:
         why = f"{describe_stop(drop)}; with a new change, it takes the next train"
     what = f"raise a change for {name} in {environment}"
-    if train is not None and replaces is None and _is_too_late_for(train, inputs, now):
+    if train is not None and replaces is None and drop is None and _is_too_late_for(train, inputs, now):
         what += f" for a later train, because too little lead time is left for {train.name}"
     # Without a rollback plan, the change proposes one as soon as it has read the targets.
     knows_target = inputs.effective.name == environment and not inputs.environment.clusters
@@ -222,6 +221,17 @@ def _is_too_late_for(train: Boarded, inputs: GateInput, now: datetime) -> bool:
     s = inputs.snapshot
     takes_train = s.promotion.spec.action is Action.DEPLOY and inputs.release.spec.based_on is None
     return takes_train and s.calendar is not None and changes_due(s.calendar, train.production_until, ()) < now
+
+
+def steps_without_place(change: ChangeRequest, inputs: GateInput, now: datetime) -> Iterator[NextStep]:
+    """While a late fix asks for a place that it cannot get, its approvals would be for the wrong train."""
+    s, wanted, train = inputs.snapshot, change.spec.replaces, change.status.train
+    if wanted is None or train is None or train.name != wanted.train:
+        return
+    if obstacle := obstacle_to_replacing(s, inputs.release, wanted, s.calendar, now):
+        what = f"remove spec.replaces from change {change.metadata.name}, so that the release takes its own train"
+        patch = patch_spec(change, {"replaces": None})
+        yield step(StepAction.EDIT_CHANGE, REQUESTER, what, change, why=obstacle, command=patch, kubectl=patch)
 
 
 def end_step(release: Release, unused: Sequence[ChangeRequest], why: str, *, has_place: bool = True) -> NextStep:

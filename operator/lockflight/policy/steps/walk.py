@@ -41,8 +41,8 @@ from lockflight.policy.steps.changes import (
     schedule_step,
     steps_to_authorize,
 )
-from lockflight.policy.steps.deadlines import Deadlines, deadlines_of, train_to_take
-from lockflight.policy.steps.entering import end_step, raise_step, steps_to_enter
+from lockflight.policy.steps.deadlines import Deadlines, deadlines_of, train_missed_by, train_to_take
+from lockflight.policy.steps.entering import end_step, raise_step, steps_to_enter, steps_without_place
 from lockflight.policy.steps.order import in_order
 from lockflight.policy.steps.started import sign_off_step, steps_while_running, work_of
 from lockflight.policy.steps.stops import approvals_that_open, past_freezes, unhold_step, with_end_of_hold
@@ -137,6 +137,7 @@ _SAID_BY_CHANGE: Final = {
 """Reasons of gates that only repeat what the status of the change says in more detail."""
 _REASONS_OF_CHANGE: Final = frozenset(reason for found in _SAID_BY_CHANGE.values() for reason in found)
 _QUEUED: Final = (reasons.TARGET_BUSY, reasons.QUEUED_BEHIND_PROMOTION, reasons.TEST_IN_PROGRESS)
+_NOT_DUE_AT_START: Final = (StepAction.RAISE_CHANGE, StepAction.RATIFY, StepAction.REVIEW)
 _OPENED_BY_EDIT: Final = (reasons.RISK, reasons.ROLLBACK_PLAN, reasons.STANDARD_PATTERN)
 _BEFORE_UPSTREAM: Final = (
     reasons.BINDING,
@@ -186,8 +187,18 @@ class _Walk:
         follower = self._objects.follower(release)
         promoted = {each.spec.environment_ref.name for each in follower.promotions if not has_ended(each)}
         ahead = [each for each in follower.changes if _unused_in(each) and promoted.isdisjoint(_unused_in(each))]
-        holds = [self._dated(unhold_step(release), release)] if ahead and release.hold is not None else []
-        return holds + [found for each in ahead for found in self.change(self._whole(each)) if not found.later]
+        of_changes = (found for each in ahead for found in self.change(self._whole(each)) if not found.later)
+        return [*self._hold_ahead(follower), *of_changes]
+
+    def _hold_ahead(self, follower: Follower) -> Iterator[NextStep]:
+        """No gate names the hold of a release that is being tested, although it will get no further."""
+        release, tested = follower.release, (Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
+        if (
+            release.hold
+            and any(each.status.phase in tested for each in follower.promotions)
+            and _destinations(follower)
+        ):
+            yield self._dated(unhold_step(release), release)
 
     def release_of(self, obj: Promotion | ChangeRequest) -> Release | None:
         name = obj.spec.release_ref.name if obj.spec.release_ref else ""
@@ -229,6 +240,7 @@ class _Walk:
         for each in sorted(promotions, key=lambda each: tiers.get(each.spec.environment_ref.name, 0)):
             yield from (_postponed(found) if is_ahead else found for found in self.promotion(each))
         yield from ways
+        yield from self._hold_ahead(follower)
         in_use = {each.spec.change_request_ref.name for each in leading if each.spec.change_request_ref}
         for change in follower.changes:
             is_spare = bool(in_use) and change.metadata.name not in in_use and _unused_in(change) == destinations
@@ -353,7 +365,7 @@ class _Walk:
                     is_delayed_by_others |= (
                         gate.reason == reasons.COMPANION_NOT_READY and each.action is StepAction.WAIT
                     )
-                    is_later = is_untested and gate.name not in _BEFORE_UPSTREAM and not _is_on_change(each)
+                    is_later = is_untested and _may_open_on_the_way(gate) and not _is_on_change(each)
                     yield each.with_fields(gate=gate.name, reason=gate.reason, later=each.later or is_later or None)
         forecast = promotion.status.forecast
         start = forecast.earliest_start if forecast else None
@@ -406,7 +418,9 @@ class _Walk:
                 general = raise_step(inputs, destination, follower.changes, self._now)
         effective = self._objects.environments(promotion.metadata.namespace).get(name)
         if release and effective and gate.reason in (reasons.ENVIRONMENT_HELD, reasons.APPLICATION_HELD):
-            general = with_end_of_hold(general, effective, release)
+            # The gate names only one hold.
+            holds = (with_end_of_hold(general, effective, release), *([unhold_step(release)] if release.hold else ()))
+            return [self._dated(each, release, name, is_entry=True) for each in holds]
         if effective and gate.name == reasons.FREEZE:
             change = next(iter(self._changes_behind(promotion, release)), None)
             past = past_freezes(general, self._objects.freezes(promotion.metadata.namespace), effective, change)
@@ -483,6 +497,9 @@ class _Walk:
             return
         wanted, route = change.spec.replaces, release.status.route if release else None
         candidate = wanted.release if wanted and not (route and route.replaces) else None
+        if candidate is not None and release is not None:
+            for inputs in filter(None, (self._objects.planned(release, name) for name in _unused_in(change)[:1])):
+                yield from steps_without_place(change, inputs, self._now)
         for each in steps_to_authorize(change, release):
             takes_place = candidate is not None and each.action.needs_people and each.action is not StepAction.END
             yield self._dated(each.with_fields(displaces=candidate) if takes_place else each, release)
@@ -621,7 +638,7 @@ class _Walk:
             times.append(deadlines.tests)
         if tier not in (None, Tier.PRODUCTION):
             times.append(deadlines.tests if enters else deadlines.to_pass(tier))
-        elif (tier is None or enters) and found.action not in (StepAction.RATIFY, StepAction.REVIEW):
+        elif (tier is None or enters) and found.action not in _NOT_DUE_AT_START:
             times.append(deadlines.start)
         has_deadline = found.action.needs_people and found.action is not StepAction.END
         by = min(filter(None, times), default=None) if has_deadline else None
@@ -644,8 +661,10 @@ class _Walk:
                 unused = _unused(follower, name)
                 wanted = next((each.spec.replaces.release for each in unused if each.spec.replaces), None)
                 candidate = self._find("Release", stack, wanted) if wanted else None
+                later = (each.status.train for each in unused if train_missed_by(each, release))
+                ready_at = max((each.start for each in later if each is not None), default=self._now)
                 trains = (
-                    train_to_take(each, environments[name], calendar, self._objects.freezes(stack), self._now)
+                    train_to_take(each, environments[name], calendar, self._objects.freezes(stack), ready_at)
                     for each in (candidate, release)
                     if isinstance(each, Release)
                 )
@@ -757,7 +776,8 @@ def _waiting_until(
     missed = next((each for each in trains if each.production_until <= start), None)
     if missed is None or wait.reason == reasons.DROPPED_FROM_TRAIN:
         return wait.with_fields(what=f"{wait.what}, and then the next time that the calendar allows")
-    are_bound_to_train = any(each.status.train is not None and each.spec.schedule is None for each in changes)
+    unscheduled = (each.status.train for each in changes if each.spec.schedule is None)
+    are_bound_to_train = any(each and each.end and each.end <= start for each in unscheduled)
     again = f"once {missed.name} has left, its change has to be approved again; " if are_bound_to_train else ""
     unless = " unless the freeze is lifted" if wait.gate == reasons.FREEZE else ""
     return wait.with_fields(
@@ -779,6 +799,10 @@ def _depends_on_route(gate: GateStatus, requested: RouteKind) -> bool:
         return requested is not RouteKind.TRAIN
     is_skipped = gate.name == reasons.ORDER and not gate.blockers
     return is_skipped or gate.name in (reasons.CADENCE, reasons.SOAK, reasons.CONCURRENCY)
+
+
+def _may_open_on_the_way(gate: GateStatus) -> bool:
+    return gate.name not in _BEFORE_UPSTREAM and gate.reason != reasons.HOTFIX_NOT_INCLUDED
 
 
 def _awaits_emergency(gate: GateStatus) -> bool:

@@ -149,8 +149,10 @@ class _Way:
         standard = Change("", {"type": "Standard"}, release, self.now)
         fits = not self.goes_back and not any(self.reading.beyond_pattern(self.change or standard))
         asked = "Emergency" if is_emergency else "Replacement" if "replaces" in spec else ordinary
-        if asked == "Replacement" and self.now >= self.calendar.train(change.replaced_train).until:
-            asked = ordinary
+        if asked == "Replacement":
+            is_candidate_live = is_live(self.facts, self.facts.releases[spec["replaces"]["release"]])
+            if is_candidate_live or self.now >= self.calendar.train(change.replaced_train).until:
+                asked = ordinary
         if self.change is not None:
             return {"Standard" if spec["type"] == "Standard" and fits else asked}
         return {asked, ordinary, *["Standard"] * fits}
