@@ -523,5 +523,6 @@ async def test_a_standard_change_that_was_backed_out_needs_a_review_even_without
     await world.delete("Promotion", promotion)
     await world.advance(days=2)
     assert (await world.status("ChangeRequest", "std-1.0.1"))["phase"] == "Review"
-    assert (await world.condition("ChangeRequest", "std-1.0.1", "Approved"))["message"].startswith("backed out")
+    message = (await world.condition("ChangeRequest", "std-1.0.1", "Approved"))["message"]
+    assert message.startswith("rolled back" if by_hand else "backed out")
     assert (await world.condition("StandardChange", "patch", "Ready"))["reason"] == "StandardChangeSuspended"
