@@ -5,6 +5,9 @@ replicas: 1
 message: Hello
 # With `lockflight dev up --metrics`: the percentage of its requests that fail.
 errorPercent: 0
+database:
+  # If set, it is stored in a Secret.
+  password: ""
 test:
   # true: the Helm test fails.
   fail: false

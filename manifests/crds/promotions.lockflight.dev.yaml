@@ -1757,7 +1757,7 @@ spec:
                           items:
                             maxLength: 512
                             type: string
-                          maxItems: 32
+                          maxItems: 40
                           type: array
                       required:
                       - name

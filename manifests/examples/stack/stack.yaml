@@ -30,7 +30,37 @@ metadata:
 apiVersion: v1
 kind: Namespace
 metadata:
+  name: ledger-local
+  annotations:
+    helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
+    kustomize.toolkit.fluxcd.io/prune: disabled
+  labels:
+    app.kubernetes.io/part-of: lockflight
+    lockflight.dev/stack: payments
+    lockflight.dev/environment: local
+    lockflight.dev/tier: Local
+---
+apiVersion: v1
+kind: Namespace
+metadata:
   name: payments-integration
+  annotations:
+    helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
+    kustomize.toolkit.fluxcd.io/prune: disabled
+  labels:
+    app.kubernetes.io/part-of: lockflight
+    lockflight.dev/stack: payments
+    lockflight.dev/environment: integration
+    lockflight.dev/tier: Integration
+---
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: ledger-integration
   annotations:
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
@@ -60,7 +90,37 @@ metadata:
 apiVersion: v1
 kind: Namespace
 metadata:
+  name: ledger-system-test
+  annotations:
+    helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
+    kustomize.toolkit.fluxcd.io/prune: disabled
+  labels:
+    app.kubernetes.io/part-of: lockflight
+    lockflight.dev/stack: payments
+    lockflight.dev/environment: system-test
+    lockflight.dev/tier: SystemTest
+---
+apiVersion: v1
+kind: Namespace
+metadata:
   name: payments-uat
+  annotations:
+    helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
+    kustomize.toolkit.fluxcd.io/prune: disabled
+  labels:
+    app.kubernetes.io/part-of: lockflight
+    lockflight.dev/stack: payments
+    lockflight.dev/environment: uat
+    lockflight.dev/tier: UAT
+---
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: ledger-uat
   annotations:
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
@@ -87,6 +147,29 @@ metadata:
     lockflight.dev/environment: production
     lockflight.dev/tier: Production
 ---
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: ledger-production
+  annotations:
+    helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
+    kustomize.toolkit.fluxcd.io/prune: disabled
+  labels:
+    app.kubernetes.io/part-of: lockflight
+    lockflight.dev/stack: payments
+    lockflight.dev/environment: production
+    lockflight.dev/tier: Production
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: gitops
+  namespace: payments
+  labels:
+    app.kubernetes.io/part-of: lockflight
+---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -101,14 +184,24 @@ rules:
   resourceNames:
   - lockflight:deployer:payments-local
   - lockflight:access:payments-local
+  - lockflight:deployer:ledger-local
+  - lockflight:access:ledger-local
   - lockflight:deployer:payments-integration
   - lockflight:access:payments-integration
+  - lockflight:deployer:ledger-integration
+  - lockflight:access:ledger-integration
   - lockflight:deployer:payments-system-test
   - lockflight:access:payments-system-test
+  - lockflight:deployer:ledger-system-test
+  - lockflight:access:ledger-system-test
   - lockflight:deployer:payments-uat
   - lockflight:access:payments-uat
+  - lockflight:deployer:ledger-uat
+  - lockflight:access:ledger-uat
   - lockflight:deployer:payments-production
   - lockflight:access:payments-production
+  - lockflight:deployer:ledger-production
+  - lockflight:access:ledger-production
   - lockflight:probe
   verbs:
   - impersonate
@@ -241,7 +334,225 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: lockflight-deployer
+  namespace: ledger-local
+  labels:
+    app.kubernetes.io/part-of: lockflight
+rules:
+- apiGroups:
+  - ''
+  resources:
+  - configmaps
+  - secrets
+  - services
+  - serviceaccounts
+  - persistentvolumeclaims
+  - pods
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - apps
+  resources:
+  - deployments
+  - statefulsets
+  - daemonsets
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - batch
+  resources:
+  - jobs
+  - cronjobs
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - networking.k8s.io
+  resources:
+  - ingresses
+  - networkpolicies
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - autoscaling
+  resources:
+  - horizontalpodautoscalers
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - policy
+  resources:
+  - poddisruptionbudgets
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - ''
+  resources:
+  - events
+  - pods/log
+  - replicationcontrollers
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - apps
+  resources:
+  - replicasets
+  - controllerrevisions
+  verbs:
+  - get
+  - list
+  - watch
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: lockflight-deployer
   namespace: payments-integration
+  labels:
+    app.kubernetes.io/part-of: lockflight
+rules:
+- apiGroups:
+  - ''
+  resources:
+  - configmaps
+  - secrets
+  - services
+  - serviceaccounts
+  - persistentvolumeclaims
+  - pods
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - apps
+  resources:
+  - deployments
+  - statefulsets
+  - daemonsets
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - batch
+  resources:
+  - jobs
+  - cronjobs
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - networking.k8s.io
+  resources:
+  - ingresses
+  - networkpolicies
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - autoscaling
+  resources:
+  - horizontalpodautoscalers
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - policy
+  resources:
+  - poddisruptionbudgets
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - ''
+  resources:
+  - events
+  - pods/log
+  - replicationcontrollers
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - apps
+  resources:
+  - replicasets
+  - controllerrevisions
+  verbs:
+  - get
+  - list
+  - watch
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: lockflight-deployer
+  namespace: ledger-integration
   labels:
     app.kubernetes.io/part-of: lockflight
 rules:
@@ -459,6 +770,115 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: lockflight-deployer
+  namespace: ledger-system-test
+  labels:
+    app.kubernetes.io/part-of: lockflight
+rules:
+- apiGroups:
+  - ''
+  resources:
+  - configmaps
+  - secrets
+  - services
+  - serviceaccounts
+  - persistentvolumeclaims
+  - pods
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - apps
+  resources:
+  - deployments
+  - statefulsets
+  - daemonsets
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - batch
+  resources:
+  - jobs
+  - cronjobs
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - networking.k8s.io
+  resources:
+  - ingresses
+  - networkpolicies
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - autoscaling
+  resources:
+  - horizontalpodautoscalers
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - policy
+  resources:
+  - poddisruptionbudgets
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - ''
+  resources:
+  - events
+  - pods/log
+  - replicationcontrollers
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - apps
+  resources:
+  - replicasets
+  - controllerrevisions
+  verbs:
+  - get
+  - list
+  - watch
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: lockflight-deployer
   namespace: payments-uat
   labels:
     app.kubernetes.io/part-of: lockflight
@@ -568,7 +988,225 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: lockflight-deployer
+  namespace: ledger-uat
+  labels:
+    app.kubernetes.io/part-of: lockflight
+rules:
+- apiGroups:
+  - ''
+  resources:
+  - configmaps
+  - secrets
+  - services
+  - serviceaccounts
+  - persistentvolumeclaims
+  - pods
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - apps
+  resources:
+  - deployments
+  - statefulsets
+  - daemonsets
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - batch
+  resources:
+  - jobs
+  - cronjobs
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - networking.k8s.io
+  resources:
+  - ingresses
+  - networkpolicies
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - autoscaling
+  resources:
+  - horizontalpodautoscalers
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - policy
+  resources:
+  - poddisruptionbudgets
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - ''
+  resources:
+  - events
+  - pods/log
+  - replicationcontrollers
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - apps
+  resources:
+  - replicasets
+  - controllerrevisions
+  verbs:
+  - get
+  - list
+  - watch
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: lockflight-deployer
   namespace: payments-production
+  labels:
+    app.kubernetes.io/part-of: lockflight
+rules:
+- apiGroups:
+  - ''
+  resources:
+  - configmaps
+  - secrets
+  - services
+  - serviceaccounts
+  - persistentvolumeclaims
+  - pods
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - apps
+  resources:
+  - deployments
+  - statefulsets
+  - daemonsets
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - batch
+  resources:
+  - jobs
+  - cronjobs
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - networking.k8s.io
+  resources:
+  - ingresses
+  - networkpolicies
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - autoscaling
+  resources:
+  - horizontalpodautoscalers
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - policy
+  resources:
+  - poddisruptionbudgets
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - update
+  - patch
+  - delete
+- apiGroups:
+  - ''
+  resources:
+  - events
+  - pods/log
+  - replicationcontrollers
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - apps
+  resources:
+  - replicasets
+  - controllerrevisions
+  verbs:
+  - get
+  - list
+  - watch
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: lockflight-deployer
+  namespace: ledger-production
   labels:
     app.kubernetes.io/part-of: lockflight
 rules:
@@ -705,7 +1343,63 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: lockflight-access
+  namespace: ledger-local
+  labels:
+    app.kubernetes.io/part-of: lockflight
+rules:
+- apiGroups:
+  - rbac.authorization.k8s.io
+  resources:
+  - rolebindings
+  verbs:
+  - create
+  - patch
+  - delete
+- apiGroups:
+  - rbac.authorization.k8s.io
+  resources:
+  - clusterroles
+  resourceNames:
+  - lockflight-access-view
+  - lockflight-access-operate
+  - lockflight-access-edit
+  - lockflight-access-on-call
+  verbs:
+  - bind
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: lockflight-access
   namespace: payments-integration
+  labels:
+    app.kubernetes.io/part-of: lockflight
+rules:
+- apiGroups:
+  - rbac.authorization.k8s.io
+  resources:
+  - rolebindings
+  verbs:
+  - create
+  - patch
+  - delete
+- apiGroups:
+  - rbac.authorization.k8s.io
+  resources:
+  - clusterroles
+  resourceNames:
+  - lockflight-access-view
+  - lockflight-access-operate
+  - lockflight-access-edit
+  - lockflight-access-on-call
+  verbs:
+  - bind
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: lockflight-access
+  namespace: ledger-integration
   labels:
     app.kubernetes.io/part-of: lockflight
 rules:
@@ -761,7 +1455,63 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: lockflight-access
+  namespace: ledger-system-test
+  labels:
+    app.kubernetes.io/part-of: lockflight
+rules:
+- apiGroups:
+  - rbac.authorization.k8s.io
+  resources:
+  - rolebindings
+  verbs:
+  - create
+  - patch
+  - delete
+- apiGroups:
+  - rbac.authorization.k8s.io
+  resources:
+  - clusterroles
+  resourceNames:
+  - lockflight-access-view
+  - lockflight-access-operate
+  - lockflight-access-edit
+  - lockflight-access-on-call
+  verbs:
+  - bind
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: lockflight-access
   namespace: payments-uat
+  labels:
+    app.kubernetes.io/part-of: lockflight
+rules:
+- apiGroups:
+  - rbac.authorization.k8s.io
+  resources:
+  - rolebindings
+  verbs:
+  - create
+  - patch
+  - delete
+- apiGroups:
+  - rbac.authorization.k8s.io
+  resources:
+  - clusterroles
+  resourceNames:
+  - lockflight-access-view
+  - lockflight-access-operate
+  - lockflight-access-edit
+  - lockflight-access-on-call
+  verbs:
+  - bind
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: lockflight-access
+  namespace: ledger-uat
   labels:
     app.kubernetes.io/part-of: lockflight
 rules:
@@ -816,8 +1566,51 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
+  name: lockflight-access
+  namespace: ledger-production
+  labels:
+    app.kubernetes.io/part-of: lockflight
+rules:
+- apiGroups:
+  - rbac.authorization.k8s.io
+  resources:
+  - rolebindings
+  verbs:
+  - create
+  - patch
+  - delete
+- apiGroups:
+  - rbac.authorization.k8s.io
+  resources:
+  - clusterroles
+  resourceNames:
+  - lockflight-access-view
+  - lockflight-access-operate
+  - lockflight-access-edit
+  - lockflight-access-on-call
+  verbs:
+  - bind
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
   name: lockflight-probe
   namespace: payments-uat
+  labels:
+    app.kubernetes.io/part-of: lockflight
+rules:
+- apiGroups:
+  - ''
+  resources:
+  - configmaps
+  verbs:
+  - create
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: lockflight-probe
+  namespace: ledger-uat
   labels:
     app.kubernetes.io/part-of: lockflight
 rules:
@@ -846,6 +1639,21 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
+  name: lockflight-probe
+  namespace: ledger-production
+  labels:
+    app.kubernetes.io/part-of: lockflight
+rules:
+- apiGroups:
+  - ''
+  resources:
+  - configmaps
+  verbs:
+  - create
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
   name: lockflight-operator
   namespace: payments
   labels:
@@ -858,6 +1666,23 @@ rules:
   - secrets
   verbs:
   - get
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: lockflight-gitops
+  namespace: payments
+  labels:
+    app.kubernetes.io/part-of: lockflight
+rules:
+- apiGroups:
+  - lockflight.dev
+  resources:
+  - releases
+  - promotions
+  - changerequests
+  verbs:
+  - delete
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -999,6 +1824,22 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: lockflight-deployer
+  namespace: ledger-local
+  labels:
+    app.kubernetes.io/part-of: lockflight
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: lockflight-deployer
+subjects:
+- kind: User
+  name: lockflight:deployer:ledger-local
+  apiGroup: rbac.authorization.k8s.io
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: lockflight-deployer
   namespace: payments-integration
   labels:
     app.kubernetes.io/part-of: lockflight
@@ -1009,6 +1850,22 @@ roleRef:
 subjects:
 - kind: User
   name: lockflight:deployer:payments-integration
+  apiGroup: rbac.authorization.k8s.io
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: lockflight-deployer
+  namespace: ledger-integration
+  labels:
+    app.kubernetes.io/part-of: lockflight
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: lockflight-deployer
+subjects:
+- kind: User
+  name: lockflight:deployer:ledger-integration
   apiGroup: rbac.authorization.k8s.io
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -1031,6 +1888,22 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: lockflight-deployer
+  namespace: ledger-system-test
+  labels:
+    app.kubernetes.io/part-of: lockflight
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: lockflight-deployer
+subjects:
+- kind: User
+  name: lockflight:deployer:ledger-system-test
+  apiGroup: rbac.authorization.k8s.io
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: lockflight-deployer
   namespace: payments-uat
   labels:
     app.kubernetes.io/part-of: lockflight
@@ -1047,6 +1920,22 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: lockflight-deployer
+  namespace: ledger-uat
+  labels:
+    app.kubernetes.io/part-of: lockflight
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: lockflight-deployer
+subjects:
+- kind: User
+  name: lockflight:deployer:ledger-uat
+  apiGroup: rbac.authorization.k8s.io
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: lockflight-deployer
   namespace: payments-production
   labels:
     app.kubernetes.io/part-of: lockflight
@@ -1057,6 +1946,22 @@ roleRef:
 subjects:
 - kind: User
   name: lockflight:deployer:payments-production
+  apiGroup: rbac.authorization.k8s.io
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: lockflight-deployer
+  namespace: ledger-production
+  labels:
+    app.kubernetes.io/part-of: lockflight
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: lockflight-deployer
+subjects:
+- kind: User
+  name: lockflight:deployer:ledger-production
   apiGroup: rbac.authorization.k8s.io
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -1079,6 +1984,22 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: lockflight-access
+  namespace: ledger-local
+  labels:
+    app.kubernetes.io/part-of: lockflight
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: lockflight-access
+subjects:
+- kind: User
+  name: lockflight:access:ledger-local
+  apiGroup: rbac.authorization.k8s.io
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: lockflight-access
   namespace: payments-integration
   labels:
     app.kubernetes.io/part-of: lockflight
@@ -1089,6 +2010,22 @@ roleRef:
 subjects:
 - kind: User
   name: lockflight:access:payments-integration
+  apiGroup: rbac.authorization.k8s.io
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: lockflight-access
+  namespace: ledger-integration
+  labels:
+    app.kubernetes.io/part-of: lockflight
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: lockflight-access
+subjects:
+- kind: User
+  name: lockflight:access:ledger-integration
   apiGroup: rbac.authorization.k8s.io
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -1111,6 +2048,22 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: lockflight-access
+  namespace: ledger-system-test
+  labels:
+    app.kubernetes.io/part-of: lockflight
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: lockflight-access
+subjects:
+- kind: User
+  name: lockflight:access:ledger-system-test
+  apiGroup: rbac.authorization.k8s.io
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: lockflight-access
   namespace: payments-uat
   labels:
     app.kubernetes.io/part-of: lockflight
@@ -1127,6 +2080,22 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: lockflight-access
+  namespace: ledger-uat
+  labels:
+    app.kubernetes.io/part-of: lockflight
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: lockflight-access
+subjects:
+- kind: User
+  name: lockflight:access:ledger-uat
+  apiGroup: rbac.authorization.k8s.io
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: lockflight-access
   namespace: payments-production
   labels:
     app.kubernetes.io/part-of: lockflight
@@ -1137,6 +2106,22 @@ roleRef:
 subjects:
 - kind: User
   name: lockflight:access:payments-production
+  apiGroup: rbac.authorization.k8s.io
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: lockflight-access
+  namespace: ledger-production
+  labels:
+    app.kubernetes.io/part-of: lockflight
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: lockflight-access
+subjects:
+- kind: User
+  name: lockflight:access:ledger-production
   apiGroup: rbac.authorization.k8s.io
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -1159,7 +2144,39 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: lockflight-probe
+  namespace: ledger-uat
+  labels:
+    app.kubernetes.io/part-of: lockflight
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: lockflight-probe
+subjects:
+- kind: User
+  name: lockflight:probe
+  apiGroup: rbac.authorization.k8s.io
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: lockflight-probe
   namespace: payments-production
+  labels:
+    app.kubernetes.io/part-of: lockflight
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: lockflight-probe
+subjects:
+- kind: User
+  name: lockflight:probe
+  apiGroup: rbac.authorization.k8s.io
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: lockflight-probe
+  namespace: ledger-production
   labels:
     app.kubernetes.io/part-of: lockflight
 roleRef:
@@ -1190,6 +2207,22 @@ subjects:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
+  name: lockflight-gitops
+  namespace: payments
+  labels:
+    app.kubernetes.io/part-of: lockflight
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: lockflight-gitops
+subjects:
+- kind: ServiceAccount
+  name: gitops
+  namespace: payments
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
   name: lockflight-governor
   namespace: payments
   labels:
@@ -1220,6 +2253,9 @@ subjects:
   apiGroup: rbac.authorization.k8s.io
 - kind: ServiceAccount
   name: ci
+  namespace: payments
+- kind: ServiceAccount
+  name: gitops
   namespace: payments
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -1339,6 +2375,9 @@ subjects:
 - kind: ServiceAccount
   name: ci
   namespace: payments
+- kind: ServiceAccount
+  name: gitops
+  namespace: payments
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -1358,6 +2397,9 @@ subjects:
 - kind: ServiceAccount
   name: ci
   namespace: payments
+- kind: ServiceAccount
+  name: gitops
+  namespace: payments
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -1376,6 +2418,9 @@ subjects:
   apiGroup: rbac.authorization.k8s.io
 - kind: ServiceAccount
   name: ci
+  namespace: payments
+- kind: ServiceAccount
+  name: gitops
   namespace: payments
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -1395,6 +2440,9 @@ subjects:
   apiGroup: rbac.authorization.k8s.io
 - kind: ServiceAccount
   name: ci
+  namespace: payments
+- kind: ServiceAccount
+  name: gitops
   namespace: payments
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -1418,6 +2466,9 @@ subjects:
 - kind: ServiceAccount
   name: ci
   namespace: payments
+- kind: ServiceAccount
+  name: gitops
+  namespace: payments
 - kind: Group
   name: auditors
   apiGroup: rbac.authorization.k8s.io
@@ -1451,6 +2502,9 @@ subjects:
   apiGroup: rbac.authorization.k8s.io
 - kind: ServiceAccount
   name: ci
+  namespace: payments
+- kind: ServiceAccount
+  name: gitops
   namespace: payments
 - kind: Group
   name: auditors
@@ -1494,6 +2548,19 @@ metadata:
 spec:
   tier: Integration
   promotesFrom: []
+  applications:
+    ledger:
+      valuesFrom:
+      - key: password
+        kind: Secret
+        name: ledger-test
+        targetPath: database.password
+    payments:
+      valuesFrom:
+      - key: password
+        kind: Secret
+        name: payments-test
+        targetPath: database.password
   entry:
     branches:
     - main
@@ -1522,6 +2589,19 @@ spec:
   tier: SystemTest
   promotesFrom:
   - integration
+  applications:
+    ledger:
+      valuesFrom:
+      - key: password
+        kind: Secret
+        name: ledger-test
+        targetPath: database.password
+    payments:
+      valuesFrom:
+      - key: password
+        kind: Secret
+        name: payments-test
+        targetPath: database.password
   entry:
     evidence:
     - static-analysis
@@ -1552,6 +2632,19 @@ spec:
   tier: UAT
   promotesFrom:
   - system-test
+  applications:
+    ledger:
+      valuesFrom:
+      - key: password
+        kind: Secret
+        name: ledger-test
+        targetPath: database.password
+    payments:
+      valuesFrom:
+      - key: password
+        kind: Secret
+        name: payments-test
+        targetPath: database.password
   exit:
     signOffs:
     - count: 1
@@ -1577,11 +2670,30 @@ spec:
   promotesFrom:
   - uat
   applications:
+    ledger:
+      valuesFrom:
+      - kind: ConfigMap
+        name: ledger-production
+      - key: password
+        kind: Secret
+        name: ledger-production
+        targetPath: database.password
     payments:
       values:
         replicas: 3
+      valuesFrom:
+      - key: password
+        kind: Secret
+        name: payments-production
+        targetPath: database.password
   changeControl:
     attempts: 2
+    emergency:
+      approvals:
+      - role: cab
+      bypass:
+      - Soak
+      - SignOffs
     normal:
       approvals:
       - count: 2

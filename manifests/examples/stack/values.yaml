@@ -1,5 +1,6 @@
 stack: payments
-applications: [payments]
+applications: [payments, ledger]
+gitops: {serviceAccount: gitops}
 environments:
 # A developer's own: no gates, and having passed it counts for nothing.
 - {name: local, tier: Local}
@@ -9,6 +10,11 @@ environments:
   spec:
     entry: {branches: [main, develop], evidence: [static-analysis, unit-tests]}
     exit: {verification: [{name: smoke, helmTest: {timeout: 5m}}]}
+    applications: &test-secrets
+      payments:
+        valuesFrom: [{kind: Secret, name: payments-test, key: password, targetPath: database.password}]
+      ledger:
+        valuesFrom: [{kind: Secret, name: ledger-test, key: password, targetPath: database.password}]
 # Full regression; only tagged builds.
 - name: system-test
   tier: SystemTest
@@ -17,6 +23,7 @@ environments:
     exit:
       verification: [{name: smoke, helmTest: {timeout: 5m}}]
       signOffs: [{role: qa, count: 1}]
+    applications: *test-secrets
 # Business users and client testers.
 - name: uat
   tier: UAT
@@ -24,17 +31,28 @@ environments:
     exit:
       verification: [{name: smoke, helmTest: {timeout: 5m}}]
       signOffs: [{role: business, count: 1}]
+    applications: *test-secrets
 # Two members of the change advisory board, one day in UAT, a way back.
 - name: production
   tier: Production
   spec:
     soak: 24h
-    changeControl: {normal: {approvals: [{role: cab, count: 2}], validFor: 168h}, attempts: 2}
+    changeControl:
+      normal: {approvals: [{role: cab, count: 2}], validFor: 168h}
+      emergency: {approvals: [{role: cab}], bypass: [Soak, SignOffs]}
+      attempts: 2
     exit:
       verification: [{name: smoke, helmTest: {timeout: 5m}}]
       signOffs: [{role: business, count: 1}]
     applications:
-      payments: {values: {replicas: 3}}
+      payments:
+        values: {replicas: 3}
+        valuesFrom:
+        - {kind: Secret, name: payments-production, key: password, targetPath: database.password}
+      ledger:
+        valuesFrom:
+        - {kind: ConfigMap, name: ledger-production}
+        - {kind: Secret, name: ledger-production, key: password, targetPath: database.password}
 people:
   releasers:
   - {kind: Group, name: payments-developers}

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:ec98b016878164f0057b50a2136844049e726a8572c926d41b64dd82bb0c130c '
+      'sha256:ee1b412ebaa00f1f5374884dd7e5911d8518959aefb1209418e5ebea930549bd '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -34,19 +34,45 @@ spec:
   - name: stack
     expression: |-
       request.?namespace.orValue('')
-  - name: known
+  - name: shared
     expression: |-
-      request.operation == 'CREATE' ? []
-      : oldObject.?spec.?valuesFrom.orValue([]).filter(s, s.kind == 'Secret').map(s, s.name)
+      object.?spec.?valuesFrom.orValue([]).filter(s,
+        s.kind == 'Secret'
+        && (
+          request.operation == 'CREATE'
+          || !oldObject.?spec.?valuesFrom.orValue([]).exists(o,
+            o.name == s.name
+            && (!has(s.targetPath) || o.?key.orValue('values.yaml') == s.?key.orValue('values.yaml'))
+            && o.kind == s.kind
+            && o.?targetPath.orValue('') == s.?targetPath.orValue('')
+          )
+        )
+      ).map(s, string(s.name))
+  - name: own
+    expression: |-
+      object.?spec.?applications.orValue({}).map(a,
+        object.?spec.?applications[?a].?valuesFrom.orValue([]).filter(s,
+          s.kind == 'Secret'
+          && (
+            request.operation == 'CREATE'
+            || !oldObject.?spec.?applications[?a].?valuesFrom.orValue([]).exists(o,
+              o.name == s.name
+              && (o.?key.orValue('values.yaml') == s.?key.orValue('values.yaml'))
+              && o.kind == s.kind
+              && o.?targetPath.orValue('') == s.?targetPath.orValue('')
+            )
+          )
+        ).map(s, string(s.name)).join(',')
+      ).join(',')
   - name: secrets
     expression: |-
-      (object.?spec.?valuesFrom.orValue([]).filter(s, s.kind == 'Secret').map(s, s.name)).filter(n, !(n in variables.known))
+      variables.shared + variables.own.split(',').filter(n, n != '')
   validations:
   - expression: |-
       size(variables.secrets) <= 0
       || authorizer.group('').resource('secrets').namespace(variables.stack).name(variables.secrets[0]).check('get').allowed()
     messageExpression: |-
-      'spec.valuesFrom refers to Secret ' + variables.secrets[0]
+      'valuesFrom refers to Secret ' + variables.secrets[0]
       + ', which you cannot read: ask for the permission get on secrets/' + variables.secrets[0]
       + ' in namespace ' + variables.stack
     message: refused by lockflight-values-from
@@ -55,7 +81,7 @@ spec:
       size(variables.secrets) <= 1
       || authorizer.group('').resource('secrets').namespace(variables.stack).name(variables.secrets[1]).check('get').allowed()
     messageExpression: |-
-      'spec.valuesFrom refers to Secret ' + variables.secrets[1]
+      'valuesFrom refers to Secret ' + variables.secrets[1]
       + ', which you cannot read: ask for the permission get on secrets/' + variables.secrets[1]
       + ' in namespace ' + variables.stack
     message: refused by lockflight-values-from
@@ -64,7 +90,7 @@ spec:
       size(variables.secrets) <= 2
       || authorizer.group('').resource('secrets').namespace(variables.stack).name(variables.secrets[2]).check('get').allowed()
     messageExpression: |-
-      'spec.valuesFrom refers to Secret ' + variables.secrets[2]
+      'valuesFrom refers to Secret ' + variables.secrets[2]
       + ', which you cannot read: ask for the permission get on secrets/' + variables.secrets[2]
       + ' in namespace ' + variables.stack
     message: refused by lockflight-values-from
@@ -73,7 +99,7 @@ spec:
       size(variables.secrets) <= 3
       || authorizer.group('').resource('secrets').namespace(variables.stack).name(variables.secrets[3]).check('get').allowed()
     messageExpression: |-
-      'spec.valuesFrom refers to Secret ' + variables.secrets[3]
+      'valuesFrom refers to Secret ' + variables.secrets[3]
       + ', which you cannot read: ask for the permission get on secrets/' + variables.secrets[3]
       + ' in namespace ' + variables.stack
     message: refused by lockflight-values-from
@@ -82,7 +108,7 @@ spec:
       size(variables.secrets) <= 4
       || authorizer.group('').resource('secrets').namespace(variables.stack).name(variables.secrets[4]).check('get').allowed()
     messageExpression: |-
-      'spec.valuesFrom refers to Secret ' + variables.secrets[4]
+      'valuesFrom refers to Secret ' + variables.secrets[4]
       + ', which you cannot read: ask for the permission get on secrets/' + variables.secrets[4]
       + ' in namespace ' + variables.stack
     message: refused by lockflight-values-from
@@ -91,7 +117,7 @@ spec:
       size(variables.secrets) <= 5
       || authorizer.group('').resource('secrets').namespace(variables.stack).name(variables.secrets[5]).check('get').allowed()
     messageExpression: |-
-      'spec.valuesFrom refers to Secret ' + variables.secrets[5]
+      'valuesFrom refers to Secret ' + variables.secrets[5]
       + ', which you cannot read: ask for the permission get on secrets/' + variables.secrets[5]
       + ' in namespace ' + variables.stack
     message: refused by lockflight-values-from
@@ -100,7 +126,7 @@ spec:
       size(variables.secrets) <= 6
       || authorizer.group('').resource('secrets').namespace(variables.stack).name(variables.secrets[6]).check('get').allowed()
     messageExpression: |-
-      'spec.valuesFrom refers to Secret ' + variables.secrets[6]
+      'valuesFrom refers to Secret ' + variables.secrets[6]
       + ', which you cannot read: ask for the permission get on secrets/' + variables.secrets[6]
       + ' in namespace ' + variables.stack
     message: refused by lockflight-values-from
@@ -109,7 +135,7 @@ spec:
       size(variables.secrets) <= 7
       || authorizer.group('').resource('secrets').namespace(variables.stack).name(variables.secrets[7]).check('get').allowed()
     messageExpression: |-
-      'spec.valuesFrom refers to Secret ' + variables.secrets[7]
+      'valuesFrom refers to Secret ' + variables.secrets[7]
       + ', which you cannot read: ask for the permission get on secrets/' + variables.secrets[7]
       + ' in namespace ' + variables.stack
     message: refused by lockflight-values-from
@@ -118,7 +144,7 @@ spec:
       size(variables.secrets) <= 8
       || authorizer.group('').resource('secrets').namespace(variables.stack).name(variables.secrets[8]).check('get').allowed()
     messageExpression: |-
-      'spec.valuesFrom refers to Secret ' + variables.secrets[8]
+      'valuesFrom refers to Secret ' + variables.secrets[8]
       + ', which you cannot read: ask for the permission get on secrets/' + variables.secrets[8]
       + ' in namespace ' + variables.stack
     message: refused by lockflight-values-from
@@ -127,7 +153,7 @@ spec:
       size(variables.secrets) <= 9
       || authorizer.group('').resource('secrets').namespace(variables.stack).name(variables.secrets[9]).check('get').allowed()
     messageExpression: |-
-      'spec.valuesFrom refers to Secret ' + variables.secrets[9]
+      'valuesFrom refers to Secret ' + variables.secrets[9]
       + ', which you cannot read: ask for the permission get on secrets/' + variables.secrets[9]
       + ' in namespace ' + variables.stack
     message: refused by lockflight-values-from
@@ -136,7 +162,7 @@ spec:
       size(variables.secrets) <= 10
       || authorizer.group('').resource('secrets').namespace(variables.stack).name(variables.secrets[10]).check('get').allowed()
     messageExpression: |-
-      'spec.valuesFrom refers to Secret ' + variables.secrets[10]
+      'valuesFrom refers to Secret ' + variables.secrets[10]
       + ', which you cannot read: ask for the permission get on secrets/' + variables.secrets[10]
       + ' in namespace ' + variables.stack
     message: refused by lockflight-values-from
@@ -145,7 +171,7 @@ spec:
       size(variables.secrets) <= 11
       || authorizer.group('').resource('secrets').namespace(variables.stack).name(variables.secrets[11]).check('get').allowed()
     messageExpression: |-
-      'spec.valuesFrom refers to Secret ' + variables.secrets[11]
+      'valuesFrom refers to Secret ' + variables.secrets[11]
       + ', which you cannot read: ask for the permission get on secrets/' + variables.secrets[11]
       + ' in namespace ' + variables.stack
     message: refused by lockflight-values-from
@@ -154,7 +180,7 @@ spec:
       size(variables.secrets) <= 12
       || authorizer.group('').resource('secrets').namespace(variables.stack).name(variables.secrets[12]).check('get').allowed()
     messageExpression: |-
-      'spec.valuesFrom refers to Secret ' + variables.secrets[12]
+      'valuesFrom refers to Secret ' + variables.secrets[12]
       + ', which you cannot read: ask for the permission get on secrets/' + variables.secrets[12]
       + ' in namespace ' + variables.stack
     message: refused by lockflight-values-from
@@ -163,7 +189,7 @@ spec:
       size(variables.secrets) <= 13
       || authorizer.group('').resource('secrets').namespace(variables.stack).name(variables.secrets[13]).check('get').allowed()
     messageExpression: |-
-      'spec.valuesFrom refers to Secret ' + variables.secrets[13]
+      'valuesFrom refers to Secret ' + variables.secrets[13]
       + ', which you cannot read: ask for the permission get on secrets/' + variables.secrets[13]
       + ' in namespace ' + variables.stack
     message: refused by lockflight-values-from
@@ -172,7 +198,7 @@ spec:
       size(variables.secrets) <= 14
       || authorizer.group('').resource('secrets').namespace(variables.stack).name(variables.secrets[14]).check('get').allowed()
     messageExpression: |-
-      'spec.valuesFrom refers to Secret ' + variables.secrets[14]
+      'valuesFrom refers to Secret ' + variables.secrets[14]
       + ', which you cannot read: ask for the permission get on secrets/' + variables.secrets[14]
       + ' in namespace ' + variables.stack
     message: refused by lockflight-values-from
@@ -181,9 +207,17 @@ spec:
       size(variables.secrets) <= 15
       || authorizer.group('').resource('secrets').namespace(variables.stack).name(variables.secrets[15]).check('get').allowed()
     messageExpression: |-
-      'spec.valuesFrom refers to Secret ' + variables.secrets[15]
+      'valuesFrom refers to Secret ' + variables.secrets[15]
       + ', which you cannot read: ask for the permission get on secrets/' + variables.secrets[15]
       + ' in namespace ' + variables.stack
+    message: refused by lockflight-values-from
+    reason: Forbidden
+  - expression: |-
+      size(variables.secrets) <= 16
+      || authorizer.group('').resource('secrets').namespace(variables.stack).check('get').allowed()
+    messageExpression: |-
+      'valuesFrom has too many new entries with a Secret: add at most 16 at a time, or ask for the permission get on all secrets in namespace '
+      + variables.stack
     message: refused by lockflight-values-from
     reason: Forbidden
 ---

@@ -418,29 +418,43 @@ def environment_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
 
 
 _SOURCES = 16
-"""Maximum number of sources in an Environment, as in the CRD."""
+"""So many Secrets of one write are checked by name. The cost budget of a policy allows few more."""
 
 
 def _secret_checks() -> Iterator[Check]:
+    secrets = "authorizer.group('').resource('secrets').namespace(variables.stack)"
     for index in range(_SOURCES):
         secret = f"variables.secrets[{index}]"
-        may = (
-            f"authorizer.group('').resource('secrets').namespace(variables.stack).name({secret}).check('get').allowed()"
-        )
         yield Check(
-            f"size(variables.secrets) <= {index} || {may}",
-            f"'spec.valuesFrom refers to Secret ' + {secret} + ', which you cannot read: ask for the permission get "
+            f"size(variables.secrets) <= {index} || {secrets}.name({secret}).check('get').allowed()",
+            f"'valuesFrom refers to Secret ' + {secret} + ', which you cannot read: ask for the permission get "
             f"on secrets/' + {secret} + ' in namespace ' + variables.stack",
             "Forbidden",
         )
+    yield Check(
+        f"size(variables.secrets) <= {_SOURCES} || {secrets}.check('get').allowed()",
+        f"'valuesFrom has too many new entries with a Secret: add at most {_SOURCES} at a time, or ask for the "
+        "permission get on all secrets in namespace ' + variables.stack",
+        "Forbidden",
+    )
 
 
 def values_from_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    """File name and objects."""
+    """File name and objects.
 
-    def named(namespace: str) -> str:
-        return f"{namespace}.?spec.?valuesFrom.orValue([]).filter(s, s.kind == 'Secret').map(s, s.name)"
+    An entry is new unless the same list had it before, with the same key and path: another path could lead the value
+    into an object that more people can read. Among the shared files of values, the name of the Secret is enough, as
+    in earlier versions.
+    """
 
+    def added(field: str, is_same_key: str) -> str:
+        is_same_path = "o.?targetPath.orValue('') == s.?targetPath.orValue('')"
+        is_same = f"o.name == s.name && ({is_same_key}) && o.kind == s.kind && {is_same_path}"
+        is_new = f"request.operation == 'CREATE' || !oldObject.{field}.orValue([]).exists(o, {is_same})"
+        return f"object.{field}.orValue([]).filter(s, s.kind == 'Secret' && ({is_new})).map(s, string(s.name))"
+
+    is_same_key = "o.?key.orValue('values.yaml') == s.?key.orValue('values.yaml')"
+    own = added("?spec.?applications[?a].?valuesFrom", is_same_key)
     yield (
         "values-from",
         validating(
@@ -449,8 +463,10 @@ def values_from_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
             Match(["environments"], ["CREATE", "UPDATE"]),
             {
                 "stack": "request.?namespace.orValue('')",
-                "known": f"request.operation == 'CREATE' ? [] : {named('oldObject')}",
-                "secrets": f"({named('object')}).filter(n, !(n in variables.known))",
+                "shared": added("?spec.?valuesFrom", f"!has(s.targetPath) || {is_same_key}"),
+                # The CEL of older servers cannot flatten lists.
+                "own": f"object.?spec.?applications.orValue({{}}).map(a, {own}.join(',')).join(',')",
+                "secrets": "variables.shared + variables.own.split(',').filter(n, n != '')",
             },
             list(_secret_checks()),
         ),

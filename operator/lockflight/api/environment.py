@@ -1,7 +1,7 @@
 """Environment: where releases are deployed, and the requirements for entering and leaving it."""
 
 from enum import StrEnum
-from typing import Annotated, Any, Literal, NamedTuple, Self
+from typing import Annotated, Any, Final, Literal, NamedTuple, Self
 
 from pydantic import ConfigDict, Field, PrivateAttr
 
@@ -418,24 +418,47 @@ class Exit(Schema):
     sign_offs: Annotated[tuple[RoleCount, ...], Field(max_length=8, json_schema_extra=keyed("role"))] = ()
 
 
-class ApplicationValues(Schema):
-    """Configuration and hold for one application."""
+MAX_SOURCES: Final = 16
+"""The most entries in one list ``valuesFrom``."""
 
-    model_config = rules(Cel("has(self.values) || has(self.hold)", "an entry needs values, hold or both"))
-
-    values: Values | None = Field(None, description="Helm values. They override the values of the environment.")
-    hold: Reason | None = Field(
-        None, description="Pauses all promotions of this application in this environment until it is removed."
-    )
+_PATH_STEP: Final = r"([-_/a-zA-Z0-9]|\\\.)+"
 
 
 class ValuesSource(Schema):
-    """A key of a ConfigMap or Secret in the stack's namespace with Helm values in YAML."""
+    """A key of a ConfigMap or Secret in the stack's namespace, with Helm values in YAML or with one value."""
 
     kind: Literal["ConfigMap", "Secret"] = Field(description="ConfigMap or Secret.")
     name: Name = Field(description="Name of the ConfigMap or Secret in the stack's namespace.")
     key: Annotated[str, Field(pattern=r"^[-._a-zA-Z0-9]+$", max_length=253)] = Field(
-        "values.yaml", description="Key with the YAML. Default values.yaml."
+        "values.yaml", description="Key with the YAML, or with the value for targetPath. Default values.yaml."
+    )
+    target_path: Annotated[str, Field(pattern=rf"^{_PATH_STEP}(\.{_PATH_STEP}){{0,15}}$", max_length=250)] | None = (
+        Field(
+            None,
+            description="The value that gets the key's content as an exact string, such as database.password. A "
+            "backslash escapes a dot in a name. Items of lists cannot be set.",
+        )
+    )
+
+    @property
+    def title(self) -> str:
+        """Its name in plans and messages. Plan digests depend on it."""
+        return f"{self.kind} {self.name} key {self.key}"
+
+
+class ApplicationValues(Schema):
+    """Configuration and hold for one application."""
+
+    model_config = rules(
+        Cel("has(self.values) || has(self.valuesFrom) || has(self.hold)", "an entry needs values, valuesFrom or hold")
+    )
+
+    values: Values | None = Field(None, description="Helm values. They override the values of the environment.")
+    values_from: Annotated[tuple[ValuesSource, ...], Field(max_length=MAX_SOURCES)] | None = Field(
+        None, description="ConfigMaps and Secrets for this application only. They override all other values."
+    )
+    hold: Reason | None = Field(
+        None, description="Pauses all promotions of this application in this environment until it is removed."
     )
 
 
@@ -518,7 +541,9 @@ class EnvironmentSpec(Schema):
         None, description="Configuration for all applications. Overrides the values of the Release."
     )
     applications: Annotated[dict[str, ApplicationValues], Field(max_length=64)] | None = None
-    values_from: Annotated[tuple[ValuesSource, ...], Field(max_length=16)] = ()
+    values_from: Annotated[tuple[ValuesSource, ...], Field(max_length=MAX_SOURCES)] = Field(
+        (), description="ConfigMaps and Secrets that every application gets. For only one, use applications."
+    )
     data: DataRules | None = None
     drift: DriftRules | None = Field(None, description="How running objects are compared with the last promotion.")
     access: Annotated[tuple[Access, ...], Field(max_length=16)] | None = Field(
@@ -566,6 +591,20 @@ class EnvironmentSpec(Schema):
         None, description="Who applies releases: Helm, Argo CD, or Flux. A switch takes effect with the next promotion."
     )
     routes: RouteRules | None = None
+
+    def own_sources(self, application: str) -> tuple[ValuesSource, ...]:
+        """Those under exactly this name. Former names do not count, because any release can claim one."""
+        settings = (self.applications or {}).get(application)
+        return (settings.values_from if settings else None) or ()
+
+    def sources(self, application: str | None = None) -> tuple[ValuesSource, ...]:
+        """The ConfigMaps and Secrets that an application gets, lowest precedence first; without a name, all."""
+        names = (self.applications or ()) if application is None else (application,)
+        return (*self.values_from, *(source for name in names for source in self.own_sources(name)))
+
+    def secrets(self, application: str | None = None) -> tuple[str, ...]:
+        """The names of the Secrets among ``sources``."""
+        return tuple(dict.fromkeys(source.name for source in self.sources(application) if source.kind == "Secret"))
 
 
 class Item(Schema):

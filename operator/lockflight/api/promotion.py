@@ -264,7 +264,7 @@ class PlannedComponentStatus(Schema):
     images: Annotated[tuple[Image, ...], Field(max_length=64)] = Field((), description="Images in the manifests.")
     values_from: Annotated[
         tuple[Annotated[str, Field(max_length=512)], ...],
-        Field(max_length=32, description="Sources of the values, lowest precedence first."),
+        Field(max_length=40, description="Sources of the values, lowest precedence first."),
     ] = ()
     unstable: bool = Field(
         False,

@@ -299,7 +299,7 @@ def _place(app: App, environment: str, application: str | None, reason: dict[str
     change: dict[str, object] = {"hold": reason}
     if application:
         # Remove the application's entry if it is now empty.
-        is_kept = reason is not None or "values" in part
+        is_kept = reason is not None or part.keys() - {"hold"}
         change = {"applications": {application: {"hold": reason} if is_kept else None}}
     edited = edit(app, ENVIRONMENT, manifest, change)
     result = "held" if reason else "still held" if _is_held(edited, application) else "no longer held"

@@ -30,13 +30,14 @@ def review(app: App, release: Release, runs: WhatRuns, base: Release | None) -> 
 def _missing_secrets(release: Release, runs: WhatRuns) -> Iterator[str]:
     """The placeholders stay in the fix, because the chart would otherwise use its default password."""
     for name, rules in runs.rules.items():
-        for part in () if rules.values_from else release.spec.parts():
+        for part in () if rules.sources(release.spec.application) else release.spec.parts():
             values = by_path(merge_layers(release, part, name, rules, ()).values)
             if paths := [".".join(path) for path, value in values.items() if WITHHELD in str(value)]:
                 problem = f"{name} cannot deploy it without the secret {', '.join(paths)}, which the adoption withheld"
                 advice = (
-                    "put that into a Secret in spec.valuesFrom of the environment; or let the chart refer to a Secret "
-                    f"of your own, and add --set {name}/{part.name}:{paths[0]}=null"
+                    f"put that into a Secret in spec.applications.{release.spec.application}.valuesFrom of the "
+                    "environment; or let the chart refer to a Secret of your own, and add "
+                    f"--set {name}/{part.name}:{paths[0]}=null"
                 )
                 if rules.tier is Tier.PRODUCTION:
                     raise CliError(problem, advice=advice)

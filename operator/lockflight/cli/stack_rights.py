@@ -149,7 +149,7 @@ def _installations(
     installations = []
     for environment in values.environments:
         name, namespace = environment.name, environment.namespace(application)
-        if environment.spec.values_from and not own_files[name]:
+        if environment.has_sources(application) and not own_files[name]:
             output.note(f"! valuesFrom of {name} is not read: if it changes objects, add --env-values {name}=FILE")
         objects = chart.objects(release, namespace, [*files, *own_files[name]], environment.helm_values(application))
         installations.append(Installation(name, environment.tier, environment.clusters(), namespace, objects))

@@ -90,6 +90,7 @@ class _Part(BaseModel):
 
 class _Application(_Part):
     values: dict[str, Any] | None = None
+    values_from: list[Any] | None = Field(None, alias="valuesFrom")
 
 
 class _Spec(_Part):
@@ -118,6 +119,11 @@ class StackEnvironment(_Part):
         """The clusters that it deploys to; the hub is the empty name."""
         target = self.spec.target
         return frozenset((target.clusters or [target.cluster or ""]) if target else [""])
+
+    def has_sources(self, application: str) -> bool:
+        """Whether an application also gets values from ConfigMaps or Secrets."""
+        own = (self.spec.applications or {}).get(application)
+        return bool(self.spec.values_from or (own and own.values_from))
 
     def helm_values(self, application: str) -> Mapping[str, Any]:
         """The values that it gives to the charts of an application."""

@@ -122,7 +122,7 @@ class _Reader:
             (e.metadata.namespace, r.name, r.key)
             for e in environments
             for r in e.spec.values_from
-            if r.kind == "ConfigMap"
+            if r.kind == "ConfigMap" and r.target_path is None
         }
         texts = {}
         for namespace, name, key in sorted(refs):

@@ -22,7 +22,7 @@ from lockflight.insight.values import Difference, ExplainedValue, Side, compare_
 from lockflight.operations.reading import objects_in_root
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.plans.values import ValuesSourceError as SourceError
-from lockflight.policy.plans.values import parse_values as parse
+from lockflight.policy.plans.values import parse_source
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.baselines import baseline_for_tier
 from lockflight.policy.terms.digests import canonical_digest
@@ -54,8 +54,8 @@ def values_of(app: App, release: Release, environment: Environment, root: str) -
     external: list[tuple[str, Mapping[str, Any]]] = []
     secrets: set[str] = set()
     unread: list[str] = []
-    for ref in effective.spec.values_from:
-        name = f"{ref.kind} {ref.name} key {ref.key}"
+    for ref in effective.spec.sources(release.spec.application):
+        name = ref.title
         if ref.kind == "Secret":
             secrets.add(name)
         try:
@@ -98,7 +98,7 @@ def _read_source(app: App, ref: ValuesSource, name: str) -> Mapping[str, Any]:
         if content is None:
             msg = f"it has no key {ref.key}"
             raise CliError(msg)
-        return parse(content, name, _MAX_BYTES, secret=ref.kind == "Secret")
+        return parse_source(ref, content, name, _MAX_BYTES)
     except SourceError as error:
         raise CliError(error.problem.message) from None
     except binascii.Error:

@@ -152,6 +152,6 @@ def _why_by_status(application: str, environment: Environment) -> str | None:
     if summed_up or states.get(application, ConfigurationState.CURRENT) is not ConfigurationState.CURRENT:
         return "the configuration has changed"
     is_outdated = pending is not None and status.observed_generation != environment.metadata.generation
-    if environment.spec.values_from or is_outdated:
+    if environment.spec.sources(application) or is_outdated:
         return "the operator did not say whether the configuration has changed"
     return None

@@ -85,6 +85,7 @@ from lockflight.workflow.live.configuration import (
     last_returning_values,
     next_configuration_check,
     report_pending_values,
+    with_overlap_condition,
 )
 from lockflight.workflow.live.unauthorized import break_glass_condition
 from lockflight.workflow.runtime.deps import Deps
@@ -185,7 +186,7 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
             {
                 "observed_generation": generation,
                 "conditions": merge(
-                    with_archive_condition(deps, environment, tuple(others)),
+                    with_archive_condition(deps, environment, with_overlap_condition(deps, environment, others)),
                     [ready, *approved, *filter(None, [configured, admission, break_glass, held_up, trail, queries])],
                 ),
                 "inputs": entry_requirements(effective, calendar_of(deps, stack, effective)),

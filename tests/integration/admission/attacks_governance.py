@@ -157,10 +157,16 @@ def _comes_to_read(world: World, who: str) -> None:
     world.send(who, "PATCH", thing.path, {"spec": {"valuesFrom": sources}}, MERGE_PATCH)
 
 
+def _gives_to_an_application(world: World, who: str) -> None:
+    source = {"kind": "Secret", "name": "passwords", "key": "shop", "targetPath": "password"}
+    world.make("environments", who, applications={"shop": {"valuesFrom": [source]}})
+
+
 _SECRETS: dict[str, Tries] = {
     "which you cannot read": (
         ("an environment that reads a Secret which its author may not", "gov", _reads),
         ("an environment that comes to read such a Secret", "gov", _comes_to_read),
+        ("an application that gets such a Secret", "gov", _gives_to_an_application),
     ),
 }
 

@@ -364,6 +364,59 @@ def test_a_secret_can_be_added_by_people_who_can_read_it(cluster: ClusterLike, w
     cluster.kubectl("-n", STACK, "delete", "role,rolebinding", "reads-passwords")
 
 
+def test_each_new_use_of_a_secret_needs_the_right_to_read_it(cluster: ClusterLike, world: World) -> None:
+    def allow(role: str, *only: str) -> None:
+        cluster.kubectl("-n", STACK, "create", "role", role, "--verb=get", "--resource=secrets", *only)
+        cluster.kubectl("-n", STACK, "create", "rolebinding", role, f"--role={role}", "--user=maker")
+
+    def edit(who: str, spec: object) -> None:
+        world.send(who, "PATCH", environment.path, {"spec": spec}, MERGE_PATCH)
+
+    def edit_once_allowed(spec: object) -> None:
+        for _ in attempts("maker may read it"):
+            with suppress(RefusedError):
+                edit("maker", spec)
+                break
+
+    def own(application: str, *sources: object) -> object:
+        return {"applications": {application: {"valuesFrom": sources}}}
+
+    environment, name = world.make("environments", "maker"), "n" * 63
+    file = {"kind": "Secret", "name": name}
+    keys = [{**file, "key": f"{number:0>253}", "targetPath": "p" * 250} for number in range(16)]
+    largest = {"applications": {f"a{number}": {"valuesFrom": keys} for number in range(64)}}
+    allow("reads-one", f"--resource-name={name}")
+    edit_once_allowed(own("a0", *keys))
+    for spec in (
+        own("a1", keys[0]),
+        own("a0", keys[0] | {"key": "other"}),
+        own("a0", keys[0] | {"targetPath": "podAnnotations.shown"}),
+        {"valuesFrom": [file]},
+    ):
+        with pytest.raises(RefusedError, match="which you cannot read"):
+            edit("gov", spec)
+
+    edit("maker", {"valuesFrom": [file]})
+    edit("gov", {"valuesFrom": [file | {"key": "other.yaml"}]})
+    with pytest.raises(RefusedError, match="which you cannot read"):
+        edit("gov", {"valuesFrom": keys[:1]})
+
+    with pytest.raises(RefusedError, match="add at most 16 at a time"):
+        edit("maker", largest)
+    allow("reads-all")
+    edit_once_allowed(largest)
+    edit("gov", own("a0", *reversed(keys[1:])))
+    edit(
+        "maker",
+        {
+            "applications": {
+                each: {"valuesFrom": [keys[-1] | {"targetPath": "q" * 250}] * 16} for each in largest["applications"]
+            }
+        },
+    )
+    cluster.kubectl("-n", STACK, "delete", "role,rolebinding", "reads-one", "reads-all")
+
+
 def test_whoever_may_use_a_cluster_lets_an_environment_deploy_there(cluster: ClusterLike, world: World) -> None:
     root, group = "lockflight-system", "rbac.authorization.k8s.io"
     rule = {"apiGroups": ["lockflight.dev"], "resources": ["clusters"], "resourceNames": ["prod"], "verbs": ["use"]}

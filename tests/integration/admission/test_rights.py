@@ -144,7 +144,7 @@ def test_delivery_roles_cannot_change_rules_or_approve(world: World) -> None:
 
 @pytest.mark.parametrize(
     "name",
-    ["stack/stack.yaml", "release.yaml", "changerequest.yaml", "freezewindow.yaml", "releasecalendar.yaml"],
+    ["stack/stack.yaml", "delivery/payments.yaml", "stack/freezewindow.yaml", "stack/releasecalendar.yaml"],
 )
 def test_the_examples_pass_schema_and_policies(world: World, name: str) -> None:
     plurals = {

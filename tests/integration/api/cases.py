@@ -618,7 +618,7 @@ CASES = [
     Case(
         "Environment",
         "spec.applications.*",
-        "an entry needs values, hold or both",
+        "an entry needs values, valuesFrom or hold",
         {"spec.applications": {"payments": {"hold": {"reason": "triage"}}}},
         {"spec.applications": {"payments": {}}},
     ),

@@ -205,4 +205,6 @@ def test_the_steps_for_argo_cd_and_flux_build_one_stack_and_write_no_secret(comp
     assert PASSWORD in company.run(
         "kubectl -n shop get secret shop-production-values -o jsonpath={.data.*} | base64 -d"
     )
+    sources = "{.spec.valuesFrom[*].name}/{.spec.applications.shop.valuesFrom[*].name}"
+    assert company.run(f"kubectl -n shop get lfenv production -o jsonpath='{sources}'") == "/shop-production-values"
     assert "integration" in company.run("kubectl -n shop get lfenv production -o jsonpath={.spec.promotesFrom}")

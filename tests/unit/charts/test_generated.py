@@ -91,7 +91,7 @@ def kustomize(folder: str) -> list[dict[str, Any]]:
 def test_the_examples_are_what_the_models_and_the_floors_accept() -> None:
     ours = _ours("examples")
     kinds = sorted({BY_NAME[obj["kind"]].model.model_validate(obj).kind for obj in ours})
-    assert kinds == ["ChangeRequest", "Environment", "FreezeWindow", "Release", "ReleaseCalendar"]
+    assert kinds == ["ChangeRequest", "Environment", "FreezeWindow", "Promotion", "Release", "ReleaseCalendar"]
     environments = [Environment.model_validate(obj) for obj in ours if obj["kind"] == "Environment"]
     assert [p for e in environments for p in merge_baseline(e, None, environments).problems] == []
 

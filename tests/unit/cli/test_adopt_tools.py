@@ -6,6 +6,7 @@ import json
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
+from typing import Any
 
 import pytest
 import yaml
@@ -19,6 +20,7 @@ from lockflight.cli.adoption.flux import read_helm_release, read_kustomization
 from lockflight.cli.adoption.origin import GitPath, Parameter, ValuesFile
 from lockflight.cli.adoption.projects import OldProject
 from lockflight.cli.adoption.reader import Reader
+from lockflight.cli.adoption.stack import Stack
 from lockflight.cli.adoption.steps import steps_of
 from lockflight.cli.adoption.texts import substitute, with_parameter
 from lockflight.cli.commands import CliError
@@ -324,3 +326,15 @@ def test_what_a_project_denies_stays_denied_however_its_pattern_is_written(patte
     entry = OldProject(project, [yaml.safe_load(APPLICATION)], {"policy.csv": RBAC}).entry()
 
     assert (entry["roles"]["reader"]["allow"], len(entry["syncWindows"])) == (["get"], 1)
+
+
+def test_each_service_that_joins_an_environment_gets_its_own_secret_once(tmp_path: Path) -> None:
+    file = tmp_path / "stack.yaml"
+    file.write_text("stack: shop\nenvironments:\n- {name: uat, tier: UAT}\n")
+    app: Any = SimpleNamespace(chosen_namespace=None, api=SimpleNamespace(list=lambda *_, **__: []))
+    stack = Stack(app, [str(file)])
+    for name in ("cart", "search", "cart"):
+        stack.add_secret("uat", name, f"{name}-uat-values")
+    (environment,) = yaml.safe_load(stack.changed_files()[file])["environments"]
+    own = {name: {"valuesFrom": [{"kind": "Secret", "name": f"{name}-uat-values"}]} for name in ("cart", "search")}
+    assert environment["spec"] == {"applications": own}

@@ -105,8 +105,12 @@ Environment:
         count: 4
     signOffs: *two
   values: {replicas: 2}
-  applications: {shop: {values: {replicas: 3}, hold: {reason: Migration}}}
-  valuesFrom: [{kind: Secret, name: settings, key: values.yaml}]
+  applications:
+    shop:
+      values: {replicas: 3}
+      valuesFrom: [{kind: Secret, name: database, key: password, targetPath: database.password}]
+      hold: {reason: Migration}
+  valuesFrom: [{kind: Secret, name: settings, key: token, targetPath: token}]
   data: {allowed: [Synthetic]}
   drift:
     mode: Correct

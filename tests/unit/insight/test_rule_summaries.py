@@ -35,7 +35,8 @@ OMITTED = {
     ),
     "It says where and how a release is deployed, and asks nothing of it.": (
         SUMMARIES,
-        """target.{namespace,namespaces,cluster,clusters,pauseBetweenClusters} url valuesFrom.*.{kind,name,key}
+        """target.{namespace,namespaces,cluster,clusters,pauseBetweenClusters} url
+        {valuesFrom,applications.*.valuesFrom}.*.{kind,name,key,targetPath}
         autoRetries timeout canary.{role,resumeWithin} helm.{unknownFields,noWaitFor}
         deployer.{type,runsIn,clusters.*.{type,runsIn,name}}""",
     ),

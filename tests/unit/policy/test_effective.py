@@ -339,6 +339,14 @@ def test_values_of_an_application_are_merged_with_those_of_the_baseline() -> Non
     assert merged.hold is not None
 
 
+def test_a_baseline_gives_no_application_a_secret() -> None:
+    settings = {"valuesFrom": [{"kind": "Secret", "name": "db"}]}
+    base = baseline("UAT", applications={"payments": settings, "ledger": settings})
+    own = bare("UAT", applications={"payments": {"values": {"replicas": 2}}})
+    assert of(own, base).spec.sources() == ()
+    assert baseline_problems(base.spec)[0].startswith("spec.applications.payments.valuesFrom has no effect")
+
+
 def test_fields_that_a_baseline_cannot_pass_on_are_reported() -> None:
     source = {"kind": "ConfigMap", "name": "production"}
     (problem,) = baseline_problems(baseline("Production", valuesFrom=[source]).spec)

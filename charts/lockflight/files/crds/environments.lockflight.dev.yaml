@@ -195,10 +195,49 @@ spec:
                       description: Helm values. They override the values of the environment.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    valuesFrom:
+                      description: ConfigMaps and Secrets for this application only.
+                        They override all other values.
+                      items:
+                        description: A key of a ConfigMap or Secret in the stack's
+                          namespace, with Helm values in YAML or with one value.
+                        properties:
+                          key:
+                            description: Key with the YAML, or with the value for
+                              targetPath. Default values.yaml.
+                            maxLength: 253
+                            pattern: ^[-._a-zA-Z0-9]+$
+                            type: string
+                          kind:
+                            description: ConfigMap or Secret.
+                            enum:
+                            - ConfigMap
+                            - Secret
+                            type: string
+                          name:
+                            description: Name of the ConfigMap or Secret in the stack's
+                              namespace.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                          targetPath:
+                            description: The value that gets the key's content as
+                              an exact string, such as database.password. A backslash
+                              escapes a dot in a name. Items of lists cannot be set.
+                            maxLength: 250
+                            pattern: ^([-_/a-zA-Z0-9]|\\\.)+(\.([-_/a-zA-Z0-9]|\\\.)+){0,15}$
+                            type: string
+                        required:
+                        - kind
+                        - name
+                        type: object
+                      maxItems: 16
+                      type: array
                   type: object
                   x-kubernetes-validations:
-                  - message: an entry needs values, hold or both
-                    rule: has(self.values) || has(self.hold)
+                  - message: an entry needs values, valuesFrom or hold
+                    rule: has(self.values) || has(self.valuesFrom) || has(self.hold)
                 description: Configuration and hold for one application.
                 maxProperties: 64
                 type: object
@@ -2072,14 +2111,15 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               valuesFrom:
-                description: A key of a ConfigMap or Secret in the stack's namespace
-                  with Helm values in YAML.
+                description: ConfigMaps and Secrets that every application gets. For
+                  only one, use applications.
                 items:
-                  description: A key of a ConfigMap or Secret in the stack's namespace
-                    with Helm values in YAML.
+                  description: A key of a ConfigMap or Secret in the stack's namespace,
+                    with Helm values in YAML or with one value.
                   properties:
                     key:
-                      description: Key with the YAML. Default values.yaml.
+                      description: Key with the YAML, or with the value for targetPath.
+                        Default values.yaml.
                       maxLength: 253
                       pattern: ^[-._a-zA-Z0-9]+$
                       type: string
@@ -2095,6 +2135,13 @@ spec:
                       maxLength: 253
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                      type: string
+                    targetPath:
+                      description: The value that gets the key's content as an exact
+                        string, such as database.password. A backslash escapes a dot
+                        in a name. Items of lists cannot be set.
+                      maxLength: 250
+                      pattern: ^([-_/a-zA-Z0-9]|\\\.)+(\.([-_/a-zA-Z0-9]|\\\.)+){0,15}$
                       type: string
                   required:
                   - kind

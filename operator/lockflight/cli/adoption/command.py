@@ -188,7 +188,7 @@ def _existing_deployer(stack: Stack, origins: Sequence[Origin], options: Options
 
 
 def _add_to_stack(stack: Stack, values: Mapping[str, Any], draft: Draft, goal: Goal) -> None:
-    """An existing environment keeps its rules. Raises click.UsageError."""
+    """An existing environment keeps its rules, and gets the application's Secret. Raises click.UsageError."""
     existing = next((each for each in stack.environments if each.name == goal.environment), None)
     if existing is None:
         (entry,) = values["environments"]
@@ -199,6 +199,8 @@ def _add_to_stack(stack: Stack, values: Mapping[str, Any], draft: Draft, goal: G
         raise click.UsageError(msg)
     elif existing.namespace(goal.application) != draft.target:
         stack.place(goal.environment, pattern_of(draft.target, goal.application))
+    if draft.secret_values and stack.files:
+        stack.add_secret(goal.environment, goal.application, values_secret(goal.application, goal.environment))
     stack.add([goal.application], {key: values[key] for key in ("needs", "argoCD") if key in values})
 
 
@@ -216,8 +218,11 @@ def _notes_on_secrets(draft: Draft, goal: Goal, rules: EnvironmentSpec) -> Itera
     if paths := dict.fromkeys(path for each in draft.components for path in each.withheld):
         yield f"withheld as secret: {join_names(paths, 8)}. If one of them is no secret, name it with --public"
     name = values_secret(goal.application, goal.environment)
-    if draft.secret_values and name not in [each.name for each in rules.values_from or ()]:
-        yield f"before the next release, add Secret {name} to valuesFrom of environment {goal.environment}"
+    if draft.secret_values and name not in rules.secrets(goal.application):
+        yield (
+            f"before the next release, add {{kind: Secret, name: {name}}} to "
+            f"spec.applications.{goal.application}.valuesFrom of environment {goal.environment}"
+        )
 
 
 def _check_destination(origins: Sequence[Origin], options: Options) -> None:
@@ -281,9 +286,8 @@ def _stack_values(
     target = {"namespace": draft.target, **({"cluster": goal.cluster} if goal.cluster else {})}
     environment["spec"] |= {"autoPromote": False, "target": target}
     if draft.secret_values:
-        environment["spec"]["valuesFrom"] = [
-            {"kind": "Secret", "name": values_secret(goal.application, goal.environment)}
-        ]
+        source = {"kind": "Secret", "name": values_secret(goal.application, goal.environment)}
+        environment["spec"]["applications"] = {goal.application: {"valuesFrom": [source]}}
     environment["spec"] |= {"deployer": deployer.dump()} if deployer else {}
     values["operator"] = {"namespace": options.root, "serviceAccount": "lockflight"}
     objects = [obj for component in draft.components for obj in component.objects]

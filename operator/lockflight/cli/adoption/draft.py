@@ -150,7 +150,7 @@ def _check_source(origin: Origin, built: Built, target: str, deployer: DeployerT
 
 
 def secret_values_of(origins: Sequence[Origin]) -> Mapping[str, Any]:
-    """Those of all sources, because an Environment gives its values to all of its charts. Raises CliError."""
+    """Those of all sources, because all charts of an application get its valuesFrom. Raises CliError."""
     parts = [(origin, part) for origin in origins for part in origin.parts]
     values = merged([part.secret_values for _, part in parts])
     shared = dict(leaves(values))
@@ -158,8 +158,9 @@ def secret_values_of(origins: Sequence[Origin]) -> Mapping[str, Any]:
         own = leaves(part.record.values) if part.record is not None else ()
         if clashes := [path for path, value in own if shared.get(path, value) != value]:
             cause = (
-                f"has another {join_names(clashes, 3)} than the Secret of another HelmRelease, but an Environment "
-                "gives its valuesFrom to all charts: let one of the charts refer to an existing Secret first"
+                f"has another {join_names(clashes, 3)} than the Secret of another HelmRelease, but all charts of "
+                "an application get its valuesFrom: adopt them as separate applications, or let one of the charts "
+                "refer to an existing Secret first"
             )
             raise refusal(origin.obj, cause)
     return values

@@ -131,6 +131,14 @@ class Stack:
         if added := sorted(set(applications) - set(self.applications)):
             self.values["applications"] = [*self.applications, *added]
 
+    def add_secret(self, environment: str, application: str, name: str) -> None:
+        """Give the values in a Secret to one application, unless it has them."""
+        entry, source = self.entry(environment) or {}, {"kind": "Secret", "name": name}
+        spec = entry.get("spec") or {}
+        sources = ((spec.get("applications") or {}).get(application) or {}).get("valuesFrom") or []
+        if not any(source.items() <= each.items() for each in sources):
+            entry["spec"] = merged([spec, {"applications": {application: {"valuesFrom": [*sources, source]}}}])
+
     def changed_files(self) -> dict[Path, str]:
         """The new text of each file that has to change. A value goes into the last file that has its key."""
         before, layers = merged(self._layers), [dict(each) for each in self._layers]

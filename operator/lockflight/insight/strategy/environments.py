@@ -15,6 +15,7 @@ from lockflight.api.environment import (
     OnFailure,
     Require,
     Target,
+    ValuesSource,
     Verification,
 )
 from lockflight.api.environment_rules import Access, DriftMode, DriftRules, HelmRules, Trust
@@ -292,7 +293,14 @@ def _deployment(spec: EnvironmentSpec) -> Sentences:
         yield "Canaries", f"A canary that is paused for {duration(spec.canary.resume_within)} is aborted."
     yield from _helm(spec.helm) if spec.helm else ()
     for source in spec.values_from:
-        yield "Configuration", f"Values are read from {source.key} in the {source.kind} {source.name}."
+        yield "Configuration", f"{_values_source(source)}."
+    for name in spec.applications or ():
+        yield from (("Configuration", f"{_values_source(each)}, only for {name}.") for each in spec.own_sources(name))
+
+
+def _values_source(source: ValuesSource) -> str:
+    subject = f"The value {source.target_path} is" if source.target_path else "Values are"
+    return f"{subject} read from {source.key} in the {source.kind} {source.name}"
 
 
 def _target(target: Target) -> Sentences:

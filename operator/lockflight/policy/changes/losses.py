@@ -41,7 +41,7 @@ def _lost_values(release: Release, old: Release, environment: str, rules: Enviro
         values = merge_layers(release, part, environment, rules, ()).values if rules else None
         kept = by_path(values or values_in(release.spec, part, environment))
         had = by_path(values_in(old.spec, before[part.name], environment))
-        if rules and rules.values_from:
+        if rules and rules.sources(release.spec.application):
             # That is where the secrets of an adopted release are meant to go.
             had = {path: value for path, value in had.items() if WITHHELD not in str(value)}
         if lost := sorted(".".join(path) for path in had.keys() - kept.keys()):

@@ -378,7 +378,7 @@ def _before_approval(request: _Request, refusal: RouteRequest, *, needs_train: b
     destination = request.destination
     if destination is None or is_production(request.s) or _has_rejection(request.change):
         return refusal
-    uses_secrets = any(each.kind == "Secret" for each in destination.effective.spec.values_from)
+    uses_secrets = bool(destination.effective.spec.secrets(request.release.spec.application))
     needs_test_first = uses_secrets and request.change.status.plan_digest is None
     # During an incident, there is no time to have an edit of the rules approved.
     setting, by_default = destination.routes.test_before_approval, request.kind is RouteKind.EMERGENCY

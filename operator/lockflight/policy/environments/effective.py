@@ -146,6 +146,7 @@ def merge_baseline(
 def baseline_problems(spec: EnvironmentSpec) -> tuple[str, ...]:
     """Fields of a baseline that environments do not inherit, so that setting them there has no effect."""
     fields = {"valuesFrom": bool(spec.values_from), "retired": spec.retired}
+    fields |= {f"applications.{name}.valuesFrom": bool(spec.own_sources(name)) for name in spec.applications or ()}
     return tuple(
         f"spec.{name} has no effect in the baseline of a tier: set it in the environments of each stack"
         for name, is_set in fields.items()
@@ -247,7 +248,8 @@ def _merge_applications(
     own: Mapping[str, ApplicationValues], base: Mapping[str, ApplicationValues]
 ) -> dict[str, ApplicationValues]:
     """The settings of each application; the Environment's own values override those of the baseline."""
-    merged = dict(base)
+    # The author of a baseline was never asked for the right to read the Secrets of a stack.
+    merged = {name: settings.with_fields(values_from=None) for name, settings in base.items()}
     for name, settings in own.items():
         inherited = base.get(name, settings)
         values = merge_values(inherited.values or {}, settings.values or {}) or None

@@ -73,7 +73,7 @@ def environments_ahead(inputs: GateInput, now: datetime) -> tuple[str, ...]:
     """Return all environments that the release still needs before this one, the earliest first."""
     s = inputs.snapshot
     has_plan = s.change is not None and s.change.status.plan_digest is not None
-    if not has_plan and any(each.kind == "Secret" for each in inputs.effective.spec.values_from):
+    if not has_plan and inputs.effective.spec.secrets(inputs.release.spec.application):
         # Its change can be approved only after the tests, and until then a hotfix has no shorter path.
         regular = inputs.release.with_fields(spec=inputs.release.spec.with_fields(type=None))
         inputs = replace(inputs, release=regular, snapshot=replace(s, release=regular))

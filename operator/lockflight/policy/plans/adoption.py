@@ -77,7 +77,8 @@ def withheld_secret(release: Release, component: str, values: Mapping[str, Any])
         return None
     message = (
         f"the values of component {component} contain {WITHHELD}, which stands for a secret of an adopted release: "
-        "set the real value in a Secret that spec.valuesFrom of the environment names, or create a version without it"
+        f"set the real value in a Secret that spec.applications.{release.spec.application}.valuesFrom of the "
+        "environment names, or create a version without it"
     )
     return PlanProblem(reasons.SECRET_WITHHELD, message)
 

@@ -1,11 +1,12 @@
 """Merges Helm values by precedence, and records the source of each layer."""
 
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
 from lockflight.api import reasons
-from lockflight.api.environment import EnvironmentSpec
+from lockflight.api.environment import EnvironmentSpec, ValuesSource
 from lockflight.api.release import Component, Release
 from lockflight.api.schema import MOST_VALUES_LEVELS, is_nested_deeper
 from lockflight.policy.plans.stand_ins import scalars
@@ -111,6 +112,22 @@ class ValuesSourceError(Exception):
     def __init__(self, reason: str, message: str) -> None:
         super().__init__(message)
         self.problem = PlanProblem(reason, message)
+
+
+def parse_source(ref: ValuesSource, content: str | bytes, source: str, limit: int) -> Mapping[str, Any]:
+    """The values that an entry of ``valuesFrom`` makes of its key's content. Raises like ``parse_values``."""
+    if ref.target_path is None:
+        return parse_values(content, source, limit, secret=ref.kind == "Secret")
+    try:
+        text = content if isinstance(content, str) else content.decode()
+    except UnicodeDecodeError:
+        msg = f"{source} is not text in UTF-8, as a Helm value has to be: store it in Base64"
+        raise ValuesSourceError(reasons.VALUES_UNREADABLE, msg) from None
+    *parents, last = (step.replace("\\.", ".") for step in re.split(r"(?<!\\)\.", ref.target_path))
+    values: dict[str, Any] = {last: text}
+    for parent in reversed(parents):
+        values = {parent: values}
+    return values
 
 
 def parse_values(text: str | bytes, source: str, limit: int, *, secret: bool = True) -> Mapping[str, Any]:

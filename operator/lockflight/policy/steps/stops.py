@@ -46,9 +46,10 @@ def with_end_of_hold(found: NextStep, effective: EffectiveEnvironment, release: 
     command = f"lockflight -n {held.metadata.namespace} unhold --env {held.metadata.name}"
     if not hold.application:
         return found.with_fields(command=command, kubectl=patch_spec(held, {"hold": None}))
-    # An entry without values and without a hold is invalid.
+    # An empty entry is invalid.
     entry = (as_written(held).spec.applications or {}).get(hold.application)
-    spec = {"applications": {hold.application: {"hold": None} if entry and entry.values is not None else None}}
+    is_kept = entry is not None and entry.dump().keys() - {"hold"}
+    spec = {"applications": {hold.application: {"hold": None} if is_kept else None}}
     return found.with_fields(command=f"{command} --application {hold.application}", kubectl=patch_spec(held, spec))
 
 

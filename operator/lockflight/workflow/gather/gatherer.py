@@ -635,7 +635,7 @@ async def _make_plan(
     if _is_removal(snapshot.promotion):
         return None
     target = environment.target_namespace(release.spec.application)
-    allowed = not uses_secrets(effective) or may_read_secrets(snapshot, deps.clock.now())
+    allowed = not uses_secrets(effective, release.spec.application) or may_read_secrets(snapshot, deps.clock.now())
     approved_plan = snapshot.promotion.status.plan if snapshot.promotion.status.execution is not None else None
     kept_images = (
         {image for component in approved_plan.components for image in component.images}
@@ -661,16 +661,16 @@ async def _make_plan(
         return PlanProblem(reasons.CANNOT_EVALUATE, str(error))
 
 
-def uses_secrets(effective: EffectiveEnvironment) -> bool:
-    """Whether the environment takes values from Secrets."""
-    return any(ref.kind == "Secret" for ref in effective.spec.values_from)
+def uses_secrets(effective: EffectiveEnvironment, application: str | None = None) -> bool:
+    """Whether the environment takes values from Secrets for this application; without a name, for any."""
+    return bool(effective.spec.secrets(application))
 
 
 async def secrets_allowed(
     deps: Deps, release: Release, environment: Environment, effective: EffectiveEnvironment
 ) -> bool:
     """Whether the environment's Secrets may be read to plan ``release``, as if a promotion asked."""
-    if not uses_secrets(effective):
+    if not uses_secrets(effective, release.spec.application):
         return True
     stack, release_name, name = environment.metadata.namespace, release.metadata.name, environment.metadata.name
     asking = Promotion(

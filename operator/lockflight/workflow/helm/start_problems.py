@@ -88,8 +88,11 @@ async def _events(deps: Deps, namespace: str) -> Objects:
 
 
 def may_have_secrets(effective: EffectiveEnvironment | None) -> bool:
-    """Whether values may come from Secrets. Charts can encode those in any way, so nothing may be quoted then."""
-    return effective is None or any(ref.kind == "Secret" for ref in effective.spec.values_from)
+    """Whether values may come from Secrets. Charts can encode those in any way, so nothing may be quoted then.
+
+    Those of all applications count, because a renamed service replaces objects that have the former name's secrets.
+    """
+    return effective is None or bool(effective.spec.secrets())
 
 
 def safe_summary(result: HelmResult) -> str:

@@ -2,13 +2,13 @@
 
 import hashlib
 from collections import defaultdict
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Final
 
 from lockflight.api import reasons
-from lockflight.api.common import Condition, find, merge
+from lockflight.api.common import Condition, condition, find, merge
 from lockflight.api.configuration import (
     CHECK_CONFIGURATION_ANNOTATION,
     MAX_REQUEST,
@@ -27,6 +27,7 @@ from lockflight.policy.environments.configuration import (
     changed_values,
     configuration_status,
     deployed_these,
+    describe_overlap,
     pending_condition,
     returning_values,
 )
@@ -44,7 +45,7 @@ from lockflight.ports.operator import Severity
 from lockflight.workflow.gather import live_objects
 from lockflight.workflow.gather.definitions import running_with_definitions
 from lockflight.workflow.plans.planning import plan_for
-from lockflight.workflow.plans.rendering import Source, read_sources
+from lockflight.workflow.plans.rendering import Source, read_own_sources, read_sources
 from lockflight.workflow.plans.returning_values import by_component, current_values, read_values_over_time
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
@@ -67,6 +68,22 @@ class _Check:
     statuses: Statuses
     returning: tuple[ReturningValues, ...]
     is_complete: bool
+    overlap: str
+    """The message of the condition SecretsOverlap."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Sources:
+    """The values from ConfigMaps and Secrets. A list that cannot be read has the outcome for those who need it."""
+
+    shared: Sequence[Source] | Outcome
+    own: Mapping[str, Sequence[Source] | Outcome]
+
+    def of(self, application: str) -> Sequence[Source] | Outcome:
+        if isinstance(self.shared, Outcome):
+            return self.shared
+        own = self.own.get(application, ())
+        return own if isinstance(own, Outcome) else (*self.shared, *own)
 
 
 async def check_configuration(
@@ -76,7 +93,8 @@ async def check_configuration(
 
     They are only compared again if values, targets, or requests have changed.
     """
-    if not targets:
+    sharing = _sharing_secrets(deps, environment, effective)
+    if not targets and not sharing:
         deps.checked.record_configuration(environment.metadata.uid, None)
         return ()
     meta, baseline = environment.metadata, effective.baseline
@@ -88,28 +106,31 @@ async def check_configuration(
         else None,
         [(target.namespace, target.promotion_uid) for target in targets],
         requests,
+        sharing,
     )
     last = deps.checked.configuration(meta.uid)
     last = last if isinstance(last, _Check) and last.inputs == inputs else None
     is_due = deps.checked.start_reading_sources(meta.uid, deps.clock.now(), SOURCES_INTERVAL)
     if last is not None and not is_due:
         return last.statuses
-    sources = await _read_sources(deps, meta.namespace, effective)
+    sources = await _read_sources(deps, meta.namespace, effective, targets)
     digest = hashlib.blake2b(ascii(sources).encode(), key=deps.process_key).digest()
     if last is not None and last.sources == digest and last.is_complete:
         return last.statuses
     outcomes: dict[str, list[Outcome]] = defaultdict(list)
     for target in targets:
-        outcome = sources
+        outcome = sources.of(target.application)
         if not isinstance(outcome, Outcome):
             outcome = await _compare(deps, environment.in_cluster_of(target), effective, target, outcome)
         outcomes[target.application].append(outcome)
     found = (configuration_status(name, outcomes[name], requests[name]) for name in sorted(outcomes))
     statuses = tuple(status for status in found if status is not None)
-    returning, is_complete = environment.status.returning_values or (), True
-    if not isinstance(sources, Outcome):
-        returning, is_complete = await _find_returning(deps, environment, effective, targets, sources)
-    check = _Check(inputs, digest, statuses, returning, is_complete and not _has_unknown(statuses))
+    returning, is_complete = await _find_returning(deps, environment, effective, targets, sources)
+    if isinstance(sources.shared, Outcome):
+        overlap = last.overlap if last is not None else ""
+    else:
+        overlap = describe_overlap(((each.name, each.values) for each in sources.shared if each.secret), sharing)
+    check = _Check(inputs, digest, statuses, returning, is_complete and not _has_unknown(statuses), overlap)
     deps.checked.record_configuration(meta.uid, check)
     return statuses
 
@@ -120,11 +141,27 @@ def last_returning_values(deps: Deps, environment: Environment) -> tuple[Returni
     return (last.returning or None) if isinstance(last, _Check) else None
 
 
+def with_overlap_condition(
+    deps: Deps, environment: Environment, conditions: Sequence[Condition]
+) -> tuple[Condition, ...]:
+    """``conditions`` with SecretsOverlap only if the last call of ``check_configuration`` found that."""
+    meta, name = environment.metadata, reasons.SECRETS_OVERLAP
+    last = deps.checked.configuration(meta.uid)
+    if not isinstance(last, _Check) or not last.overlap:
+        return tuple(each for each in conditions if each.type != name)
+    reason, now = reasons.SHARED_BY_APPLICATIONS, deps.clock.now()
+    return merge(
+        tuple(conditions),
+        [condition(name, bool(last.overlap), reason, last.overlap, generation=meta.generation, now=now)],
+    )
+
+
 def next_configuration_check(deps: Deps, environment: Environment, effective: EffectiveEnvironment) -> datetime | None:
     """When to check again although no event arrives; None if that is not needed."""
     status, last = environment.status, deps.checked.configuration(environment.metadata.uid)
     has_failed = _has_unknown(status.configuration) or (isinstance(last, _Check) and not last.is_complete)
-    is_needed = status.targets and (effective.spec.values_from or has_failed)
+    is_used = status.targets or _sharing_secrets(deps, environment, effective)
+    is_needed = is_used and (effective.spec.sources() or has_failed)
     return deps.checked.sources_due(environment.metadata.uid, SOURCES_INTERVAL) if is_needed else None
 
 
@@ -143,7 +180,7 @@ async def refresh_configuration_pending(
 
     Returns the environment as it was written. Raises PortError.
     """
-    if not effective.spec.values_from:
+    if not effective.spec.sources():
         return environment
     statuses = await check_configuration(deps, environment, effective, environment.status.targets)
     returning = last_returning_values(deps, environment)
@@ -158,7 +195,10 @@ async def refresh_configuration_pending(
 
 
 def report_pending_values(deps: Deps, before: Environment, after: Environment) -> None:
-    """Emit an event when values begin to wait for a promotion, and when none waits anymore."""
+    """Emit an event when values begin to wait for a promotion, when none waits anymore, and when Secrets overlap."""
+    overlap = find(after.status.conditions, reasons.SECRETS_OVERLAP)
+    if overlap is not None and find(before.status.conditions, reasons.SECRETS_OVERLAP) is None:
+        deps.events.emit(after, Severity.WARNING, overlap.type, overlap.message)
     old, new = (
         {(row.application, row.message) for row in each.status.configuration if row.state is ConfigurationState.PENDING}
         for each in (before, after)
@@ -178,15 +218,35 @@ def _request(deps: Deps, target: TargetStatus) -> str:
     return annotations.get(CHECK_CONFIGURATION_ANNOTATION, "")[:MAX_REQUEST]
 
 
-async def _read_sources(deps: Deps, stack: str, effective: EffectiveEnvironment) -> Sequence[Source] | Outcome:
-    """The values from ConfigMaps and Secrets, or the outcome for all targets if they cannot be read."""
+def _sharing_secrets(deps: Deps, environment: Environment, effective: EffectiveEnvironment) -> Sequence[str]:
+    """The applications, if several services get several Secrets through the shared ``valuesFrom``."""
+    stack = environment.metadata.namespace
+    if stack == deps.options.root_namespace or sum(each.kind == "Secret" for each in effective.spec.values_from) <= 1:
+        return ()
+    names = sorted({*deps.store.applications(stack), *(environment.spec.applications or ())})
+    is_one_service = any(set(names) <= set(effective.names_of(name)) for name in names)
+    return () if is_one_service else names
+
+
+async def _read_sources(
+    deps: Deps, stack: str, effective: EffectiveEnvironment, targets: Sequence[TargetStatus]
+) -> _Sources:
+    """Only releases that already run there are rendered with them, so the Secrets may be read."""
+    # A rollback can return to a release with a former name.
+    names = sorted({name for target in targets for name in effective.names_of(target.application)})
+    return _Sources(
+        await _or_outcome(read_sources(deps, stack, effective)),
+        {name: await _or_outcome(read_own_sources(deps, stack, effective, name)) for name in names},
+    )
+
+
+async def _or_outcome(reading: Awaitable[Sequence[Source]]) -> Sequence[Source] | Outcome:
     try:
-        # Releases already run there, so the Secrets may be read.
-        return await read_sources(deps, stack, effective)
+        return await reading
     except ValuesSourceError as error:
         return Outcome(ConfigurationState.PENDING, f"the new values cannot be used: {error.problem.message}")
     except PortError as error:
-        return Outcome(ConfigurationState.UNKNOWN, f"spec.valuesFrom cannot be read: {error}")
+        return Outcome(ConfigurationState.UNKNOWN, f"valuesFrom cannot be read: {error}")
 
 
 async def _compare(
@@ -266,20 +326,25 @@ async def _find_returning(
     environment: Environment,
     effective: EffectiveEnvironment,
     targets: Sequence[TargetStatus],
-    sources: Sequence[Source],
+    sources: _Sources,
 ) -> tuple[tuple[ReturningValues, ...], bool]:
     """What rollbacks would bring back, and whether all targets could be read. People cannot read Helm's storage."""
     found: dict[str, tuple[Release, list[ValuesOverTime]]] = {}
+    unread: set[str] = set()
     is_complete = True
     for target in targets:
         try:
             async for release, values in _earlier_values(
                 deps, environment.in_cluster_of(target), effective, target, sources
             ):
-                found.setdefault(release.metadata.name, (release, []))[1].extend(values)
+                if values is None:
+                    unread.add(release.metadata.name)
+                else:
+                    found.setdefault(release.metadata.name, (release, []))[1].extend(values)
         except PortError:
             is_complete = False
-    return tuple(filter(None, (returning_values(*each) for each in found.values())))[:MAX_RETURNING], is_complete
+    kept = (each for each in environment.status.returning_values or () if each.release in unread)
+    return (*filter(None, (returning_values(*each) for each in found.values())), *kept)[:MAX_RETURNING], is_complete
 
 
 async def _earlier_values(
@@ -287,9 +352,12 @@ async def _earlier_values(
     environment: Environment,
     effective: EffectiveEnvironment,
     target: TargetStatus,
-    sources: Sequence[Source],
-) -> AsyncIterator[tuple[Release, Sequence[ValuesOverTime]]]:
-    """Those of the recent releases, unless their promotions prove that they had today's. Raises PortError."""
+    sources: _Sources,
+) -> AsyncIterator[tuple[Release, Sequence[ValuesOverTime] | None]]:
+    """Those of the recent releases, unless their promotions prove that they had today's. Raises PortError.
+
+    A release whose sources cannot be read has None.
+    """
     meta, application = environment.metadata, target.application
     with deps.store.without_tracking():
         place = target_value(application, meta.name)
@@ -299,7 +367,10 @@ async def _earlier_values(
         meta.name, meta.uid, TargetPromotions(promotions_at(target.namespace, promotions)), releases
     )
     for release in history.recent_releases(target):
-        real, public = current = current_values(release, effective, sources)
+        if isinstance(todays := sources.of(release.spec.application), Outcome):
+            yield release, None
+            continue
+        real, public = current = current_values(release, effective, todays)
         verified = [
             p for p in history.promotions if p.spec.release_ref.name == release.metadata.name and p.status.verified_at
         ]

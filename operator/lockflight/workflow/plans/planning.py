@@ -154,7 +154,11 @@ async def _make_plan(  # noqa: PLR0913
         effective=effective,
         target=target,
         chart_digests=_resolved_chart_digests(release),
-        sources=() if release.spec.adopts else await rendering.read_sources(deps, stack, effective, secrets=secrets),
+        sources=()
+        if release.spec.adopts
+        else await rendering.read_sources(
+            deps, stack, effective, secrets=secrets, application=release.spec.application
+        ),
         cluster=await _cluster_scope(deps, environment, target),
         kept_images=kept,
     )
@@ -215,7 +219,7 @@ async def _render_with_fallback(
         secret = next((source.name for source in inputs.sources if source.secret), None)
         if secret is None:
             raise
-        examples = await rendering.read_examples(deps, inputs.stack, inputs.effective)
+        examples = await rendering.read_examples(deps, inputs.stack, inputs.effective, inputs.release.spec.application)
         if not examples:
             msg = (
                 f"{error} (planned with stand-ins for the values of {secret}; if the chart requires a certain "
@@ -292,7 +296,8 @@ async def _find_unsupported(
 
     if (tool := inputs.tool) is None or inputs.release.spec.adopts:
         return ""
-    if not deps.has_helm_steps and (cause := unsupported_values(inputs.effective.name, inputs.effective.spec)):
+    effective, application = inputs.effective, inputs.release.spec.application
+    if not deps.has_helm_steps and (cause := unsupported_values(effective.name, effective.spec, application)):
         return cause
     others = inputs.values(lambda source: other_stand_ins(source) if source.secret else source.values)
     for job, renderings, other in zip(jobs, rendered, others.values(), strict=True):

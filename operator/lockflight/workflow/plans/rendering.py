@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from lockflight.api import reasons
+from lockflight.api.environment import ValuesSource
 from lockflight.api.release import ChartComponent, Release
 from lockflight.policy.live.facts import is_test_hook
 from lockflight.policy.live.manifest_comparison import affects_pods
@@ -24,7 +25,7 @@ from lockflight.policy.plans.images import with_images
 from lockflight.policy.plans.plan import component_plan
 from lockflight.policy.plans.renderings import Renderings
 from lockflight.policy.plans.stand_ins import SecretsRepeatedError, StandIns, mask_stand_ins, restore_secrets
-from lockflight.policy.plans.values import MergedValues, ValuesSourceError, parse_values
+from lockflight.policy.plans.values import MergedValues, ValuesSourceError, merge_values, parse_source
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.plan import DataUse, Footprint, PlannedComponent, PlanProblem
 from lockflight.ports.helm import HelmJob
@@ -187,44 +188,57 @@ def comparable_objects(objects: Iterable[Mapping[str, Any]]) -> tuple[Mapping[st
 
 
 async def read_sources(
-    deps: Deps, stack: str, effective: EffectiveEnvironment, *, secrets: bool = True
+    deps: Deps, stack: str, effective: EffectiveEnvironment, *, secrets: bool = True, application: str = ""
 ) -> list[Source]:
-    """Read all ``valuesFrom`` of an environment, in order.
+    """Read the shared ``valuesFrom`` of an environment, and then those of ``application``.
 
-    Raises SourceError if one is missing, or is a Secret and ``secrets`` is False; PortError if the cluster does
+    Raises ValuesSourceError if one is missing, or is a Secret and ``secrets`` is False; PortError if the cluster does
     not answer.
     """
-    refs = effective.spec.values_from
-    closed = next((ref.name for ref in refs if ref.kind == "Secret" and not secrets), None)
-    if closed is not None:
+    if not secrets and (closed := effective.spec.secrets(application)):
         raise ValuesSourceError(
             reasons.SECRETS_NOT_READ,
-            f"the plan is made once gate Order is open, because {effective.name} takes values from Secret {closed}, "
+            f"the plan is made once gate Order is open, because {effective.name} takes values from Secret {closed[0]}, "
             "which is not read for a release that may not be deployed there yet",
         )
+    shared = await _read_list(deps, stack, effective.name, "spec", effective.spec.values_from)
+    return shared + await read_own_sources(deps, stack, effective, application)
+
+
+async def read_own_sources(deps: Deps, stack: str, effective: EffectiveEnvironment, application: str) -> list[Source]:
+    """Read only the ``valuesFrom`` of one application. Raises like ``read_sources``."""
+    refs = effective.spec.own_sources(application)
+    return await _read_list(deps, stack, effective.name, f"spec.applications.{application}", refs)
+
+
+async def _read_list(
+    deps: Deps, stack: str, environment: str, field: str, refs: Sequence[ValuesSource]
+) -> list[Source]:
     texts = await asyncio.gather(*(deps.hub.config(r.kind, stack, r.name, r.key) for r in refs))
+    # The limit for values applies once they are merged, without the comments of the file.
+    limit = max(deps.options.values_max_bytes, _MAX_VALUES_FILE)
     sources: list[Source] = []
     for number, (ref, text) in enumerate(zip(refs, texts, strict=True)):
-        name = f"{ref.kind} {ref.name} key {ref.key}"
-        source = f"spec.valuesFrom[{number}] of {effective.name}: {name}"
+        source = f"{field}.valuesFrom[{number}] of {environment}: {ref.title}"
         if text is None:
             raise ValuesSourceError(reasons.VALUES_MISSING, f"{source} does not exist in {stack}: create it")
-        # The limit for values applies once they are merged, without the comments of the file.
-        limit, is_secret = max(deps.options.values_max_bytes, _MAX_VALUES_FILE), ref.kind == "Secret"
-        sources.append(Source(name, parse_values(text, f"{source} in {stack}", limit, secret=is_secret), is_secret))
+        sources.append(Source(ref.title, parse_source(ref, text, f"{source} in {stack}", limit), ref.kind == "Secret"))
     return sources
 
 
-async def read_examples(deps: Deps, stack: str, effective: EffectiveEnvironment) -> Mapping[str, Any]:
+async def read_examples(
+    deps: Deps, stack: str, effective: EffectiveEnvironment, application: str = ""
+) -> Mapping[str, Any]:
     """Example values for Secrets, by source, for charts that require a certain format. Raises like ``read_sources``."""
     examples: dict[str, Any] = {}
-    for ref in effective.spec.values_from:
+    for ref in effective.spec.sources(application):
         if ref.kind != "Secret":
             continue
         text = await deps.hub.config(ref.kind, stack, ref.name, f"{ref.key}{EXAMPLE_SUFFIX}")
         if text is not None:
-            source = f"Secret {ref.name} key {ref.key}{EXAMPLE_SUFFIX} in {stack}"
-            examples[f"Secret {ref.name} key {ref.key}"] = parse_values(text, source, deps.options.values_max_bytes)
+            values = parse_source(ref, text, f"{ref.title}{EXAMPLE_SUFFIX} in {stack}", deps.options.values_max_bytes)
+            # One key can fill several paths.
+            examples[ref.title] = merge_values(examples.get(ref.title, {}), values)
     return examples
 
 

@@ -71,7 +71,8 @@ async def find_returning_values(
     if not targets:
         return None
     try:
-        current = current_values(release, effective, await read_sources(deps, s.stack, effective))
+        sources = await read_sources(deps, s.stack, effective, application=release.spec.application)
+        current = current_values(release, effective, sources)
         return returning_values(release, await read_values_over_time(deps, namespace, targets, s.revisions, current))
     except ValuesSourceError as error:
         return error.problem
