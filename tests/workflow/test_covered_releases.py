@@ -80,6 +80,18 @@ async def test_the_author_of_a_release_in_between_cannot_approve(world: FakeWorl
     assert await approved_by(world, "olga")
 
 
+async def test_hundreds_of_authors_are_all_barred(world: FakeWorld) -> None:
+    for version, team in (("1.1.1", "z"), ("1.2.0", "a")):
+        authors = [f"{team}{number:03}@bank.example" for number in range(600)]
+        await world.release(version, source={"branch": "main", "tag": f"v{version}", "authors": authors})
+    await world.change("chg", NEW, "HelmRollback")
+    await world.promote(NEW, "production")
+    await world.settle()
+    assert not await approved_by(world, "z599@bank.example")
+    assert not await approved_by(world, "a599@bank.example")
+    assert await approved_by(world, "olga")
+
+
 @pytest.mark.parametrize("when", ["before", "after"])
 async def test_deleting_the_release_does_not_free_its_author(world: FakeWorld, when: str) -> None:
     if when == "after":

@@ -92,6 +92,9 @@ def coverage(  # noqa: PLR0913
     versions = sorted({release.spec.version, *brought}, key=_order, reverse=True)
     highest = {name: version for version in reversed(versions) for name in names_by_version.get(version, ())}
     authors = tuple(Contribution(name=name, versions=(version,)) for name, version in sorted(highest.items()))
+    if len(authors) > MAX_AUTHORS:
+        # The release bars its own authors anyway, and --from-git adds to those whoever does not fit here.
+        authors = tuple(sorted(authors, key=lambda each: each.versions == (release.spec.version,)))
     versions = [version for version in versions if version not in lacked]
     items = _work_items(versions, everything.values(), earlier)
     return Coverage(
