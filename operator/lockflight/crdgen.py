@@ -14,8 +14,7 @@ from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
 from pydantic_core import core_schema
 
 from lockflight.api import legacy
-from lockflight.api.common import API_VERSION, GROUP, VERSION, Cel
-from lockflight.api.freezewindow import WALL_CLOCK, WALL_CLOCK_ADVICE
+from lockflight.api.common import API_VERSION, GROUP, VERSION, WALL_CLOCK, WALL_CLOCK_ADVICE, Cel
 from lockflight.api.kinds import KINDS, Column, Kind
 
 Json = dict[str, Any]

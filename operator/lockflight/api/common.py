@@ -82,6 +82,8 @@ _MAX_COUNT: Final = 9999
 """The highest number before w or d."""
 MAX_DURATION: Final = timedelta(weeks=4 * _MAX_COUNT + 999)
 """The most that the 24 characters of a duration can say, about 785 years."""
+WALL_CLOCK = r"^2[0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}$"
+WALL_CLOCK_ADVICE = "use the form 2026-12-18T18:00:00, without Z or an offset, and name the zone in spec.timeZone"
 _INSTANT = (
     r"^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$"
 )
@@ -486,7 +488,7 @@ class Condition(Schema):
 Conditions = Annotated[
     tuple[Condition, ...],
     Field(
-        max_length=16,
+        max_length=32,
         json_schema_extra=keyed("type"),
     ),
     BeforeValidator(legacy.translate_conditions),

@@ -9,6 +9,8 @@ from pydantic import Field
 from lockflight.api.common import (
     API_VERSION,
     SET,
+    WALL_CLOCK,
+    WALL_CLOCK_ADVICE,
     Cel,
     ChangeType,
     Conditions,
@@ -28,8 +30,6 @@ from lockflight.api.common import (
 from lockflight.api.governance import RuleStatus
 from lockflight.api.in_force import Versioned, as_approved, as_written, has_edit
 
-WALL_CLOCK = r"^2[0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}$"
-WALL_CLOCK_ADVICE = "use the form 2026-12-18T18:00:00, without Z or an offset, and name the zone in spec.timeZone"
 WallClock = Annotated[
     str,
     Field(

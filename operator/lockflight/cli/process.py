@@ -19,6 +19,7 @@ from lockflight.cli.commands import CliError, ForbiddenError, Group, NotFoundErr
 from lockflight.cli.decide import rule as rule_commands
 from lockflight.cli.objects import list_all, wait_for
 from lockflight.cli.options import DURATION, ROOT, RoleType, comment_option, unresolved_root_option, yes_option
+from lockflight.cli.process_names import unknown_names
 from lockflight.cli.process_options import ROLES, company_from
 from lockflight.cli.process_sources import (
     Roles,
@@ -257,7 +258,7 @@ def _check(app: App, sources: Sequence[Source], cluster: Source | None, root: st
     rules = Process(rules_after_applying(cluster, sources, app.now()), root, app.now())
     knows_people = cluster is None or bool(cluster.rbac)
     holders = Roles([*filter(None, [cluster]), *sources]).holders if knows_people else None
-    findings = [*contradictions(sources), *find_conflicts(rules, holders)]
+    findings = [*contradictions(sources), *find_conflicts(rules, holders), *unknown_names(app, rules, cluster, sources)]
     for source in sources:
         findings += [*source.findings, *(Finding(source.name, each) for each in source.repeated_keys)]
         if source.assumed_namespace:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from difflib import get_close_matches
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, cast
 
 import click
 from pydantic import ValidationError
@@ -20,7 +20,7 @@ from lockflight.api.common import GROUP, STACK_LABEL, VERSION, Manifest
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.in_force import as_written
-from lockflight.api.kinds import BY_NAME
+from lockflight.api.kinds import BY_NAME, Living
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.assets import asset
@@ -38,6 +38,7 @@ from lockflight.policy.changes.ticket_roles import how_to_name_members, unprovab
 from lockflight.policy.plans.replacing import selector_matches
 from lockflight.policy.plans.typed_file import Document, describe_mistake, describe_repeated_keys, read_json, read_yaml
 from lockflight.policy.plans.yaml import YamlError, read_document, read_documents
+from lockflight.policy.terms.references import FIELDS
 
 STANDARD_INPUT: Final = "-"
 _MAX_BYTES: Final = 16 * 1024 * 1024
@@ -82,6 +83,12 @@ class Source:
     """Set if an object names no namespace."""
     repeated_keys: Sequence[str] = ()
     """A sentence about each."""
+    others: list[Living] = field(default_factory=list)
+    """The objects that hold no rules, but have names to check."""
+
+    def objects(self) -> list[Living]:
+        """Its rules and its other objects."""
+        return [*self.rules.values(), *self.change_systems.values(), *self.others]
 
     def apply_command(self, root: str) -> str:
         """The command that applies the file."""
@@ -294,6 +301,12 @@ def _add_valid(source: Source, manifest: Manifest) -> None:
             msg = f"{source.name} has {name_of(rule)} twice: remove one"
             raise InvalidFileError(msg)
         source.rules[key_of(rule)] = rule
+    elif manifest["kind"] in FIELDS:
+        metadata = {"namespace": "", **manifest["metadata"]}
+        # The schema has accepted it, and a check of its names must not refuse it.
+        with suppress(ValidationError):
+            obj = BY_NAME[manifest["kind"]].model.model_validate({**manifest, "metadata": metadata, "status": {}})
+            source.others.append(cast("Living", obj))
 
 
 def _is_valid_binding(binding: Manifest) -> bool:
@@ -433,6 +446,10 @@ class Roles:
                 self._roles.setdefault(namespace, {})[kind, name] = manifest
             else:
                 self._bindings.setdefault(namespace, []).append(manifest)
+
+    def defined_in(self, *namespaces: str) -> list[Manifest]:
+        """The Roles of these namespaces, and all ClusterRoles."""
+        return [role for namespace in ("", *namespaces) for role in self._roles.get(namespace, {}).values()]
 
     def holders(self, namespace: str, verb: str, role: str) -> list[Holder]:
         """The users and groups that may decide in a role."""

@@ -11,11 +11,13 @@ from lockflight.policy.changes.inheritance import counterparts
 from lockflight.policy.changes.losses import describe_losses
 from lockflight.policy.plans.release_values import by_path, selects_image, values_in
 from lockflight.policy.plans.values import merge_layers
+from lockflight.policy.terms.references import unknown_environments
 
 
 def review(app: App, release: Release, runs: WhatRuns, base: Release | None) -> None:
     """Print the warnings. Raises CliError if a fix would lack a secret in production."""
     warnings = describe_losses(release, runs.running, runs.rules, is_fix=base is not None)
+    warnings += filter(None, [unknown_environments(release, runs.rules)])
     if base is not None:
         app.note(f"{release.metadata.name} starts from {base.metadata.name}")
         if base.status.images and release.spec.type is ReleaseType.HOTFIX and not release.spec.current_images:

@@ -38,6 +38,7 @@ from lockflight.workflow.change import bulk
 from lockflight.workflow.change import reconcile as change_reconcile
 from lockflight.workflow.live import closings, routine, unauthorized
 from lockflight.workflow.live.compare import compare_soon
+from lockflight.workflow.names import warn_of_unknown_names
 from lockflight.workflow.notifications import channel as notifier_channel
 from lockflight.workflow.past_builds import unlabel_if_in_use, was_only_labeled
 from lockflight.workflow.promotion import reconcile as promotion_reconcile
@@ -368,6 +369,7 @@ async def reconcile(deps: Deps, key: Key) -> datetime | None:
                 if not isinstance(obj, AuditRecord):
                     obj = await unreadable.unmark(deps, obj)
                 next_check = await _reconcile_object(deps, obj)
+                await _check_names(deps, key)
             await trail.seal_rule(deps, obj)
             await protect(deps, obj)
             await internal_errors.unmark(deps, key)
@@ -391,6 +393,13 @@ async def reconcile(deps: Deps, key: Key) -> datetime | None:
             deps.metrics.observe(
                 "reconcile_duration_seconds", (deps.clock.now() - started).total_seconds(), kind=key.kind
             )
+
+
+async def _check_names(deps: Deps, key: Key) -> None:
+    obj = deps.store.find(key)
+    if obj is not None and not isinstance(obj, AuditRecord):
+        has_ended = not is_open(obj) if isinstance(obj, Promotion) else _finished(obj)
+        await warn_of_unknown_names(deps, obj, has_ended=has_ended)
 
 
 async def _refresh_steps(deps: Deps, key: Key) -> datetime | None:

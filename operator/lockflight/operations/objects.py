@@ -12,8 +12,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from pydantic import ValidationError
 
 from lockflight.api.ballots import signed
-from lockflight.api.common import listed
-from lockflight.api.freezewindow import WALL_CLOCK, WALL_CLOCK_ADVICE
+from lockflight.api.common import WALL_CLOCK, WALL_CLOCK_ADVICE, listed
 from lockflight.api.kinds import BY_NAME, PROMOTION, RELEASE, Kind
 from lockflight.api.promotion import Phase
 from lockflight.api.schema import MOST_LEVELS, TOO_DEEP
@@ -37,6 +36,7 @@ if TYPE_CHECKING:
     from lockflight.api.environment import Environment
     from lockflight.api.freezewindow import FreezeWindow
     from lockflight.api.kinds import AnyObject
+    from lockflight.api.notifier import Notifier
     from lockflight.api.promotion import Promotion
     from lockflight.api.release import Release
     from lockflight.api.releasecalendar import ReleaseCalendar
@@ -57,6 +57,7 @@ T = TypeVar(
     "StandardChange",
     "Cluster",
     "ChangeSystem",
+    "Notifier",
 )
 
 

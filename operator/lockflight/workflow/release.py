@@ -63,6 +63,7 @@ from lockflight.policy.records import hold_entry
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.digests import release_digest
 from lockflight.policy.terms.plan import Plan, PlanProblem
+from lockflight.policy.terms.references import unknown_environments
 from lockflight.policy.terms.services import service_of
 from lockflight.ports.charts import ChartError, combine_errors
 from lockflight.ports.errors import PortError
@@ -165,12 +166,13 @@ async def set_promotable_condition(
     obstacles = (*unsupported, *lacks, *found, *dict.fromkeys(of_plans))[:_MAX_OBSTACLES]
     text = describe_obstacles(obstacles) or skipped
     reason = reasons.LOWER_VERSION if skipped and not obstacles else promotable_reason(obstacles, plans)
+    unknown = unknown_environments(release, environments)
     promotable = condition(
         reasons.PROMOTABLE,
         not text,
         reasons.UNSUPPORTED_BY_TOOL if unsupported else reason,
         (text if len(text) <= _MAX_MESSAGE else f"{text[: _MAX_MESSAGE - 1]}…")
-        or "no known obstacles in any environment",
+        or (f"nothing stops it, but see {unknown}" if unknown else "no known obstacles in any environment"),
         generation=release.metadata.generation,
         now=now,
     )

@@ -10,7 +10,7 @@ from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.change_records import first_seen
-from lockflight.api.common import Condition, Tier, condition, find, listed, merge
+from lockflight.api.common import Condition, Tier, condition, find, merge
 from lockflight.api.delegation import Delegation, DelegationPhase
 from lockflight.api.environment import Environment, StandardControl
 from lockflight.api.freezewindow import FreezePhase, FreezeWindow, Occurrence, OnRunning, versions_in_force
@@ -54,6 +54,7 @@ from lockflight.policy.changes.override import aborting_freeze
 from lockflight.policy.changes.standard import DEFAULT_SUSPEND_AFTER, check_standard_change, merge_standard_rules
 from lockflight.policy.changes.standard_uses import with_uses
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.references import unknown_environments
 from lockflight.ports.operator import Severity
 from lockflight.workflow.gather import gatherer
 from lockflight.workflow.gather.rule_objects import (
@@ -67,6 +68,7 @@ from lockflight.workflow.gather.rule_objects import (
     uses_of,
 )
 from lockflight.workflow.gather.snapshot import effective_environment
+from lockflight.workflow.names import environment_names
 from lockflight.workflow.promotion.reconcile import interrupt
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
@@ -99,7 +101,9 @@ async def reconcile_freeze(deps: Deps, freeze: FreezeWindow) -> datetime | None:
     if any(each.phase is FreezePhase.ACTIVE and version.spec.on_running is OnRunning.ABORT for version, each in states):
         await _abort_running(deps, freeze, now)
     selected = tuple(sorted({name for version, _ in states for name in _selected_environments(deps, version)}))
-    unknown = _unknown_environments(deps, states[-1][0]) or _unknown_train(deps, freeze)
+    existing = () if is_lifted(states[-1][0]) else environment_names(deps, freeze.metadata.namespace)
+    unknown_train = _unknown_train(deps, freeze)
+    unknown = unknown_environments(freeze, existing) or unknown_train
     reason, message = state.phase.value, state.message
     if freeze.spec.lift is None and (lift := as_written(freeze).spec.lift) is not None:
         message += f"; lifting it ({lift.reason}) is not approved: see condition Approved"
@@ -109,7 +113,7 @@ async def reconcile_freeze(deps: Deps, freeze: FreezeWindow) -> datetime | None:
         message += " (no environment matches yet)"
     valid = reason == state.phase.value and state.phase is not FreezePhase.INVALID
     ready = condition(reasons.READY, valid, reason, message, generation=generation, now=now)
-    if unknown:
+    if unknown_train:
         _warn_of_invalid_freeze(deps, freeze, ready)
     frozen = trains_frozen_condition(freeze, _frozen_trains(deps, freeze, now), freeze.status.conditions, now)
     transition = min(filter(None, (_next_transition(each, now) for _, each in states)), default=None)
@@ -203,27 +207,6 @@ def _selected_environments(deps: Deps, freeze: FreezeWindow) -> tuple[str, ...]:
             and (not tiers or e.spec.tier in tiers)
             and (not names or e.metadata.name in names)
         )
-    )
-
-
-def _unknown_environments(deps: Deps, freeze: FreezeWindow) -> str:
-    """What is wrong with the environments that the freeze names; empty if all of them exist."""
-    selector, root = freeze.spec.environments, deps.options.root_namespace
-    if selector is None or not selector.names or is_lifted(freeze):
-        return ""
-    existing = {
-        e.metadata.name
-        for e in deps.store.list(Environment, _bound_namespace(deps, freeze))
-        if e.metadata.namespace != root
-    }
-    unknown = [name for name in selector.names if name not in existing]
-    if not unknown:
-        return ""
-    scope = "any stack" if freeze.metadata.namespace == root else f"namespace {freeze.metadata.namespace}"
-    allowed = listed(sorted(existing), 200) or "none yet"
-    return (
-        f"spec.environments.names: {', '.join(unknown)} does not exist in {scope}, so nothing is frozen there: allowed "
-        f"are {allowed}"
     )
 
 

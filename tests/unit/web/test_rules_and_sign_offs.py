@@ -118,3 +118,15 @@ async def test_the_page_of_an_edited_rule_shows_both_versions(api: KubeApi, open
     assert "Version 1 stays in force until version 2 is approved." in page
     assert '"In force"><strong>A normal change needs a risk assessment and 2 approvals from role cab.' in page
     assert '"This version"><strong>A normal change needs a risk assessment and 1 approval from role cab.' in page
+
+
+async def test_the_page_of_a_rule_warns_of_an_unknown_name(api: KubeApi, opened: Open) -> None:
+    warning = {"type": "NamesKnown", "status": "False", "reason": "NameUnknown", "message": "did you mean uat?"}
+    api.put(
+        rule(
+            "FreezeWindow",
+            conditions=[warning | {"observedGeneration": 2, "lastTransitionTime": "2026-11-20T10:00:00Z"}],
+        )
+    )
+    browser = await opened("alice")
+    assert "Warning: did you mean uat?" in await text(browser, path_of("FreezeWindow"))

@@ -11,6 +11,7 @@ from lockflight.policy.calendar.boarding import assign_train
 from lockflight.policy.calendar.freezes import freeze_key
 from lockflight.ports.errors import ConflictError
 from lockflight.workflow import rules
+from lockflight.workflow.names import warn_of_unknown_names
 from lockflight.workflow.runtime.keys import Key
 from tests.unit.policy.builders import NOW, ROOT, STACK, calendar, environment, freeze, hours, promotion
 from tests.unit.policy.tables.cases import ago, with_spec, with_status
@@ -117,15 +118,17 @@ async def test_a_freeze_lists_what_it_selects_and_warns_once_of_what_does_not_ex
     status, _ = await reconciled(deps, stored(deps, obj))
     assert list(status.environments) == selected
     assert said(status) == (("False", reasons.ENVIRONMENT_UNKNOWN) if unknown else ("True", "Active"))
-    assert deps.events.reasons == [reasons.ENVIRONMENT_UNKNOWN] * unknown
+    for _ in range(2):
+        await warn_of_unknown_names(deps, stored(deps, obj), has_ended=False)
+    assert deps.events.reasons == [reasons.NAME_UNKNOWN] * unknown
     message = find(status.conditions, reasons.READY).message
     assert ("no environment matches" in message) == (not selected and not unknown)
-    assert ("any stack" in message) == (unknown and namespace == ROOT)
+    assert ("does not exist" in message) == unknown
 
 
 @pytest.mark.parametrize(("spec", "reason"), [(LIFT, "Lifted"), ({"timeZone": "Nowhere/Land"}, "Invalid")])
 async def test_an_unknown_environment_does_not_hide_that_a_freeze_is(spec, reason):
-    status, _ = await reconciled(holding(), freeze(environments={"names": ["typo"]}, **spec))
+    status, _ = await reconciled(holding(UAT), freeze(environments={"names": ["typo"]}, **spec))
     assert said(status)[1] == reason
 
 

@@ -351,7 +351,7 @@ spec:
                   - reason
                   type: object
                   x-kubernetes-map-type: atomic
-                maxItems: 16
+                maxItems: 32
                 type: array
                 x-kubernetes-list-map-keys:
                 - type

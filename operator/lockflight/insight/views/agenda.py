@@ -16,7 +16,7 @@ from lockflight.insight.views.brief import history_beside_topics
 from lockflight.insight.views.change import conflicts, dump_history, freezes, subject
 from lockflight.insight.views.drift import running_now
 from lockflight.insight.views.next_steps import current, describe_step, dump_steps
-from lockflight.insight.views.rule import changed_settings, rejection_of
+from lockflight.insight.views.rule import changed_settings, rejection_of, rule_warnings
 from lockflight.policy.account import account_of
 from lockflight.policy.account.request import HIGH_RISK as HIGH_RISK
 from lockflight.policy.account.request import NO_SCHEDULE as NO_SCHEDULE
@@ -175,7 +175,7 @@ def rule_differences(rule: Rule) -> tuple[str, ...]:
 def describe_rule_differences(rule: Rule) -> tuple[str, ...]:
     """``rule_differences`` for people, in the words of ``lockflight rule approve``."""
     settings = changed_settings(rule) if rule.status.approved_spec is not None else ()
-    return tuple(map(str, settings)) or rule_differences(rule)
+    return (tuple(map(str, settings)) or rule_differences(rule)) + rule_warnings(rule)
 
 
 def _fields(spec: Mapping[str, Any], prefix: str) -> Iterator[str]:

@@ -18,6 +18,7 @@ from lockflight.api.standardchange import StandardChange
 from lockflight.insight.strategy.rules import describe, is_left_out
 from lockflight.insight.strategy.words import spelled_out
 from lockflight.insight.text import on_one_line
+from lockflight.policy.terms.references import names_warning
 
 NOT_SET: Final = "not set"
 _ABSENT: Final = object()
@@ -160,8 +161,14 @@ def settings_between(model: type[Schema], old: Mapping[str, Any], new: Mapping[s
     return [*said, *(_setting(model, *each) for each in (*unsaid, *left_out))]
 
 
+def rule_warnings(rule: Rule) -> tuple[str, ...]:
+    """What its approvers have to know besides its settings."""
+    return (f"warning: {warning}",) if (warning := names_warning(rule)) else ()
+
+
 def describe_settings(rule: Rule) -> Iterator[str]:
     """``changed_settings`` as lines for a terminal."""
+    yield from rule_warnings(rule)
     is_first, settings = rule.status.approved_spec is None, changed_settings(rule)
     if not settings:
         yield "its own settings are those that were approved last; it says:"

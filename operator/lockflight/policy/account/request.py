@@ -20,6 +20,7 @@ from lockflight.policy.changes.route_status import change_warnings, route_rows
 from lockflight.policy.changes.story import Story, describe_strategy
 from lockflight.policy.changes.tickets import shown_ticket
 from lockflight.policy.terms.plan import short_digest
+from lockflight.policy.terms.references import names_warning
 
 HIGH_RISK: Final = "high risk"
 NO_SCHEDULE: Final = "no fixed time"
@@ -77,6 +78,8 @@ def request_statements(change: ChangeRequest, zone: tzinfo | None, stack: str | 
     yield from _permissions(change)
     # The route of a bulk change has warnings about all of its stacks.
     yield from _route(change) if stack is None else ()
+    if stack is None and (warning := names_warning(change)):
+        yield unusual(Part.REQUEST, "Unknown names", warning)
     yield from _departures(change, zone)
     yield from _references(change)
 

@@ -51,6 +51,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         rule=rule,
         settings=view.changed_settings(rule),
         versions=view.describe_versions(rule),
+        warnings=view.rule_warnings(rule),
         not_set=view.NOT_SET,
         upstream=upstream,
         moves=moves,

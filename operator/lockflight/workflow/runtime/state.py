@@ -22,6 +22,7 @@ from lockflight.policy.live.health import Workloads
 from lockflight.policy.live.manifest_comparison import Difference, Drift
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.plan import PlanProblem, Ref
+from lockflight.policy.terms.references import Named
 from lockflight.workflow.runtime.keys import Key
 
 K = TypeVar("K")
@@ -413,6 +414,8 @@ class CheckedInputs:
         self._sources_read_at: dict[str, datetime] = {}
         self._access: dict[str, tuple[object, ...]] = {}
         self.queries: dict[tuple[MetricsServer, str], QueryCheck] = {}
+        self.roles: dict[str | None, tuple[datetime, dict[Named, set[str]]]] = {}
+        """By namespace: when the names of the roles in RBAC were read, and those names."""
         self.metrics_servers_recorded = False
         self.git_servers_recorded = False
         self.trust_roots_recorded = False
