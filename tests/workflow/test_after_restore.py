@@ -2,13 +2,15 @@
 
 import re
 
+import pytest
+
 from tests.fakes.archive import FakeArchive
 from tests.fakes.manifests import FakeKey, FakeManifests
 from tests.workflow.company import Company, live
 from tests.workflow.hubs import Hub, backed_up_hub
 from tests.workflow.terminal import run_as
 from tests.workflow.test_clusters import THERE
-from tests.workflow.world import PRODUCTION
+from tests.workflow.world import EVIDENCE, PRODUCTION
 
 EMERGENCY = {
     "severities": ["Sev1"],
@@ -209,3 +211,44 @@ async def test_a_restore_names_what_went_live_after_the_backup_instead_of_what_i
     assert not await hub.running("production")
     await hub.deploy_in_emergency(emergency_for(await hub.build("payments", "1.0.1")))
     assert await hub.running("production") == {"app": "1.0.1"}
+
+
+BASE = {"name": "payments-1.0.0"}
+
+
+@pytest.mark.parametrize("is_in_backup", [True, False])
+@pytest.mark.parametrize(("kind", "version"), [("Hotfix", "1.0.1"), ("Config", "1.0.0+cfg.1")])
+async def test_a_fix_that_was_lost_returns_although_its_base_does_not_run(tmp_path, kind, version, is_in_backup):
+    async def create(hub: CompanyHub) -> None:
+        base = "--hotfix-of" if kind == "Hotfix" else "--based-on"
+        evidence = " ".join(f"--evidence {each['type']}=Passed" for each in EVIDENCE)
+        content = f"--version {version} {base} payments-1.0.0 --set replicas=4 --branch main --tag v{version}"
+        await hub.run("jo", f"release create --name fix --application payments {content} {evidence}")
+
+    hub = await company_hub(tmp_path)
+    await hub.back_up()
+    await create(hub)
+    await hub.deploy_in_emergency(emergency_for("fix"))
+    if is_in_backup:
+        await hub.back_up()
+
+    hub, (note, *_) = await hub.lost_and_restored()
+    if not is_in_backup:
+        await create(hub)
+    for command in re.findall(r"lockflight -n payments unhold [^,]+", note):
+        await hub.run("jo", command)
+    await hub.deploy_in_emergency(note.rpartition(" run ")[2].replace("INCIDENT", "INC-1-again"))
+    assert [row["version"] for row in (await hub.status("Environment", "production"))["targets"]] == [version]
+
+
+@pytest.mark.parametrize("version", ["1.0.1", "1.0.2"])
+async def test_no_other_hotfix_of_its_base_takes_the_place_of_a_lost_one(tmp_path, version):
+    hub = await company_hub(tmp_path)
+    await hub.back_up()
+    await hub.deploy_in_emergency(emergency_for(await hub.build("payments", "1.0.1", type="Hotfix", basedOn=BASE)))
+
+    hub, _ = await hub.lost_and_restored()
+    other = await hub.build("payments", version, type="Hotfix", basedOn=BASE, values={"app": {"replicas": 9}})
+    promotion = await hub.promote(other, "production")
+    await hub.settle()
+    assert ("VersionReused" if version == "1.0.1" else "BaseNotRunning") in str(await hub.gate(promotion, "Version"))

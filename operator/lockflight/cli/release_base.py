@@ -13,6 +13,7 @@ from lockflight.insight.stack_objects import StackObjects
 from lockflight.operations.builds import list_for_application
 from lockflight.operations.errors import CliError, ForbiddenError
 from lockflight.operations.reading import readable_release
+from lockflight.policy.environments.handovers import lost_fixes
 from lockflight.policy.terms.versions import version_order, without_config
 
 
@@ -92,7 +93,10 @@ class WhatRuns:
         base = self._existing_base("--hotfix-of", name)
         if base is None:
             return
-        if self.production and not any(self._may_run(base, each) for each in self.production):
+        lost = filter(None, (lost_fixes(each).get(self._application) for each in self.production))
+        # A lower version can be the base of the hotfix that was lost with the hub.
+        is_created_again = any(version_order(version) <= version_order(each) for each in lost)
+        if self.production and not is_created_again and not any(self._may_run(base, each) for each in self.production):
             msg = f"--hotfix-of {name}: that is not the release of {self._application} in production"
             raise CliError(msg, advice=self._advice("--hotfix-of"))
         if version_order(version) <= version_order(base.spec.version):

@@ -406,6 +406,8 @@ class Snapshot(_WithAnswers):
     """In tier Production: those of all services in the environment."""
     handed_over: frozenset[tuple[str, str]] = frozenset()
     """Application and version of what production has handed over, and no other name has taken yet."""
+    lost_fixes: frozenset[tuple[str, str]] = frozenset()
+    """Application and version of what production had last, and has lost: see ``lost_fixes``."""
 
     @property
     def removes_without_namespace(self) -> bool:

@@ -12,6 +12,8 @@ from lockflight.api.release import Release
 from lockflight.policy.backup.proof import Trail
 from lockflight.policy.terms.commands import promote_command
 
+_Requirements = Mapping[str, Sequence[str]]
+
 
 def last_deployments(trail: Trail, environment: Environment) -> dict[str, AuditRecordSpec]:
     """By application: the last record of the last promotion that changed the environment after the backup."""
@@ -25,6 +27,20 @@ def last_deployments(trail: Trail, environment: Environment) -> dict[str, AuditR
         if not any(each.facts.get("leftChanges") is False for each in own):
             starts.append((start.sequence, str(start.facts.get("application")), own[-1]))
     return {application: last for _, application, last in sorted(starts, key=lambda each: each[0])}
+
+
+def _in_order(requirements: _Requirements) -> list[str]:
+    with suppress(CycleError):
+        return list(TopologicalSorter(requirements).static_order())
+    return list(requirements)
+
+
+def _required_by(application: str, requirements: _Requirements) -> list[str]:
+    """What an application requires, also through others."""
+    found = [application]
+    for each in found:
+        found += [required for required in requirements[each] if required not in found]
+    return [each for each in _in_order(requirements) if each in found[1:]]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -52,10 +68,11 @@ class WhatRan:
         """What follows the name of the environment. Each application comes after those that it requires."""
         rows = {row.application: row for row in sorted(self.environment.status.targets, key=lambda r: r.deployed_at)}
         survivors, commands = [], 0
-        for application in self._in_order(rows):
+        requirements = self._requirements(rows)
+        for application in _in_order(requirements):
             row = rows.get(application)
             if application in self.later:
-                yield self._describe_later(application, self.later[application])
+                yield self._describe_later(application, self.later[application], requirements)
             elif row is None or application in self.unknown:
                 yield f"may run {application} in a version that is not known: nothing is deployed"
             elif application in self.lost:
@@ -78,26 +95,27 @@ class WhatRan:
     def _stack(self) -> str:
         return self.environment.metadata.namespace
 
-    def _in_order(self, rows: Mapping[str, TargetStatus]) -> Sequence[str]:
+    def _requirements(self, rows: Mapping[str, TargetStatus]) -> dict[str, list[str]]:
+        """By application of this environment: the others that it requires."""
         names = {each: row.release for each, row in rows.items()}
         names |= {each: spec.facts["release"] for each, spec in self.later.items()}
-        applications, order = sorted({*names, *self.unknown}), TopologicalSorter[str]()
+        applications, requirements = sorted({*names, *self.unknown}), {}
         for application in applications:
             # A release that the backup lacks probably requires what the one before it did.
             ran = rows[application].release if application in rows else ""
             release = self.releases.get(names.get(application, "")) or self.releases.get(ran)
             required = (each.application for each in (release.spec.requires if release else None) or ())
-            order.add(application, *(each for each in required if each in applications))
-        with suppress(CycleError):
-            return list(order.static_order())
-        return applications
+            requirements[application] = [each for each in required if each in applications]
+        return requirements
 
-    def _describe_later(self, application: str, last: AuditRecordSpec) -> str:
+    def _describe_later(self, application: str, last: AuditRecordSpec, requirements: _Requirements) -> str:
         release = last.facts["release"]
         if last.facts.get("action") == "Remove":
             return f"had a removal of {application} after the backup: nothing is deployed"
         what = f"got {release} ({last.facts.get('releaseDigest')}) after the backup"
         again = "end its hold" if release in self.releases else "create it again with that digest"
+        if lost := [each for each in _required_by(application, requirements) if each in self.lost]:
+            again = f"bring back {', '.join(lost)} in the test environments, which its tests need, then {again}"
         deploy = f"{again}, test it again, and run {self._command(release)}"
         if application in self.lost:
             return f"{what}, which was lost with the hub: {deploy}"

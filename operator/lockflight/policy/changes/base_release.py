@@ -25,10 +25,11 @@ def wrong_base(s: Snapshot) -> str | None:
         return (
             f"spec.version {release.spec.version} is not higher than {base.spec.version}, the version of spec.basedOn"
         )
+    was_lost = (release.spec.application, release.spec.version) in s.lost_fixes
     if s.effective is not None and s.effective.name in s.production_environments:
         if s.plan is not None:
             running = _what_runs_instead(s, base, release)
-            if running is None:
+            if running is None or (was_lost and not running_revisions(s.revisions)):
                 return None
             return f"spec.basedOn is {name}, but {s.effective.name} runs {running}: base the hotfix on what runs there"
         if s.promotion.status.execution is not None:
@@ -38,7 +39,7 @@ def wrong_base(s: Snapshot) -> str | None:
     is_in_place = any(base.status.digest in each.deployed for each in s.destinations)
     # During a rename, what was handed over runs until the new name takes it.
     is_in_place = is_in_place or (base.spec.application, base.spec.version) in s.handed_over
-    if not is_in_place and not any(_runs_in_production(s, each) for each in (base, release)):
+    if not (is_in_place or was_lost) and not any(_runs_in_production(s, each) for each in (base, release)):
         return f"spec.basedOn is {name}, but production does not run it: base the hotfix on what runs there"
     return None
 

@@ -44,6 +44,19 @@ def _has_copy_in_target(environment: Environment, application: str) -> bool:
     return any((row.application, row.namespace) == place for row in environment.status.left_behind or ())
 
 
+def lost_fixes(environment: Environment) -> dict[str, str]:
+    """By application with fixes on record: its last version, if that is no longer listed although nobody removed it.
+
+    That is the state after the loss of a hub. A hotfix with that version may return, although its base does not run.
+    """
+    running = {row.application for row in environment.status.targets}
+    return {
+        each.application: each.version
+        for each in environment.status.fixes or ()
+        if each.application not in running and service_of(environment, each.application).absence is None
+    }
+
+
 def awaiting_new_name(environment: Environment) -> Iterator[tuple[str, str]]:
     """Application and version of what was handed over, and still runs as it did then."""
     kept = {each.application for each in environment.status.removed_targets or () if each.kept_running}

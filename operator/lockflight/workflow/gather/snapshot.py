@@ -28,7 +28,7 @@ from lockflight.policy.changes.risk import rollback_rehearsals
 from lockflight.policy.changes.route import requested_route
 from lockflight.policy.changes.standard import is_unfit
 from lockflight.policy.environments.effective import DEFAULT_ATTEMPTS, merge_baseline
-from lockflight.policy.environments.handovers import awaiting_new_name
+from lockflight.policy.environments.handovers import awaiting_new_name, lost_fixes
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.targets import revisions_from_status
 from lockflight.policy.environments.waves import promotions_in
@@ -134,6 +134,7 @@ def build_snapshot(context: ReadContext, objects: Objects) -> Snapshot:
         production_environments=frozenset(each.metadata.name for each in production),
         running_in_clusters=_verified_in_clusters(production),
         handed_over=frozenset(each for environment in production for each in awaiting_new_name(environment)),
+        lost_fixes=frozenset(each for environment in production for each in lost_fixes(environment).items()),
         upstream_uids={e.metadata.name: e.metadata.uid for e in objects.environments},
         upstream_promotions=context.store.by_index(
             Promotion, Index.PROMOTIONS_OF_RELEASE, stack, promotion.spec.release_ref.name
