@@ -54,7 +54,7 @@ WORKERS  := 0
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help setup name-cluster venv demo bank test test-core test-slow test-pasts test-examples test-dates test-all test-image times test-fast test-integration test-e2e test-faults test-charts test-upgrade simulate mutate soak test-platforms test-older older-kubernetes gitops test-gitops test-helm-controller test-tickets test-gitea test-metrics test-canaries real-node test-real-node test-like-kind screenshots check docs audit sbom bench surface crds lock clean
+.PHONY: help setup name-cluster venv demo bank test test-core test-slow test-pasts test-examples test-dates test-all test-image times test-fast test-integration test-e2e test-faults test-charts test-upgrade simulate mutate soak test-platforms test-older older-kubernetes gitops test-gitops test-helm-controller test-tickets test-gitea test-drill test-metrics test-canaries real-node test-real-node test-like-kind screenshots check docs audit sbom bench surface crds lock clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -172,6 +172,9 @@ test-metrics: setup ## Test with real metrics servers: prometheus, promtool, and
 
 test-gitea: setup ## Test with a real Gitea 1.25, from PATH or GITEA
 	@$(RUN) pytest tests/gitea -p no:randomly $(ARGS)
+
+test-drill: setup ## Move an archive to a real MinIO, from PATH or MINIO, lose the hub, and restore it as the manual says
+	@$(RUN) pytest tests/drill -p no:randomly $(ARGS)
 
 test-tickets: setup ## Test the connector with stand-ins of ServiceNow and Jira, also on a real API server
 	@$(RUN) pytest tests/ticket_systems $(ARGS)

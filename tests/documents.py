@@ -93,3 +93,15 @@ def examples() -> tuple[Example, ...]:
 def group_ids(count):
     """Names of groups as Entra ID puts them into tokens."""
     return tuple(str(uuid.uuid5(uuid.NAMESPACE_OID, str(number))) for number in range(count))
+
+
+def examples_in(page: str, heading: str, language: str) -> list[str]:
+    """The examples in one language in a section of the manual."""
+    section = (ROOT / "docs" / page).read_text().partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+    return re.findall(rf"```{language}\n(.*?)```", section, re.DOTALL)
+
+
+def commands_in(page: str, heading: str) -> list[str]:
+    """The shell commands in a section of the manual."""
+    lines = "".join(examples_in(page, heading, "sh")).replace("\\\n", "").splitlines()
+    return [line.strip() for line in lines if line.strip()]

@@ -42,6 +42,10 @@ class Bucket:
         self.if_missing = (404, "NoSuchKey")
         """Amazon S3 answers 403 instead to those who may not list the bucket."""
 
+    def below(self, folder: str) -> dict[str, bytes]:
+        """The objects that are there at this moment."""
+        return {name: content for name, content in self.objects.copy().items() if name.startswith(folder)}
+
     def chart_values(self, cluster: ClusterLike) -> dict[str, Any]:
         """The value ``archive`` of the operator's chart. This creates its Secret."""
         keys = {"accessKey": self.access, "secretKey": self.secret}

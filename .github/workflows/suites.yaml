@@ -80,6 +80,18 @@ jobs:
           container=$(docker create ghcr.io/fluxcd/helm-controller:v1.6.1)
           docker cp "$container:/usr/local/bin/helm-controller" "$RUNNER_TEMP/helm-controller"
           echo "HELM_CONTROLLER=$RUNNER_TEMP/helm-controller" >> "$GITHUB_ENV"
+      - if: matrix.suite.name == 'drill'
+        id: minio
+        name: Install MinIO
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          environment-name: minio
+          create-args: --override-channels --channel conda-forge minio-server=2025.01.20.14.49.07
+          init-shell: none
+      - if: matrix.suite.name == 'drill'
+        env:
+          PREFIX: ${{ steps.minio.outputs.environment-path }}
+        run: echo "MINIO=$PREFIX/bin/minio" >> "$GITHUB_ENV"
       - if: matrix.suite.name == 'gitea'
         id: gitea
         name: Install Gitea

@@ -16,25 +16,26 @@ from tests.apiserver import RequestRefusedError
 from tests.e2e.conftest import Operator
 from tests.e2e.operators import CHART_VALUES
 from tests.e2e.stack import Stack, eventually
+from tests.s3 import Bucket, log_in, served
 
 pytestmark = pytest.mark.own_cluster
 
 ROOT = "lockflight-system"
 INTEGRATION = [{"name": "integration", "tier": "Integration", "spec": {"autoPromote": False}}]
 PETRA = [{"kind": "User", "name": "petra"}]
-ARCHIVED = {
-    "archive": {"kind": "Directory", "directory": {"claimName": "trail"}, "seconds": 1},
-    "people": {"legal": PETRA, "restorers": PETRA},
-}
 
 
 @pytest.fixture
-def archive(operator: Operator, cluster: ClusterLike) -> Iterator[Path]:
-    """The operator with an archive during the test."""
-    install(cluster, ARCHIVED)
-    assert operator.stop() == 0
-    operator.start()
-    yield operator.folder / "volumes" / "archive"
+def archive(operator: Operator, cluster: ClusterLike, monkeypatch: pytest.MonkeyPatch) -> Iterator[Bucket]:
+    """During the test, the operator has an archive on a volume, and people read its copy in this bucket."""
+    with served(Bucket("trail", "AKID", "s3cret")) as bucket:
+        volume = {"kind": "Directory", "directory": {"claimName": "trail"}, "copyTo": {"kind": "S3"}, "seconds": 1}
+        people = {"legal": PETRA, "restorers": PETRA}
+        install(cluster, {"archive": bucket.chart_values(cluster) | volume, "people": people})
+        log_in(monkeypatch, bucket.url, bucket.access, bucket.secret)
+        assert operator.stop() == 0
+        operator.start()
+        yield bucket
     install(cluster, CHART_VALUES)
     assert operator.stop() == 0
     operator.start()
@@ -53,17 +54,17 @@ def records(stack: Stack) -> dict[str, str]:
     return {record["metadata"]["name"]: record["spec"]["action"] for record in found}
 
 
-def archived(archive: Path, stack: Stack) -> set[str]:
-    return {path.stem for path in (archive / "records" / stack.name).glob("*.jsonl")}
+def archived(archive: Bucket, stack: Stack) -> set[str]:
+    return {Path(name).stem for name in archive.below(f"records/{stack.name}/")}
 
 
-def test_records_are_archived_held_and_restored(operator: Operator, archive: Path, stack: Stack) -> None:
+def test_records_are_archived_held_and_restored(operator: Operator, archive: Bucket, stack: Stack) -> None:
     stack.install(INTEGRATION)
     stack.wait_for_phase(stack.promote(stack.release("1.0.0"), "integration"), "Succeeded")
     eventually(lambda: "Finished" in records(stack).values(), "the end to be sealed")
     eventually(lambda: archived(archive, stack) == records(stack).keys(), "the archive to have all")
     limits_are_measured(stack)
-    place = ("--archive", str(archive))
+    place = ("--archive", "s3://trail", "--archive-endpoint", archive.url)
     assert audit(stack, "admin", "verify", *place)["findings"] == []
 
     audit(stack, "petra", "hold", stack.name, "--reason", "case 7")
@@ -82,6 +83,8 @@ def test_records_are_archived_held_and_restored(operator: Operator, archive: Pat
 
     # Somebody with the operator's rights removes everything: what is sealed next would begin a second chain.
     operator.kill()
+    moved = archive.chart_values(stack.cluster) | {"copyTo": {"kind": "None"}}
+    install(stack.cluster, {"archive": moved}, keep_values=True)
     # A record of the last moment may not be in the archive yet.
     lost = len(archived(archive, stack))
     for name in sorted(records(stack)):
@@ -97,7 +100,7 @@ def test_records_are_archived_held_and_restored(operator: Operator, archive: Pat
     assert found[f"{stack.name}-{lost + 1:010}"] == "Imported"
     eventually(lambda: len(archived(archive, stack)) == lost + len(records(stack)), "the archive to go on")
     eventually(lambda: audit(stack, "admin", "verify", *place)["findings"] == [], "the whole trail to fit")
-    assert audit(stack, "admin", "verify")["findings"] == [], "also what is in the cluster by itself"
+    assert audit(stack, "admin", "verify", "--no-archive")["findings"] == [], "also what is in the cluster by itself"
 
 
 def limits_are_measured(stack: Stack) -> None:

@@ -3,9 +3,9 @@
 Production is in a cluster that survives. Starting a cluster and installing a chart cost most, so it is one story.
 """
 
+import base64
 import json
 import os
-import re
 import shlex
 import shutil
 import signal
@@ -24,14 +24,14 @@ from lockflight.devcluster.state import Layout
 from lockflight.devcluster.targets import ACCOUNT, install_target, register
 from lockflight.policy.backup.format import backup_name, latest_backup
 from tests.commands import run_lockflight
-from tests.documents import ROOT
+from tests.documents import ROOT, commands_in
 from tests.e2e.operators import PEOPLE, Operator
 from tests.e2e.stack import Stack, eventually
 from tests.e2e.targets import Target
+from tests.s3 import Bucket, log_in, served
 
 pytestmark = [pytest.mark.cluster(own=True, apart=True), pytest.mark.embedded]
 
-PAGE = (ROOT / "docs/backup.md").read_text()
 PETRA = [{"kind": "User", "name": "petra"}]
 PRODUCTION = {
     "target": {"cluster": "eu"},
@@ -44,12 +44,6 @@ ENVIRONMENTS = [
     {"name": "production", "tier": "Production", "spec": PRODUCTION},
 ]
 THERE = "payments-production"
-
-
-def blocks(heading: str, language: str) -> list[str]:
-    """The examples in a section of the page."""
-    section = PAGE.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
-    return re.findall(rf"```{language}\n(.*?)```", section, re.DOTALL)
 
 
 class Site:
@@ -67,12 +61,18 @@ class Site:
         self.stack = Stack(self.hub, "payments", folder)
         # It ends with its cluster.
         cleanup.callback(Stack.created.remove, self.stack)
-        self.archive = folder / "operator" / "volumes" / "archive"
+        self.archive = cleanup.enter_context(served(Bucket("trail", "AKID", "s3cret")))
         (folder / "charts").symlink_to(ROOT / "charts")
+
+    def prepare_namespace(self) -> dict:
+        """Create the Secret that the operator mounts, and return the chart's value for the archive."""
+        self.hub.kubectl("create", "namespace", NAMESPACE)
+        return self.archive.chart_values(self.hub)
 
     def install(self) -> None:
         """Install the operator with backups, the stack, and its cluster."""
-        values = yaml.safe_load(blocks("Turn on backups", "yaml")[0]) | {
+        values = {
+            "archive": self.prepare_namespace(),
             "backups": {"seconds": 3},
             "people": {"restorers": PETRA, "backupOperators": PETRA},
             "clusters": {"secretNames": ["eu-kubeconfig"]},
@@ -101,11 +101,11 @@ class Site:
 
     def follow(self, heading: str) -> Iterator[subprocess.CompletedProcess[str]]:
         """Run the commands of a section, one for each result that is asked for."""
-        for line in "".join(blocks(heading, "sh")).replace("\\\n", "").strip().splitlines():
+        for line in commands_in("backup.md", heading):
             words = shlex.split(line)
             if words[:1] == ["lockflight"]:
                 yield self.lockflight(*words[1:], person="petra" if words[1] == "restore" else "admin")
-            elif words:
+            elif "process/people.yaml" not in words:  # This hub has its people in its charts.
                 yield self._shell(line, restarts_operator="charts/lockflight" in words)
 
     def _shell(self, line: str, *, restarts_operator: bool) -> subprocess.CompletedProcess[str]:
@@ -153,7 +153,7 @@ class Site:
         eventually(lambda: self.last_backup() > now, "a scheduled backup")
 
     def last_backup(self) -> str:
-        return latest_backup([path.name for path in self.archive.glob("backups/*")]) or ""
+        return latest_backup(list(self.archive.below("backups/"))) or ""
 
     def approved(self, version: str) -> str:
         release = self.stack.release(version)
@@ -170,7 +170,7 @@ class Site:
         eventually(lambda: self.is_archived("Finished", promotion), "the end to be archived")
 
     def is_archived(self, action: str, name: str) -> bool:
-        specs = [json.loads(path.read_text())["spec"] for path in self.archive.glob("records/payments/*.jsonl")]
+        specs = [json.loads(content)["spec"] for content in self.archive.below("records/payments/").values()]
         return any((spec["action"], spec["subject"]["name"]) == (action, name) for spec in specs)
 
     def revisions(self) -> int:
@@ -180,15 +180,16 @@ class Site:
         return {item["metadata"]["name"] for item in self.stack.objects(kind)}
 
     def check_trail(self) -> None:
-        for archive in ((), ("--archive", str(self.archive))):
+        for archive in (("--no-archive",), ("--archive", "s3://trail", "--archive-endpoint", self.archive.url)):
             report = json.loads(run_lockflight(self.hub, "admin", "audit", "verify", *archive, "-o", "json").stdout)
             assert report["findings"] == []
         assert not [item for item in self.stack.objects("lfchg") if "unauthorized" in item["spec"]]
 
 
-def test_a_snapshot_and_a_lost_hub_are_restored_by_following_the_manual(tmp_path: Path) -> None:
+def test_a_snapshot_and_a_lost_hub_are_restored_by_following_the_manual(tmp_path: Path, monkeypatch) -> None:
     with ExitStack() as cleanup:
         site = Site(tmp_path, cleanup)
+        log_in(monkeypatch, site.archive.url, site.archive.access, site.archive.secret)
         site.install()
         site.deploy(site.approved("1.0.0"))
         a_snapshot_of_etcd_does_not_revive_an_approval(site)
@@ -228,6 +229,7 @@ def a_lost_hub_is_restored(site: Site) -> None:
     promotions, finished = site.names("lfpromo"), stack.status("lfchg", "chg-1.0.0")["phase"]
 
     site.replace_hub(shutil.rmtree)
+    site.prepare_namespace()
     backup, steps = site.last_backup(), site.follow("Restore a lost hub")
     _, lacking, _, _ = (next(steps) for _ in range(4))
     assert lacking.returncode == 1
@@ -236,7 +238,8 @@ def a_lost_hub_is_restored(site: Site) -> None:
     assert "only through a wildcard" in site.lockflight("restore", person="admin").stderr
     tried = site.lockflight("restore", "--dry-run", person="petra")
     assert ("would restore" in tried.stdout, "lacks" in tried.stdout, site.names("lfrel")) == (True, False, set())
-    restored, _, verified = steps
+    # Production has survived, so the last step is not needed.
+    restored, _, verified = (next(steps) for _ in range(3))
     assert (restored.returncode, verified.returncode) == (0, 0)
     assert f"from {backup}" in restored.stdout
 
@@ -252,4 +255,5 @@ def a_lost_hub_is_restored(site: Site) -> None:
     site.check_trail()
     site.wait_for_backup()
     # The last upgrade did not name the key.
-    assert (site.archive.parent / "secrets-digest/key").read_text() == (site.folder / "lockflight.key").read_text()
+    key = stack.get("secret", "lockflight-secrets-digest", NAMESPACE)["data"]["key"]
+    assert base64.b64decode(key).decode() == (site.folder / "lockflight.key").read_text()

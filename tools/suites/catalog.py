@@ -67,6 +67,7 @@ SUITES = (
         needs=(*_PROMETHEUS, needs.program("victoria-metrics")),
         packages=("prometheus", "victoria-metrics"),
     ),
+    Suite("drill", (("test-drill",),), needs=(needs.minio,)),
     Suite("gitea", (("test-gitea",),), needs=(needs.gitea,)),
     Suite("gitops", (("test-gitops",),), 120),
     Suite("helm-controller", (("test-helm-controller",),), needs=(needs.helm_controller,)),

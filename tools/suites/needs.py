@@ -64,6 +64,11 @@ def gitea() -> str:
     return program(os.environ.get("GITEA", "gitea"), "install version 1.25, or name it in GITEA")()
 
 
+def minio() -> str:
+    """The server of MinIO, on PATH or in MINIO."""
+    return program(os.environ.get("MINIO", "minio"), "install minio-server from conda-forge, or name it in MINIO")()
+
+
 def history() -> str:
     """The released commits."""
     asked = subprocess.run(["git", "rev-parse", "--is-shallow-repository"], cwd=ROOT, capture_output=True, check=False)
