@@ -46,7 +46,7 @@ class ArchiveChoice:
     region: str | None
     keys: Path | None
 
-    def open(self, app: App) -> Archive | None:
+    def require(self, app: App) -> Archive | None:
         """The archive that was named, or else the hub's bucket; None if there is neither. Raises CliError."""
         if self.location:
             return self._open_named(app, self.location)

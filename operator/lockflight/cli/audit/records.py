@@ -66,7 +66,7 @@ def archive_options(command: F, *, is_needed: bool = False, unless: str = "") ->
             msg = "give either --archive or --no-archive"
             raise click.UsageError(msg)
         if archive or is_needed:
-            return command(*args, archive=choice.open(app), **kwargs)
+            return command(*args, archive=choice.require(app), **kwargs)
         if no_archive or kwargs.get(unless):
             return command(*args, archive=None, **kwargs)
         return choice.run_with_bucket(app, lambda found: command(*args, archive=found, **kwargs))
