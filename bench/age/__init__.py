@@ -8,6 +8,7 @@ import os
 import subprocess
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -26,10 +27,12 @@ from lockflight.memory import MIB
 KEPT, RETAINED = (15_000,), (30_000, 75_000)
 """The numbers of builds without retention, at one for each service and working day, and with it, at five."""
 _YOUNG = 300
+_SHORT_STAY = 30
+"""The other value of ``archive.clusterDays`` with which the largest hub is measured."""
 _SERVER_MEMORY = "9GiB"
 """Above this, the API server collects its garbage more often."""
 _RELEASED = "bedd9bf7"
-_GOALS = {False: ("512 MiB", "384 MiB", "2", "1.5"), True: ("384 MiB", "256 MiB", "1.25", "1.25")}
+_GOALS = {False: ("512 MiB", "384 MiB", "2", "1.5"), True: ("384 MiB", "256 MiB", "1.5", "1.25")}
 """By whether releases are removed: for the operator, the pages, a restart, and commands."""
 
 
@@ -51,12 +54,15 @@ def measure(kept: Sequence[int], retained: Sequence[int], state: Path | None, *,
                 _start(hub)
                 yield from _rows(largest, day.measure(hub, pods=pods), young)
                 yield from _size_rows(sizes)
+                shorter = replace(largest, cluster_days=_SHORT_STAY)
+                hub.install_chart(retains=True, pods=pods, cluster_days=shorter.cluster_days)
+                yield from _rows(shorter, _day_at(hub, shorter, pods=pods), young)
 
 
 @contextmanager
 def _hub(folder: Path, commit: str | None, *, pods: bool) -> Iterator[Hub]:
     """With today's chart, and originals that ``commit`` has made."""
-    hub = Hub(Cluster.up(folder, nodes=1, people=DEMO_PEOPLE, real_node=pods))
+    hub = Hub(Cluster.up(folder, nodes=1, people=DEMO_PEOPLE, real_node=pods, profiling=True))
     try:
         if not hub.originals.exists():
             first = Hub(hub.cluster, _unpack(commit, hub.folder / "source")) if commit else hub
@@ -106,11 +112,15 @@ def _start(hub: Hub) -> None:
 def _rows(age: Age, old: day.Day, young: day.Day) -> Iterator[Row]:
     """The column "without" has the young hub."""
     of_operator, of_web, of_restart, of_commands = _GOALS[age.retains]
-    yield f"{age.builds:,} builds {'with' if age.retains else 'without'} retention; {_YOUNG} builds", "", "", "", ""
+    size = f"{age.builds:,} builds {'with' if age.retains else 'without'} retention"
+    yield f"{size}, records of {age.cluster_days} days; {_YOUNG} builds", "", "", "", ""
+    yield "  live heap of kube-apiserver", f"{old.live_heap} MiB", f"{young.live_heap} MiB", "", ""
     for program, goal in ((OPERATOR, of_operator), (WEB, of_web), ("kube-apiserver", "")):
         yield f"  peak memory of {program}", f"{old.peaks[program]} MiB", f"{young.peaks[program]} MiB", "", goal
     for what in (day.RESTART, day.EMERGENCY, *day.COMMANDS):
         yield from _pair(what, old.costs[what], young.costs[what], of_restart if what == day.RESTART else of_commands)
+    for what in (day.AUDIT, day.AUDIT_AGAIN):
+        yield from _pair(what, old.costs[what], young.costs[what], "6.6 s")
     yield from _pair("page Trains; the board", old.costs[day.TRAINS], old.costs[day.BOARD], "2")
 
 

@@ -19,6 +19,7 @@ from bench.age.originals import CANDIDATE, RUNNING
 from bench.age.processes import OPERATOR, WEB, Running, as_pod, as_process, enforced_limit, restarts, wait_for_process
 from bench.audit import AuditLog
 from bench.processes import cpu_of, peak_memory_of
+from bench.profile import live_heap
 from bench.table import Row
 from bench.world import until
 from lockflight.devcluster import Cluster
@@ -28,6 +29,7 @@ RESTART = "restart until a deployment"
 EMERGENCY = "emergency deploy"
 COMMANDS = ("why", "board", "report release")
 BOARD, TRAINS = "page /", "page /trains"
+AUDIT, AUDIT_AGAIN = "page /audit", "page /audit?page=2"
 _ROUNDS = 3
 _CAUGHT_UP = 500
 _LOCKFLIGHT = (sys.executable, "-P", "-c", "from lockflight.cli.main import main; main()")
@@ -47,6 +49,7 @@ _PAGES = (
     "calendar.ics",
     "delivery",
     "audit",
+    "audit?page=2",
     f"audit/changes/{_STACK}/{_RELEASE}-production",
     f"audit/rules/{_STACK}/production",
     "me",
@@ -67,6 +70,8 @@ class Day:
     costs: dict[str, Cost] = field(default_factory=dict)
     peaks: dict[str, int] = field(default_factory=dict)
     """By program, in MiB."""
+    live_heap: int = 0
+    """Of the API server in the end, in MiB."""
 
     def note(self, what: str, cost: Cost, pid: int = 0) -> None:
         """Keep and print a result."""
@@ -99,6 +104,7 @@ def measure(hub: Hub, *, pods: bool) -> Day:
     programs = Cluster.attach(hub.cluster.state).status()
     (server,) = (each.pid for each in programs if each.name == "kube-apiserver" and each.pid)
     day.peaks["kube-apiserver"] = peak_memory_of(server)
+    day.live_heap = live_heap(hub.cluster)
     return day
 
 
