@@ -1,7 +1,6 @@
 """The operator process: ``python -m lockflight.main``, configured by environment variables (see ``settings``)."""
 
 import asyncio
-import gc
 import signal
 import sys
 from datetime import timedelta
@@ -41,8 +40,6 @@ def main(judged_by: Clock | None = None) -> int:
         print(f"invalid settings (LOCKFLIGHT_…): {explain(error)}", file=sys.stderr)
         return 2
     configure_logging(settings.log_level)
-    # With the default of 700 new objects, parsing a single answer of the API server causes several collections.
-    gc.set_threshold(20_000)
     configure_allocator()
     try:
         return asyncio.run(_run(settings, judged_by))

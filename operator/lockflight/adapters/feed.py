@@ -15,6 +15,8 @@ from lockflight.ports.errors import PortError, RefusedError
 
 log = structlog.get_logger()
 
+_PAGE: Final = "100"
+"""Several kinds are listed at once, and the process keeps much of the memory that their decoded pages have taken."""
 _WATCH: Final = 300
 """Seconds after which the server ends a watch."""
 _OVERDUE: Final = 30.0
@@ -55,7 +57,7 @@ async def list_into(
     names: set[tuple[str, str]] = set()
     version = ""
     async with limits.requests or nullcontext():
-        async for page in client.pages(_path(kind, namespace)):
+        async for page in client.pages(_path(kind, namespace), {"limit": _PAGE}):
             version = str(page.get("metadata", {}).get("resourceVersion", ""))
             for item in items_of(page):
                 names.add((item["metadata"]["namespace"], item["metadata"]["name"]))

@@ -1,6 +1,7 @@
 """AuditRecord: one entry of the hash-chained audit trail, in the operator's namespace."""
 
 import re
+from collections.abc import Mapping
 from datetime import datetime
 from enum import StrEnum
 from typing import Annotated, Any, Literal, Self
@@ -130,10 +131,17 @@ class AuditRecordSpec(Schema):
     def _write(self, handler: SerializerFunctionWrapHandler) -> Any:
         """The record as it was written, which is what its hash covers. A copy with other content is not that record."""
         dumped = handler(self)
-        if self._written is None:
+        if (former := self._private("_written")) is None:
             return dumped
-        written = dumped | self._written
+        written = dumped | former
         return written if legacy.translate_record(written) == dumped else dumped
+
+    def as_written(self) -> Mapping[str, Any]:
+        """Like ``dump``, but much faster, because the facts are neither copied nor converted to the types of JSON."""
+        if self._private("_written") is not None:
+            return self.dump()
+        given = {name: value for name, value in self.__dict__.items() if value is not None}
+        return given | {"subject": self.subject.dump(), "groups": list(self.groups)}
 
     @property
     def instant(self) -> datetime:
@@ -164,6 +172,11 @@ class AuditRecord(Schema):
 def record_name(stack: str, sequence: int) -> str:
     """The name of the record at that position in a stack's chain."""
     return f"{stack}-{sequence:010}"
+
+
+def is_after_chain(name: str, stack: str) -> bool:
+    """Whether a list has passed all records of a stack when it comes to this name. A colon sorts after any digit."""
+    return f"{stack}-:" < name
 
 
 def subject_label(subject: AuditSubject) -> dict[str, str]:

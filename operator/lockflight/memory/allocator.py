@@ -1,4 +1,4 @@
-"""Returns freed memory to the operating system, which glibc hardly does by itself. Does nothing without glibc."""
+"""Tunes garbage collection, and returns freed memory to the operating system, which glibc hardly does by itself."""
 
 import asyncio
 import ctypes
@@ -24,6 +24,8 @@ def _glibc() -> ctypes.CDLL | None:
 
 def configure_allocator() -> None:
     """Call it before any thread is started."""
+    # With the default of 700 new objects, parsing a single answer of the API server causes several collections.
+    gc.set_threshold(20_000)
     if (glibc := _glibc()) is None:
         return
     # Each thread would get a heap of its own, although only one of them runs Python at a time.

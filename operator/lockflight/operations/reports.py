@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo
 
 from pydantic import ValidationError
 
-from lockflight.api.auditrecord import AuditRecord
+from lockflight.api.auditrecord import AuditRecord, is_after_chain, record_name
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.chain_survey import ChainSurvey
@@ -38,6 +38,7 @@ from lockflight.operations.stacks import objects_in_root
 from lockflight.operations.trail import (
     Trail,
     chosen_stacks,
+    observe_lazily,
     read_trail,
     stacks,
 )
@@ -99,8 +100,35 @@ def audit_report(
     app: Session, root: str, scope: view.Scope, archive: Archive | None = None, also: Sequence[str] = ()
 ) -> AuditReport:
     """Read and check the records. Without stacks in the scope: those of the session, and ``also``. Raises CliError."""
-    trail = survey_trail(app, root, archive, scope.stacks or chosen_stacks(app, also), about_tier(scope.tier))
-    return AuditReport.of(scope, *check_trail(app, root, trail, scope, archive, also))
+    only, comparisons = scope.stacks or chosen_stacks(app, also), _Comparisons(app, root)
+    if archive is None:
+        trail = read_trail(app, root, None, only, about_tier(scope.tier), survey=comparisons.next_survey)
+    else:
+        trail = survey_trail(app, root, archive, only, about_tier(scope.tier))
+    return AuditReport.of(scope, *check_trail(app, root, trail, scope, archive, also, comparisons))
+
+
+class _Comparisons:
+    """Compares each chain with its stack as soon as the list of the cluster's records has passed it.
+
+    That frees most of the memory of its survey, and leaves less time for a deployment whose records were not read.
+    """
+
+    def __init__(self, app: Session, root: str) -> None:
+        self._app, self._root = app, root
+        self._waiting: dict[str, ChainSurvey] = {}
+        self.began = app.now()
+        self.observed: dict[str, view.Observed] = {}
+
+    def next_survey(self, stack: str) -> ChainSurvey:
+        """The survey for a chain whose first record has just been listed. Raises CliError."""
+        for passed in [each for each in self._waiting if is_after_chain(record_name(stack, 1), each)]:
+            self.observed[passed] = observe_lazily(self._app, passed, [])
+            self._waiting.pop(passed).differences(self.observed[passed].state)
+        survey = ChainSurvey(stack)
+        if stack != self._root:
+            self._waiting[stack] = survey
+        return survey
 
 
 def survey_trail(app: Session, root: str, archive: Archive | None, only: Sequence[str], choice: Choice) -> Trail:
@@ -108,13 +136,19 @@ def survey_trail(app: Session, root: str, archive: Archive | None, only: Sequenc
     return read_trail(app, root, archive, only, choice, survey=partial(ChainSurvey, complete=archive is not None))
 
 
-def check_trail(
-    app: Session, root: str, trail: Trail, scope: view.Scope, archive: Archive | None, also: Sequence[str] = ()
+def check_trail(  # noqa: PLR0913
+    app: Session,
+    root: str,
+    trail: Trail,
+    scope: view.Scope,
+    archive: Archive | None,
+    also: Sequence[str] = (),
+    earlier: _Comparisons | None = None,
 ) -> tuple[view.Period, SharedRecords]:
     """From ``survey_trail``: the stacks of the scope, else of the session and ``also``; and the operator's chain."""
     names = sorted(set(scope.stacks or (*stacks(app, trail.chains), *also)) - {root})
     shared = shared_records(trail.chains, root, scope.begin, survey=trail.surveys.get(root))
-    return _checked_period(app, trail, names, scope.begin, scope.end, archive), shared
+    return _checked_period(app, trail, names, scope.begin, scope.end, archive, earlier), shared
 
 
 def read_custody(scope: view.Scope, of_stacks: Sequence[AuditRecord], shared: Sequence[AuditRecord]) -> Custody:
@@ -181,15 +215,22 @@ def check_period(  # noqa: PLR0913
     return _checked_period(app, trail, names, begin, finish, archive)
 
 
-def _checked_period(
-    app: Session, trail: Trail, names: Sequence[str], begin: datetime, finish: datetime, archive: Archive | None
+def _checked_period(  # noqa: PLR0913
+    app: Session,
+    trail: Trail,
+    names: Sequence[str],
+    begin: datetime,
+    finish: datetime,
+    archive: Archive | None,
+    earlier: _Comparisons | None = None,
 ) -> view.Period:
-    selected, now = {stack: trail.chains.get(stack, []) for stack in names}, app.now()
+    selected = {stack: trail.chains.get(stack, []) for stack in names}
+    # Nothing is known of the time after a stack was compared.
+    known, now = (earlier.observed, earlier.began) if earlier else ({}, app.now())
     surveys = {stack: trail.surveys.get(stack) or ChainSurvey(stack) for stack in selected}
     observed = {
-        stack: observe_with_archive(
-            app, PrunedFiles(stack, chain, archive), lambda entry: overlaps(entry, begin, finish)
-        )
+        stack: known.get(stack)
+        or observe_with_archive(app, PrunedFiles(stack, chain, archive), lambda entry: overlaps(entry, begin, finish))
         for stack, chain in selected.items()
     }
 

@@ -15,6 +15,7 @@ from pydantic_settings import BaseSettings, SettingsConfigDict
 
 from lockflight.adapters.api_client import KubeClient
 from lockflight.logs import configure_logging
+from lockflight.memory.allocator import configure_allocator
 from lockflight.ports.errors import PortError
 from lockflight.web.calendar_links import CalendarLinks
 from lockflight.web.entrance import Entrance, ProxyEntrance
@@ -94,6 +95,7 @@ def main() -> int:
         print(f"invalid settings: LOCKFLIGHT_WEB_{str(first['loc'][0]).upper()}: {first['msg']}", file=sys.stderr)
         return 2
     configure_logging(settings.log_level)
+    configure_allocator()
     try:
         return asyncio.run(_run(settings))
     except (PortError, OSError, ValueError) as error:

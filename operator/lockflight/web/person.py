@@ -224,7 +224,8 @@ class Person(Rights):
         by_stack = {stack: DeliveryRecords() for stack in stacks}
         selector = f"{ACTION_LABEL} in ({','.join(DELIVERY_ACTIONS)})"
         selector += f",{STACK_LABEL}={stacks[0]}" if len(stacks) == 1 else ""
-        async for item in self._client.all_items(_path(AUDIT_RECORD, root), {"labelSelector": selector}):
+        query = {"labelSelector": selector, "limit": _PAGE}
+        async for item in self._client.all_items(_path(AUDIT_RECORD, root), query):
             if (recorded := by_stack.get(stack_of_record(item["metadata"]["name"]))) is not None:
                 try:
                     recorded.add(_parsed(AuditRecord, item).spec)

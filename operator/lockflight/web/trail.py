@@ -1,5 +1,6 @@
 """The audit trail for the pages: what an address asks for, read and checked as the command line does it."""
 
+import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta
@@ -12,7 +13,7 @@ from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.common import Tier
 from lockflight.insight.views.audit import Period, Scope
 from lockflight.operations.errors import ForbiddenError, InputError
-from lockflight.operations.reports import check_period, quarter_period
+from lockflight.operations.reports import AuditReport, audit_report, check_period, quarter_period
 from lockflight.operations.trail import records
 from lockflight.policy.audit.chain import Finding
 from lockflight.policy.calendar.times import read_day
@@ -22,6 +23,9 @@ from lockflight.web.visit import Visit
 
 Chains = dict[str, list[AuditRecord]]
 ALL_TIERS: Final = "all"
+_LONG_TRAIL: Final = 10_000
+"""So many records take seconds to verify."""
+_KEPT_FOR: Final = timedelta(minutes=5)
 _R = TypeVar("_R")
 
 
@@ -122,6 +126,39 @@ async def as_auditor(visit: Visit, work: Callable[[PageSession], _R]) -> _R:
             raise
         msg = f"{error}. Auditors may: to become one, ask the platform team for the ClusterRole lockflight-auditor."
         raise RefusedError(msg) from error
+
+
+async def read_report(visit: Visit, scope: Scope, also: Sequence[str]) -> tuple[AuditReport, datetime | None]:
+    """The result of ``audit_report`` and, if it is that of an earlier visit, when it was read. Raises PortError.
+
+    The last report of a long trail is kept for a few minutes, so that its reader can turn its pages. It is only for the
+    same person, because rights decide what is compared. ``again`` in the address asks for a new one. The caller has to
+    check that the person may still read the audit trail.
+    """
+    kept, now = visit.site.audit_reports, visit.now.astimezone(UTC)
+    key = visit.person.name, tuple(visit.person.groups), scope, tuple(also)
+    if key in kept and "again" not in visit.request.query:
+        return kept[key].report, kept[key].read_at
+    _forget_reports(kept)
+    report = await as_auditor(visit, lambda app: audit_report(app, app.root, scope, also=also))
+    if sum(each.whole.count for each in report.period.checked) >= _LONG_TRAIL:
+        _forget_reports(kept)
+        expiry = asyncio.get_running_loop().call_later(_KEPT_FOR.total_seconds(), kept.clear)
+        kept[key] = _KeptReport(report, now, expiry)
+    return report, None
+
+
+@dataclass(frozen=True, slots=True)
+class _KeptReport:
+    report: AuditReport
+    read_at: datetime
+    expiry: asyncio.TimerHandle
+
+
+def _forget_reports(kept: dict[object, _KeptReport]) -> None:
+    for each in kept.values():
+        each.expiry.cancel()
+    kept.clear()
 
 
 async def read_period(

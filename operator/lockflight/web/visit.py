@@ -80,6 +80,8 @@ class Site:
     submissions: Submissions = field(default_factory=Submissions)
     workers: Workers = field(default_factory=Workers)
     train_rows: StackCache = field(default_factory=StackCache)
+    audit_reports: dict[object, Any] = field(default_factory=dict)
+    """What ``trail.read_report`` keeps."""
 
 
 SITE = web.AppKey("site", Site)

@@ -1,10 +1,12 @@
 """Every edit, deletion, move, and insertion in a chain is detected."""
 
+import hashlib
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
+import rfc8785
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -63,6 +65,16 @@ def test_consecutive_records_form_an_intact_chain(records: list[AuditRecord]) ->
 @given(chains)
 def test_a_chain_survives_a_round_trip_through_json(records: list[AuditRecord]) -> None:
     assert flaws([AuditRecord.model_validate_json(one.model_dump_json(by_alias=True)) for one in records]) == []
+
+
+@given(facts, st.sampled_from([None, "alice"]), st.sampled_from([(), ("cab",)]))
+def test_a_hash_covers_the_record_as_it_is_stored(content: dict[str, Any], by: str | None, groups: tuple[str]) -> None:
+    for other in ({}, {"tuple": (1, 0.5), "enum": Flaw.GAP}, {"time": NOW}):
+        spec = next_record(STACK, genesis(STACK), replace(entry(1, content | other), by=by, groups=groups), NOW)
+        stored = {name: value for name, value in spec.dump().items() if value and name != "hash"}
+
+        assert spec.hash == f"sha256:{hashlib.sha256(rfc8785.dumps(stored)).hexdigest()}"
+        assert AuditRecordSpec.model_validate(spec.dump()).as_written() == spec.dump()
 
 
 EDITS: dict[str, Any] = {

@@ -8,6 +8,7 @@ import re
 from collections.abc import AsyncIterator
 from copy import deepcopy
 from datetime import datetime, timedelta
+from itertools import groupby
 
 import pytest
 
@@ -16,15 +17,18 @@ from lockflight.cli.audit.pack import read
 from lockflight.cli.audit.pack import read as read_pack
 from lockflight.cli.audit.pack import write as write_pack
 from lockflight.insight import audit
+from lockflight.insight.chain_survey import ChainSurvey
 from lockflight.insight.population import recorded_changes
+from lockflight.web import trail
 from lockflight.web.pages import audit as audit_page
 from lockflight.web.pages import downloads
+from lockflight.web.person import Person
 from lockflight.writers import markdown
 from tests.fakes.kube_api import KubeApi
 from tests.unit.cli.fakes import FakeApi, data, run
 from tests.unit.web.bank import NOW, ROOT
 from tests.unit.web.conftest import BASE, Browser, Open
-from tests.unit.web.quarter import payments, quarter
+from tests.unit.web.quarter import deployments, payments, quarter
 from tests.unit.web.test_pages import text
 
 RECORD = r"\b[a-z]+-\d{10}\b"
@@ -176,6 +180,52 @@ async def test_the_page_of_a_change_begins_with_its_verdict(ines: Browser, chang
 async def test_a_long_list_has_pages(ines: Browser, monkeypatch, page: str, words: str) -> None:
     monkeypatch.setattr(audit_page, "PAGE_SIZE", 2)
     assert words in await text(ines, f"/audit?list=unknown&page={page}")
+
+
+@pytest.mark.parametrize("fresh", ["again=yes", "tier=all"])
+async def test_the_kept_report_of_a_long_trail_says_when_it_was_checked(api, ines, monkeypatch, fresh: str) -> None:
+    monkeypatch.setattr(trail, "_LONG_TRAIL", 1)
+    said = f"as they were read and checked at {NOW:%H:%M} UTC"
+    first = await text(ines, "/audit")
+    api.delete("AuditRecord", ROOT, "ledger-0000000002")
+
+    kept, again = await text(ines, "/audit?page=2"), await text(ines, f"/audit?{fresh}")
+
+    assert [(said in page, "Verified up to" in page) for page in (first, kept, again)] == [
+        (False, True), (True, True), (False, False),
+    ]  # fmt: skip
+
+
+@pytest.mark.parametrize(("long", "minutes"), [(1000, 5), (1, 0)], ids=["short trail", "expired"])
+async def test_any_other_visit_checks_the_records_again(api, ines, monkeypatch, long: int, minutes: int) -> None:
+    monkeypatch.setattr(trail, "_LONG_TRAIL", long)
+    monkeypatch.setattr(trail, "_KEPT_FOR", timedelta(minutes=minutes))
+    assert "Verified up to" in await text(ines, "/audit")
+    api.delete("AuditRecord", ROOT, "ledger-0000000002")
+
+    assert "Not verified" in await text(ines, "/audit")
+
+
+async def test_nobody_gets_the_kept_report_of_another_person(ines: Browser, monkeypatch) -> None:
+    monkeypatch.setattr(trail, "_LONG_TRAIL", 1)
+    await text(ines, "/audit")
+    monkeypatch.setattr(Person, "name", property(lambda _: "ivan"), raising=False)
+
+    assert "Check again now" not in await text(ines, "/audit")
+
+
+def test_a_stack_is_compared_as_soon_as_all_of_its_records_are_read(monkeypatch) -> None:
+    """The records of ledger-0000000002 come between those of ledger."""
+    stacks = ("ledger", "ledger-0000000002", "shop")
+    server, steps, add = FakeApi(*(each for stack in stacks for each in deployments(stack, 2))), [], ChainSurvey.add
+    monkeypatch.setattr(ChainSurvey, "add", lambda self, record: (steps.append(self.stack), add(self, record)))
+    monkeypatch.setattr(server, "bound_namespaces", lambda stack: steps.append(f"compare {stack}") or ())
+
+    run(server, "audit", "population", "--from", "2026-10-01", "--to", "2026-12-31")
+
+    assert [step for step, _ in groupby(steps)] == [
+        "ledger", stacks[1], "ledger", "compare ledger", f"compare {stacks[1]}", "shop", "compare shop",
+    ]  # fmt: skip
 
 
 async def test_a_missing_comparison_is_said_alike_everywhere(api: KubeApi, ines: Browser) -> None:

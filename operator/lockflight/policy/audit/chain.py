@@ -152,7 +152,15 @@ def head_of(spec: AuditRecordSpec) -> Head:
 
 def hash_of(spec: AuditRecordSpec) -> str:
     """The hash of a record's content. Empty fields are left out, so that new fields do not change old hashes."""
-    content = {key: value for key, value in spec.dump().items() if key != "hash" and value not in ("", [], {})}
+    try:
+        return _hash_of_fields(spec.as_written())
+    except ValueError:
+        # The facts of a new record can have types that only become JSON when it is stored.
+        return _hash_of_fields(spec.dump())
+
+
+def _hash_of_fields(fields: Mapping[str, Any]) -> str:
+    content = {key: value for key, value in fields.items() if key != "hash" and value not in ("", [], {})}
     return canonical_digest(content, strict=True)
 
 
@@ -225,7 +233,7 @@ class ChainVerifier:
             # In another cluster every decision is another one.
             self._identities = set()
         # As written: a version that could not read former spellings recorded such entries again in its own.
-        written = spec.dump()
+        written = spec.as_written()
         entry_identity = _identity(spec.subject.uid, written["action"], written["key"])
         if entry_identity in self._identities:
             message = f"repeats {spec.action} of {spec.subject.kind} {spec.subject.name}"

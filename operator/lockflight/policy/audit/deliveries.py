@@ -5,6 +5,7 @@ cluster counts only where the trail does not tell: it has not ended, or its reco
 """
 
 import json
+import zlib
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -89,7 +90,7 @@ class DeliveryRecords:
     def __init__(self, records: Iterable[AuditRecordSpec] = (), *, only_production: bool = False) -> None:
         self._only_production = only_production
         self._production: set[str] = set()
-        self._promotions: dict[str, str] = {}
+        self._promotions: dict[str, bytes] = {}
         self._releases: dict[str, str] = {}
         self._changes: dict[str, str] = {}
         self._last_change_named: dict[str, str] = {}
@@ -136,8 +137,8 @@ class DeliveryRecords:
         last_named = self._last_change_named | {name: each.metadata.uid for name, each in changes_by_name.items()}
         by_uid = {each.metadata.uid: each for each in promotions}
         needed = None if environments is None else self._promoted_to(environments, by_uid.values())
-        for uid, text in self._promotions.items():
-            outline = json.loads(text)
+        for uid, packed in self._promotions.items():
+            outline = _unpacked(packed)
             if needed is not None and outline["spec"]["releaseRef"]["name"] not in needed:
                 continue
             status, change_uid = outline["status"], outline.pop("changeUID", None)
@@ -159,7 +160,7 @@ class DeliveryRecords:
         return DeliveryHistory(promotions=tuple(by_uid.values()), releases=releases_by_name, changes=changes_by_name)
 
     def _promoted_to(self, environments: Collection[str], promotions: Iterable[Promotion]) -> set[str]:
-        specs = (json.loads(text)["spec"] for text in self._promotions.values())
+        specs = (_unpacked(packed)["spec"] for packed in self._promotions.values())
         recorded = {each["releaseRef"]["name"] for each in specs if each["environmentRef"]["name"] in environments}
         return recorded | {p.spec.release_ref.name for p in promotions if p.spec.environment_ref.name in environments}
 
@@ -178,14 +179,16 @@ class DeliveryRecords:
             return
         if uid not in self._promotions and spec.action not in (AuditAction.APPLIED, AuditAction.FINISHED):
             return
-        outline = json.loads(self._promotions[uid]) if uid in self._promotions else _promotion(spec)
+        outline = _unpacked(self._promotions[uid]) if uid in self._promotions else _promotion(spec)
         outline["status"] = _with_record(outline["status"], spec)
         if spec.action is AuditAction.APPLIED:
             if change_uid := (facts.get("change") or {}).get("uid"):
                 outline["changeUID"] = self._last_change_named[outline["status"].get("change", "")] = change_uid
             if "version" in facts and "creationTimestamp" not in self._recorded_release(facts["release"]):
                 self._releases[facts["release"]] = json.dumps(_release(spec))
-        self._promotions[uid] = json.dumps(outline)
+        # An outline is rewritten with each record, so it is only worth compressing at the end.
+        level = zlib.Z_BEST_SPEED if spec.action is AuditAction.FINISHED else zlib.Z_NO_COMPRESSION
+        self._promotions[uid] = zlib.compress(json.dumps(outline).encode(), level)
 
     def _recorded_release(self, name: str) -> _Facts:
         """Its metadata. A release that was deleted and created again keeps the time at which it was first deployed."""
@@ -258,6 +261,10 @@ def _with_record(status: dict[str, Any], spec: AuditRecordSpec) -> dict[str, Any
             course = facts.get("course") or _inferred_course(status, spec)
             return ended | {"phase": facts["phase"], "components": parts} | course
     return status
+
+
+def _unpacked(outline: bytes) -> Any:
+    return json.loads(zlib.decompress(outline))
 
 
 def _execution(facts: _Facts, started_at: str) -> dict[str, Any]:

@@ -24,10 +24,9 @@ from lockflight.insight.recorded_fates import name_in
 from lockflight.insight.views import audit as view
 from lockflight.insight.views.audit_events import event, grounds
 from lockflight.insight.views.exceptions import figures
-from lockflight.operations.reports import AuditReport, audit_report, quarter_period
+from lockflight.operations.reports import AuditReport, quarter_period
 from lockflight.operations.trail import read_trail
 from lockflight.web import trail
-from lockflight.web.session import PageSession
 from lockflight.web.visit import Visit
 
 PAGE_SIZE: Final = 20
@@ -79,16 +78,14 @@ async def show(visit: Visit) -> web.Response:
         known |= await visit.person.recorded_stacks(root, besides=known) - {root}
     scope = replace(query.scope, stacks=tuple(sorted(known.intersection(query.scope.stacks))))
     query = replace(query, scope=scope)
-
-    def evaluate(app: PageSession) -> dict[str, Any]:
-        return _contents(visit, audit_report(app, root, scope, also=sorted(known)))
-
-    contents = await trail.as_auditor(visit, evaluate)
-    stacks = sorted({*(each.stack for each in contents["report"].period.checked), *known} - {root})
+    report, read_at = await trail.read_report(visit, scope, sorted(known))
+    contents = await visit.site.workers.trail(partial(_contents, visit, report))
+    stacks = sorted({*(each.stack for each in report.period.checked), *known} - {root})
     return visit.page(
         "audit.html",
         title="Audit",
         query=query,
+        read_at=read_at,
         quarters=quarters,
         tiers=[tier.value for tier in reversed(Tier)],
         stacks=stacks,

@@ -23,6 +23,7 @@ from lockflight.api.auditrecord import (
     AuditRecord,
     AuditRecordSpec,
     AuditSubject,
+    is_after_chain,
     record_name,
     subject_label,
 )
@@ -375,8 +376,8 @@ class AuditTrail:
         return self._chains[stack]
 
     def _is_read(self, stack: str | None) -> bool:
-        """None stands for all stacks. A colon sorts after the number in the name of any record."""
-        return self._is_complete or (stack is not None and f"{stack}-:" < self._passed)
+        """None stands for all stacks."""
+        return self._is_complete or (stack is not None and is_after_chain(self._passed, stack))
 
     async def _read_until(self, stack: str | None) -> None:
         while not self._is_read(stack):
