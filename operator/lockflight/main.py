@@ -87,9 +87,9 @@ async def _work(operator: bootstrap.Operator, stopping: asyncio.Event) -> None:
             await wait_for_restore(operator.backups)
             tasks.create_task(keep_answering(operator.backups), name="backups")
         tasks.create_task(operator.self_test(), name="self-test")
-        tasks.create_task(_complete_audit_records(operator), name="sweep")
+        sweep = tasks.create_task(_complete_audit_records(operator), name="sweep")
         tasks.create_task(operator.archiving(), name="archiving")
-        tasks.create_task(operator.pruning(), name="pruning")
+        tasks.create_task(_prune_after(sweep, operator), name="pruning")
         tasks.create_task(operator.labeling(), name="labeling")
         tasks.create_task(operator.figures(), name="figures")
         if operator.lookout is not None:
@@ -111,6 +111,12 @@ async def _complete_audit_records(operator: bootstrap.Operator) -> None:
             await operator.clock.sleep(_AUDIT_RETRY)
         else:
             return
+
+
+async def _prune_after(sweep: asyncio.Task[None], operator: bootstrap.Operator) -> None:
+    """Deciding what may leave takes long in an old hub, and would delay the stacks that wait for their audit trail."""
+    await asyncio.wait({sweep})
+    await operator.pruning()
 
 
 async def _watched(operator: bootstrap.Operator) -> None:

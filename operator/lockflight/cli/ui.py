@@ -2,7 +2,6 @@
 
 import asyncio
 import gc
-import importlib.util
 import logging
 import os
 import sys
@@ -35,7 +34,9 @@ def ui(app: App, *, port: int, no_browser: bool) -> None:
     """
     # Until the first objects were read: what is loaded and read at the start stays in memory.
     gc.disable()
-    _import_parts_only()
+    from lockflight.web import import_parts_only
+
+    import_parts_only()
     import structlog
 
     from lockflight.web.local import Access, namespace_of, run
@@ -72,22 +73,6 @@ def ui(app: App, *, port: int, no_browser: bool) -> None:
     except OSError as error:
         msg = f"port {port} cannot be used: {error.strerror}"
         raise CliError(msg) from error
-
-
-def _import_parts_only() -> None:
-    """Import structlog and prepare the package ``kubernetes`` without what the pages never use.
-
-    structlog would import rich to print tracebacks in color, and ``kubernetes`` a second client with its HTTP library.
-    Without them, the first page is there a sixth earlier.
-    """
-    sys.modules.setdefault("rich", None)  # type: ignore[arg-type]  # None: it cannot be imported.
-    importlib.import_module("structlog")
-    if sys.modules["rich"] is None:
-        del sys.modules["rich"]
-    if "kubernetes" not in sys.modules and (found := importlib.util.find_spec("kubernetes")):
-        # Its __init__.py is not run. Its modules can all be imported as usual.
-        package = importlib.util.module_from_spec(found)
-        sys.modules["kubernetes"] = package
 
 
 def _kubeconfig(app: App) -> str:

@@ -9,6 +9,11 @@ from typing import Annotated, Literal
 from urllib.parse import urlsplit
 from zoneinfo import ZoneInfo
 
+from lockflight.web import import_parts_only
+
+if __name__ == "__main__":
+    import_parts_only()
+
 import structlog
 from pydantic import Field, ValidationError, field_validator
 from pydantic_settings import BaseSettings, SettingsConfigDict

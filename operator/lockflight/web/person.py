@@ -50,6 +50,8 @@ _RIGHTS_FOR: Final = timedelta(seconds=60)
 _PROMOTERS_FOR: Final = timedelta(minutes=10)
 _PAGE: Final = "100"
 """Decoded, a page of promotions takes 4 MiB."""
+_PAGE_OF_RECORDS: Final = "250"
+"""With many records, each page costs the API server time, however small it is."""
 _AT_ONCE: Final = 8
 """How many questions about rights, or requests for objects, are sent at the same time."""
 _JSON_PATCH: Final = "application/json-patch+json"
@@ -224,7 +226,7 @@ class Person(Rights):
         by_stack = {stack: DeliveryRecords() for stack in stacks}
         selector = f"{ACTION_LABEL} in ({','.join(DELIVERY_ACTIONS)})"
         selector += f",{STACK_LABEL}={stacks[0]}" if len(stacks) == 1 else ""
-        query = {"labelSelector": selector, "limit": _PAGE}
+        query = {"labelSelector": selector, "limit": _PAGE_OF_RECORDS}
         async for item in self._client.all_items(_path(AUDIT_RECORD, root), query):
             if (recorded := by_stack.get(stack_of_record(item["metadata"]["name"]))) is not None:
                 try:

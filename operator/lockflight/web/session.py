@@ -22,7 +22,7 @@ R = TypeVar("R")
 
 MAX_LISTED: Final = 100_000
 """Objects of one list. The web server holds them in memory for everybody."""
-_PAGE: Final = "100"
+_PAGE: Final = "250"
 _JSON_PATCH: Final = "application/json-patch+json"
 _MAX_REQUEST_SECONDS: Final = 300.0
 _WATCHED_KINDS: Final = frozenset(model.__name__ for model in WATCHED)
