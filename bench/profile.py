@@ -9,8 +9,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.apiserver import connected
-
 from lockflight.devcluster import Cluster
 from lockflight.memory import MIB
 
@@ -49,10 +47,9 @@ def live_heap(cluster: Cluster) -> int:
 
 
 def _read(cluster: Cluster, path: str) -> bytes:
-    answer = connected(cluster.kubeconfig("admin")).request("GET", path, None, "application/json", ())
-    if answer.status != 200:
-        raise RuntimeError(f"the API server answered {path} with HTTP {answer.status}")
-    return answer.data
+    """Without a time limit: on a busy machine, collecting gigabytes takes minutes."""
+    command = ["kubectl", "get", "--raw", path]
+    return subprocess.run(command, env=cluster.env_for("admin"), stdout=subprocess.PIPE, check=True).stdout
 
 
 def _record(cluster: Cluster, folder: Path, ended: threading.Event) -> list[Path]:
