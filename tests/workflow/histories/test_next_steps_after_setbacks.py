@@ -235,3 +235,17 @@ async def test_testers_read_of_a_hold_first(company):
     await company.run("jo", f"hold {release} --reason Leak")
     for kind, name in (("Release", release), ("Promotion", f"{release}-system-test")):
         assert [each["action"] for each in await steps(company, kind, name)][:2] == ["Unhold", "SignOff"]
+
+
+async def test_the_rejection_of_an_emergency_comes_before_its_tests(company):
+    fix = await emergency(company)
+    await company.run("erin", "reject inc --role ecab --reason Unclear")
+    first, *_ = await steps(company, "Release", fix)
+    assert first["why"].startswith("it has to answer the rejection of change inc")
+
+
+async def test_evidence_that_fails_afterward_asks_for_a_fix(company):
+    release = await candidate(company)
+    await company.run("ci", f"attest {release} --type unit-tests --result Failed", exit_code=None)
+    first, *_ = await steps(company, "Release", release)
+    assert first["what"].startswith("release a fixed version, or repeat the test")

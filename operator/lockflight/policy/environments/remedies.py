@@ -198,6 +198,9 @@ _REASONS_BY_REMEDY: Final[Mapping[_Remedy, tuple[str, ...]]] = {
         reasons.RELEASE_NOT_READY,
     ),
     _team("build a fixed version, or have the findings waived"): (reasons.FINDINGS_NOT_WAIVED,),
+    _team("release a fixed version, or repeat the test whose result no longer counts", "{create_release}"): (
+        reasons.UPSTREAM_RESULT_WITHDRAWN,
+    ),
     _team("have its images scanned"): (reasons.SCAN_MISSING, reasons.SCAN_OUTDATED),
     _team("have its commits reviewed, or the missing reviews waived"): (
         reasons.REVIEW_MISSING,

@@ -232,8 +232,9 @@ class _Walk:
             yield from self.promotion(each)
         lacking = [name for name in destinations if all(each.spec.environment_ref.name != name for each in promotions)]
         ways = [found for name in lacking for found in self._way_to(follower, name, is_moving=bool(promotions))]
-        # Until a late fix asks for its place, all its other deadlines are those of a later train.
-        yield from (each for each in ways if each.action is StepAction.RAISE_CHANGE and each.displaces)
+        # The end of an earlier change is news. And until a late fix asks for its place, its deadlines are too late.
+        raising = (each for each in ways if each.action is StepAction.RAISE_CHANGE)
+        yield from (each for each in raising if follower.changes or each.displaces)
         is_ahead = bool(leading) or any(each.action is StepAction.PROMOTE and not each.later for each in ways)
         if is_ahead and any(is_emergency(each) and _unused_in(each) for each in follower.changes):
             promotions = [each for each in promotions if each.status.phase is not Phase.AWAITING_SIGN_OFF]
