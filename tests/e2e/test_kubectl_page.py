@@ -64,7 +64,8 @@ def test_a_release_an_emergency_and_a_rollback(stack: Stack) -> None:
     people, name = Readers(stack), stack.name
     people.run("jo", "apply --server-side -f release.yaml")
     for person, environment in (("quinn", "system-test"), ("carol", "uat")):
-        eventually(lambda: "AwaitingSignOff" in people.run("jo", "get lfpromo"), "a sign-off")
+        stack.wait_for_phase(f"{name}-1.0.0-{environment}", "AwaitingSignOff")
+        assert f"sign off {name}-1.0.0 in {environment}" in people.run("jo", "get lfpromo")
         eventually(lambda: "/status/signOffs/-" in people.run("jo", "get lfrel"), "its command")
         people.run(person, f"patch lfpromo {name}-1.0.0-{environment}")
         stack.wait_for_phase(f"{name}-1.0.0-{environment}", "Succeeded")

@@ -167,7 +167,7 @@ def full(kind: str) -> list[Json]:
             more = put(more, path("spec.source.committedAt"), "2026-12-01T09:00:00Z")
             more = put(more, path("spec.source.runUrl"), "https://ci.example/runs/7")
             more = put(more, path("spec.source.startedBy"), "sam")
-            adopted = next(each.obj for each in examples() if each.page == "docs/starting-point.md")
+            adopted = next(each.obj for each in examples() if each.page == "docs/adopt.md")
             hotfix = next(each for each in found if each["spec"].get("type") == "Hotfix")
             return [
                 *found,

@@ -1,4 +1,4 @@
-"""Where a release may become the starting point, and when a target can return to it. See docs/starting-point.md."""
+"""Where a release may become the starting point, and when a target can return to it. See docs/adopt.md."""
 
 from collections.abc import Mapping, Sequence
 

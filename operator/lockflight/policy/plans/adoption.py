@@ -1,4 +1,4 @@
-"""Compares the chart of an adopted release with what already runs. See docs/starting-point.md.
+"""Compares the chart of an adopted release with what already runs. See docs/adopt.md.
 
 An adoption applies nothing: even an upgrade with equal manifests would run hooks and generate passwords again. It has a
 Release of its own, so that no digest is adopted in one environment and tested in another.
