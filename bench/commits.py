@@ -1,7 +1,7 @@
 """Compares this checkout with other commits: their runs take turns, and each figure is the median of its runs.
 
 Every commit runs with its own code, charts, and Helm engine. The measuring code, the libraries, and the control plane
-are those of this checkout.
+are those of this checkout. For example: ``make bench ARGS='--only promotions --against 998f29ad'``.
 """
 
 import json

@@ -2,6 +2,11 @@
 
 One hub is filled by the last released version, which removed no release, and then upgraded. Another one is filled by
 this checkout, with retention.
+
+Five builds are played over two trains, and copied into etcd: for each service, one tagged build a week, of which every
+fourth goes to production. Then the operator starts, makes a backup, and deploys an emergency, and commands and pages
+are timed. With ``--pods``, the operator and the pages run within the chart's limits, and the operator is killed during
+the emergency. The API server gets a soft limit of 9 GiB.
 """
 
 import os

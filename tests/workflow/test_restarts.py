@@ -134,7 +134,7 @@ async def test_the_number_of_requests_per_component(fake: FakeWorld) -> None:
 
 
 async def test_an_approved_promotion_to_production_stays_within_its_request_budget(fake: FakeWorld) -> None:
-    """From the approval on. The numbers stand in docs/performance.md: who changes one changes the other."""
+    """Requests are counted from the approval on."""
     await fake.environment("production", PRODUCTION)
     release = await fake.release("1.0.0")
     await fake.change("chg-1", release)
@@ -162,7 +162,6 @@ async def test_promotions_at_once_cost_no_more_requests_than_one_after_the_other
 
 
 async def test_promotions_that_start_together_share_what_they_have_in_common(fake: FakeWorld) -> None:
-    """The numbers stand in docs/performance.md: who changes one changes the other."""
     promotions = await fake.ready_for_approval(4)
     for number in range(len(promotions)):
         await fake.approve(f"chg-{number}")

@@ -1,7 +1,8 @@
 """Who is behind a name, in CEL: ``policy/terms/persons.py`` for the API server, generated from its tables.
 
 CEL has no functions or local variables. ``[x].map(n, …)[0]`` names a value, and one variable identifies all names that
-a policy needs. Unlike the gates, it ignores case only in ASCII letters.
+a policy needs. Unlike the gates, it ignores case only in ASCII letters. The policies are only a first check: they
+compare a limited number of authors, and accept two names of one person. The gates compare all, and count persons.
 """
 
 import json
