@@ -9,11 +9,14 @@ import pytest
 from lockflight.api.auditrecord import AuditAction
 from lockflight.policy.artifacts.facts import document_path, missing_documents_folder
 from lockflight.policy.retention.archived import pruned_record
+from lockflight.policy.terms.persons import Persons
 from lockflight.ports import audit
 from lockflight.ports.errors import TamperedError, UnreachableError
 from lockflight.workflow.audit.chart_values import seal_trust_roots
 from lockflight.workflow.audit.signatures import DocumentFetcher
+from tests.workflow import test_scans as scans
 from tests.workflow.retention import archive_records, with_archive
+from tests.workflow.test_duties import SETTINGS
 from tests.workflow.test_provenance import entry, sealed, signed_release
 from tests.workflow.world import PRODUCTION, ROOT
 
@@ -123,3 +126,40 @@ async def test_new_values_of_the_chart_are_recorded_although_the_earlier_ones_ca
         if raw["spec"].get("action") == AuditAction.RULES_CHANGED and "own" in raw["spec"]["facts"]["spec"]
     )
     assert (facts["generation"], "diff" in facts) == (2, False)
+
+
+@pytest.mark.parametrize("is_lost", [False, True], ids=["down", "lost"])
+async def test_changed_identities_do_not_wait_for_their_last_record(world, is_lost):
+    world.process.deps.options = replace(world.process.deps.options, persons=Persons(SETTINGS))
+    await world.edit("Environment", "production", autoPromote=False)
+    await world.settle()
+    await world.process.deps.audit.seal(ROOT, pruned_record(ROOT, []))
+    await world.advance(days=100)
+    await archive_records(world)
+    world.archive.contents.clear()
+    world.archive.problem = None if is_lost else FULL
+    await world.restart()
+    await deploy_fix(world)
+    assert "identities" not in await world.status("Environment", "production")
+    assert [each.spec.facts["generation"] for each in world.records() if each.spec.subject.kind == "Identities"] == [2]
+
+
+@pytest.mark.parametrize("is_deleted", [True, False])
+async def test_findings_outlive_their_lost_record(fake, is_deleted):
+    with_archive(fake)
+    await fake.restart()
+    earlier = await fake.release("0.9.0")
+    await fake.settle()
+    await scans.scan(fake, scans.HIGH, release=earlier)
+    await fake.process.deps.audit.seal("payments", pruned_record("payments", []))
+    await fake.advance(days=100)
+    await archive_records(fake)
+    fake.archive.contents.clear()
+    if not is_deleted:
+        await scans.scan(fake, {"CVE-2": "High"}, release=earlier, scanner="grype")
+    await fake.delete("Release", earlier)
+    await scans.emergency(fake)
+    await fake.approve("chg", "erin", role="ecab")
+    await fake.settle()
+    assert not await fake.running("production")
+    assert ("the archive lacks it" if is_deleted else "CVE-1, CVE-2") in (await scans.evidence(fake))["message"]

@@ -6,11 +6,12 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.release import Release
 from lockflight.api.scans import Scan, Severity
-from lockflight.policy.audit.facts import UPGRADE_ADVICE, UnreadableRecordError
+from lockflight.policy.audit.facts import LOST_KEY, UPGRADE_ADVICE, UnreadableRecordError
 from lockflight.policy.scans.judgment import scan_rule
 from lockflight.policy.scans.keeping import (
     fitted,
     image_subject,
+    latest_scans,
     received,
     recorded_scans,
     scan_entry,
@@ -65,18 +66,28 @@ async def _record(deps: Deps, release: Release, scan: Scan, lowest: Severity) ->
     for _ in range(_ATTEMPTS):
         record = await deps.audit.rule(subject.kind, subject.namespace, subject.name)
         last = record.spec if record is not None else None
+        if last is not None and last.key == LOST_KEY and (copies := _kept_by_releases(deps, subject.namespace, scan)):
+            last = last.with_fields(facts={"scans": [each.with_fields(groups=()).dump() for each in copies]})
         try:
             entry = scan_entry(release, scan, last, lowest)
         except UnreadableRecordError as error:
             # A new record would take its place, and drop the findings of other scanners.
-            msg = f"the scan of {scan.image} cannot be recorded, because {error}: {UPGRADE_ADVICE}"
+            advice = f"{UPGRADE_ADVICE}, or else build a new image"
+            msg = f"the scan of {scan.image} cannot be recorded, because {error}: {advice}"
             raise UnreachableError(msg) from error
         if entry is None:
             return recorded_scans(last)
         # If another release of the same image was first, this has no effect, so the record is read again.
         await deps.audit.seal(subject.namespace, entry)
-    msg = f"the scan of {scan.image} cannot be recorded: the last record of that image keeps changing, or is lost"
+    msg = f"the scan of {scan.image} cannot be recorded: the last record of that image keeps changing"
     raise UnreachableError(msg)
+
+
+def _kept_by_releases(deps: Deps, stack: str, scan: Scan) -> tuple[Scan, ...]:
+    """The earlier scans of the same image. Releases get copies of the recorded ones, so they replace a lost record."""
+    with deps.store.without_tracking():
+        scans = [each for release in deps.store.list(Release, stack) for each in release.status.scans or ()]
+    return latest_scans(each for each in scans if each.image == scan.image)
 
 
 async def _share(deps: Deps, release: Release, recorded: Sequence[Scan]) -> None:

@@ -62,7 +62,7 @@ async def test_a_link_stands_in_for_the_records_that_have_left() -> None:
     with pytest.raises(UnreachableError, match="is not an audit record"):
         await hub.trail.rule(*RULE)
     hub.archive.contents.clear()
-    assert await hub.trail.rule(*RULE) is None
+    assert (await hub.trail.rule(*RULE)).spec.key == "lost"
 
 
 async def test_a_link_does_not_undo_what_later_records_say() -> None:

@@ -28,7 +28,8 @@ def changed_rules(in_period: Iterable[AuditRecord], all_records: Sequence[AuditR
             if r.spec.subject.uid == spec.subject.uid and r.spec.facts.get("generation") == generation
         ]
         changed = [str(row["path"]) for row in spec.facts.get("diff") or ()]
-        change_text = "deleted" if spec.facts.get("deleted") else ", ".join(changed) or "new"
+        without_diff = "new" if generation in (None, 1) else "not known"
+        change_text = "deleted" if spec.facts.get("deleted") else ", ".join(changed) or without_diff
         name = f"{spec.subject.kind} {spec.subject.namespace}/{spec.subject.name}"
         rows.append((spec.instant, name, generation, change_text, spec.by, approvers({"approvals": given_rows})))
     return table(("At", "Rule", "Version", "Changed", "By", "Approved by"), rows, empty or "No rules were changed.")

@@ -30,6 +30,7 @@ from lockflight.policy.audit.chain import (
     identity,
     next_record,
 )
+from lockflight.policy.audit.facts import LOST_KEY
 from lockflight.policy.audit.losses import Loss, dump_losses, losses_after
 from lockflight.policy.audit.release_records import ReleaseRecords
 
@@ -246,10 +247,10 @@ def loss_entry(stack: str, head: Head, losses: Sequence[Loss]) -> AuditEntry:
     return AuditEntry(AuditAction.LOSS_ACCEPTED, subject, by=losses[-1].by, facts=facts)
 
 
-def lost_refusal(subject: AuditSubject, action: AuditAction, sequence: int, before: datetime) -> AuditRecord:
-    """Stands in for a missing record that said "no". It has no facts, so it counts as the worst."""
+def lost_record(subject: AuditSubject, action: AuditAction, sequence: int, before: datetime) -> AuditRecord:
+    """Stands in for a missing record. It has no facts, so a "no" counts as the worst."""
     stack = subject.namespace
-    spec = next_record(stack, Head(sequence - 1, genesis(stack).hash), AuditEntry(action, subject), before)
+    spec = next_record(stack, Head(sequence - 1, genesis(stack).hash), AuditEntry(action, subject, LOST_KEY), before)
     return AuditRecord.model_validate(
         {"metadata": {"name": record_name(stack, sequence), "namespace": stack}, "spec": spec.dump()}
     )

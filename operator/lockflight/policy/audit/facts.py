@@ -22,6 +22,8 @@ from lockflight.api.scans import Scan
 _M = TypeVar("_M", bound=BaseModel)
 _MAX_PATH: Final = 48
 UPGRADE_ADVICE: Final = "if a newer version of Lockflight wrote it, upgrade the operator"
+LOST_KEY: Final = "lost"
+"""The key of what stands in for a record that the archive lacks."""
 
 
 class UnreadableRecordError(ValueError):
@@ -186,7 +188,8 @@ def read_part(model: type[_M], part: object, spec: AuditRecordSpec) -> _M:
         first = error.errors()[0]
         path = ".".join(map(str, first["loc"]))[:_MAX_PATH] or "an entry"
         fault = {"missing": "missing", "extra_forbidden": "unknown"}.get(first["type"], "invalid")
-        raise UnreadableRecordError(describe_unreadable(spec.stack, spec.sequence, f"{path} is {fault}")) from error
+        cause = "the archive lacks it" if spec.key == LOST_KEY else f"{path} is {fault}"
+        raise UnreadableRecordError(describe_unreadable(spec.stack, spec.sequence, cause)) from error
 
 
 def describe_unreadable(stack: str, sequence: int, cause: str) -> str:

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import replace
+from typing import Any
 
 from lockflight.api.auditrecord import AuditSubject
 from lockflight.api.environment import Environment
@@ -19,7 +20,6 @@ from lockflight.policy.audit.chain import (
     TRUST_ROOTS_NAME,
     chart_values_changed,
     chart_values_entry,
-    identities_changed,
 )
 from lockflight.policy.gates.rules import baseline_digest, with_metrics_servers
 from lockflight.policy.signatures.trust import content_digest
@@ -31,10 +31,8 @@ from lockflight.workflow.runtime.deps import Deps
 
 async def seal_identities(deps: Deps) -> None:
     """Record ``identities`` if they differ from their last record. Raises PortError."""
-    root = deps.options.root_namespace
-    before = await deps.audit.rule(IDENTITIES_KIND, root, IDENTITIES_NAME)
-    if entry := identities_changed(deps.options.persons.settings, root, before, _baselines_with_digests(deps)):
-        await deps.audit.seal(root, entry)
+    identities = deps.options.persons.settings.as_written()
+    await _seal_values(deps, IDENTITIES_KIND, IDENTITIES_NAME, identities, may_be_first=bool(identities))
 
 
 async def seal_metrics_servers(deps: Deps, *, may_be_first: bool = True) -> None:
@@ -67,7 +65,7 @@ async def seal_trust_roots(deps: Deps) -> None:
 
 
 async def _seal_values(
-    deps: Deps, kind: str, name: str, values: list[str] | dict[str, str], *, may_be_first: bool
+    deps: Deps, kind: str, name: str, values: list[str] | dict[str, Any], *, may_be_first: bool
 ) -> bool:
     """Returns whether the record is up to date."""
     root = deps.options.root_namespace

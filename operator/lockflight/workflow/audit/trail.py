@@ -39,7 +39,7 @@ from lockflight.policy.audit.archive import (
     is_followed_by_more,
     legal_hold_of,
     link_of,
-    lost_refusal,
+    lost_record,
     read_record,
     record_path,
     sequence_of,
@@ -47,6 +47,7 @@ from lockflight.policy.audit.archive import (
 )
 from lockflight.policy.audit.chain import (
     DELETED_RULE_KEY,
+    IMAGE_DIGEST_KIND,
     RULE_KINDS,
     STATE_ACTIONS,
     AuditEntry,
@@ -63,7 +64,7 @@ from lockflight.policy.audit.chain import (
     rule_deleted,
 )
 from lockflight.policy.audit.deliveries import DeliveryRecords
-from lockflight.policy.audit.facts import describe_unreadable
+from lockflight.policy.audit.facts import LOST_KEY, describe_unreadable
 from lockflight.policy.audit.losses import Loss, losses_after
 from lockflight.policy.audit.release_records import ReleaseRecords
 from lockflight.policy.record_comparison import FirstDeployments, count_findings
@@ -144,19 +145,23 @@ class _Chain:
         self._join(spec)
 
     def stand_in(self, kind: str, stack: str, name: str) -> AuditRecord | None:
-        """For a last record that the archive has lost: a hold, failed evidence, and a rejection still count."""
+        """For a last record that the archive has lost: every "no" still counts, and a rule can still be deleted."""
         rule = self.rules.get((kind, stack, name))
         if kind == RELEASE_DIGEST_KIND and (failed := self.releases.failed_content(name)):
             action, sequence = AuditAction.EVIDENCE_FAILED, failed.sequence
         elif kind == RELEASE_DIGEST_KIND and rule:
             action, sequence = AuditAction.RELEASE_REJECTED, rule.sequence
+        elif kind == IMAGE_DIGEST_KIND and rule:
+            action, sequence = AuditAction.SCANNED, rule.sequence
+        elif kind in RULE_KINDS and rule and rule.key != DELETED_RULE_KEY:
+            action, sequence = AuditAction.RULES_CHANGED, rule.sequence
         # A link names no hold that has ended.
         elif kind == Release.__name__ and rule and self.link and rule in self.link.rules:
             action, sequence = AuditAction.PUT_ON_HOLD, rule.sequence
         else:
             return None
         subject = AuditSubject(kind=kind, namespace=stack, name=name, uid=rule.uid if rule else "lost")
-        return lost_refusal(subject, action, sequence, self.began) if self.began else None
+        return lost_record(subject, action, sequence, self.began) if self.began else None
 
     def _join(self, spec: AuditRecordSpec) -> None:
         """Add what the record says about earlier records, which are only in the archive."""
@@ -522,7 +527,7 @@ async def _seal_rule_version(deps: Deps, obj: Living) -> None:
         # It was deleted and created again: record the deletion first.
         await deps.audit.seal(meta.namespace, rule_deleted(before))
         before = None
-    await deps.audit.seal(meta.namespace, rule_changed(obj, before))
+    await deps.audit.seal(meta.namespace, rule_changed(obj, None if before and before.spec.key == LOST_KEY else before))
 
 
 async def seal_deleted_rule(deps: Deps, key: Key) -> None:
