@@ -1,5 +1,6 @@
 """The archive is whole, or everybody knows. A loss counts as accepted only as far as an entitled person has said so."""
 
+import asyncio
 import re
 import secrets
 
@@ -7,6 +8,8 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.environment import Environment
+from lockflight.insight import audit
+from lockflight.insight.documents.rules import changed_rules
 from lockflight.insight.views.board import archive_problems
 from lockflight.policy.audit.archive import loss_entry, read_record, record_line, record_path
 from lockflight.policy.audit.chain import hash_of, head_of, next_record
@@ -15,6 +18,7 @@ from lockflight.policy.backup.orders import LATEST, LOSS, RESTORE_ANSWER, RESTOR
 from lockflight.policy.retention import finished
 from lockflight.workflow.audit import continuity
 from lockflight.workflow.audit.trail import record_manifest
+from tests.unit.cli.fakes import FakeApi, run
 from tests.workflow import test_bulk as bulk
 from tests.workflow.histories.test_pruned_reports import State
 from tests.workflow.hubs import Hub, backed_up_hub
@@ -83,8 +87,10 @@ async def test_a_gap_fails_backups_until_it_is_accepted(lost, tmp_path):
     assert backup.state == "Failed"
     assert "lockflight audit accept-loss" in backup.message
     assert "the archive lacks audit record" in await shown(hub)
-    refused = State.of(hub, tmp_path / "before").run("report environment production", archive=True)
-    assert (refused.exit_code, "the archive lacks" in refused.stderr) == (1, True)
+    state = State.of(hub, tmp_path / "before")
+    for line in ("report environment production", "report cadence"):
+        refused = state.run(line, archive=True)
+        assert (refused.exit_code, "the archive lacks" in refused.stderr) == (1, True)
 
     await accept(hub)
     await aged(hub, "1.3.0")
@@ -312,3 +318,71 @@ async def test_the_record_of_a_bulk_change_needs_only_its_own_stacks(fake, tmp_p
 def test_a_reason_cannot_change_who_has_given_the_order():
     order = Order("petra", "1", LOSS, loss="0" * 16, reason="carol: 2 latest")
     assert parse_order(str(order)) == order
+
+
+@pytest.mark.parametrize("period", ["", "--quarter 2026-Q4"], ids=["whole", "period"])
+@pytest.mark.parametrize("lost", [(1, 2), (7, 8)], ids=["first", "middle"])
+async def test_a_pack_across_an_accepted_gap_verifies_and_names_it(lost, period, tmp_path):
+    hub = await aged()
+    lose(hub, *lost)
+    await accept(hub)
+    state, folder = State.of(hub, tmp_path / "hub"), tmp_path / "pack"
+    exported = state.run(f"audit export {period} --to {folder}", archive=True)
+    assert (exported.exit_code, "--archive" in exported.output) == (0, False), exported.output
+    verified = state.run(f"audit verify-pack {folder}")
+    assert (verified.exit_code, ACCEPTED in verified.stdout) == (0, True), verified.output
+    assert "lockflight restore" in state.run(f"audit restore {STACK} --dry-run", archive=True).stderr
+
+
+async def test_a_record_in_a_pack_excuses_no_gap_after_it():
+    hub = await backed_up_hub()
+    first, _, _, *rest = (each for each in hub.records() if each.spec.stack == STACK)
+    head, now = head_of(first.spec), hub.clock.now()
+    spec = next_record(STACK, head, loss_entry(STACK, head, [Loss("petra", now, "made up", (Gap(3, 3),))]), now)
+    chain = [first, AuditRecord.model_validate(record_manifest(spec, ROOT)), *rest]
+    assert [each.flaw for each in audit.check(audit.pack({STACK: chain}, {}, "", now))] == ["Gap"]
+
+
+async def test_the_command_restores_a_backup_whose_gap_was_not_noticed():
+    old = await aged()
+    assert "only a part of the older archive was checked" in (await old.back_up()).message
+    new, loop = await old.lose(), asyncio.get_running_loop()
+    lose(new, 9)
+
+    class Server(FakeApi):
+        def read_namespace(self, name):
+            return {"metadata": {"annotations": new.cluster.annotations[name]}}
+
+        def annotate_namespace(self, name, annotations):
+            for step in (new.manifests.annotate_namespace(name, annotations), new.orders(restoring=True).round()):
+                asyncio.run_coroutine_threadsafe(step, loop).result()
+
+    refused = await asyncio.to_thread(run, Server(), "restore")
+    advice = re.search(r"run lockflight (.*?) WHY", refused.stderr, re.DOTALL)[1]
+    restored = await asyncio.to_thread(run, Server(), *advice.split(), REASON)
+    assert (restored.exit_code, "the archive has lost" in restored.stdout) == (0, True), restored.output
+    await new.resume()
+    await assert_restorable(new)
+
+
+async def test_a_rule_whose_record_is_lost_is_still_recorded_as_edited_or_deleted():
+    hub = await aged()
+    hub.archive.contents.clear()
+    await accept(hub)
+    await hub.edit("Environment", "uat", autoPromote=True)
+    await hub.delete("Environment", "production")
+    await hub.settle()
+    rows = changed_rules((each for each in hub.records() if each.spec.stack == STACK), ()).rows
+    assert {row[1].rpartition("/")[2]: row[3] for row in rows} == {"uat": "not known", "production": "deleted"}
+
+
+async def test_the_rules_of_a_day_need_no_later_records(tmp_path):
+    hub = await aged()
+    last = len(paths(hub))
+    await aged(hub, "1.3.0")
+    line = "audit rules --env production --on 2026-12-15"
+    whole = State.of(hub, tmp_path / "whole").run(line, archive=True)
+    hub.archive.contents[record_path(STACK, last - 1)] = b"never read"
+    assert (whole.exit_code, whole.output) == (0, State.of(hub, tmp_path / "later").run(line, archive=True).output)
+    lose(hub, 5)
+    assert "payments-0000000005 is missing" in State.of(hub, tmp_path / "earlier").run(line, archive=True).stderr

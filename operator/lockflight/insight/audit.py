@@ -19,14 +19,14 @@ from lockflight.policy.audit.chain import (
     CHART_VALUES_KINDS,
     DELETED_RULE_KEY,
     STAYS_IN_FORCE,
+    ChainVerifier,
     Finding,
     Flaw,
     Head,
     head_of,
     json_differences,
-    verify_records,
 )
-from lockflight.policy.audit.losses import without_losses
+from lockflight.policy.audit.losses import Loss, describe_losses, losses_after, losses_in, without_losses
 from lockflight.policy.calendar.windows import freeze_occurrences
 from lockflight.policy.gates.rules import field_changes
 from lockflight.policy.terms.digests import canonical_json
@@ -168,12 +168,18 @@ def part_for_period(
     """The unbroken part of a chain with all records of [begin, end), and all about the UIDs in ``subjects``.
 
     It has a record on each side of the period, where the chain does: their links prove that none in it is missing.
+    Across a loss, it goes on to the record that says who has accepted that.
     """
     times = [record.spec.instant for record in chain]
     before = next((index for index, at in enumerate(times) if at >= begin), len(chain)) - 1
     after = max((index for index, at in enumerate(times) if at < end), default=-1) + 1
     about = [index for index, record in enumerate(chain) if record.spec.subject.uid in subjects]
-    return chain[max(0, min([before, *about])) : max([after, *about]) + 1]
+    first, last = max(0, min([before, *about])), min(max([after, *about]), len(chain) - 1)
+    if chain and (losses := losses_in(chain, stack := chain[0].spec.stack)):
+        has_gap = chain[last].spec.sequence - chain[first].spec.sequence > last - first
+        if has_gap or any(describe_losses(stack, losses, begin, end)):
+            last = max(last, next(index for index, each in enumerate(chain) if losses_after(each.spec, ()) == losses))
+    return chain[first : last + 1]
 
 
 def scope_of(files: Mapping[str, bytes]) -> Mapping[str, Any] | None:
@@ -196,6 +202,12 @@ def open_ends(chains: Iterable[Chain], scope: Mapping[str, Any] | None) -> Itera
             yield f"{chain.stack}: its records begin at {first.at}, so earlier ones of the period may be missing"
         if last.at < end:
             yield f"{chain.stack}: its records end at {last.at}, and no later one shows that the period has no more"
+
+
+def accepted_losses(chains: Iterable[Chain]) -> Iterator[str]:
+    """What the records of a pack say was lost from the time of the first of them on."""
+    for chain in (each for each in chains if each.records):
+        yield from describe_losses(chain.stack, losses_in(chain.records, chain.stack), chain.records[0].spec.instant)
 
 
 def chains_of(
@@ -237,7 +249,13 @@ def _pack_flaws(files: Mapping[str, bytes]) -> Iterator[Finding]:
     for stack, records, after in _chains(files):
         end = ends[stack]
         until = Head(int(end["head"]["sequence"]), str(end["head"]["hash"]))
-        yield from verify_records(stack, records, after=after, holds=(until,))
+        verifier, losses, sequence = ChainVerifier(stack, (until,)), tuple[Loss, ...](), after.sequence
+        for record in records:
+            verifier.add(record)
+            # Only a list after the last gap counts, because the hash of the head covers no earlier one.
+            losses = losses_after(record.spec, losses if record.spec.sequence == sequence + 1 else ())
+            sequence = record.spec.sequence
+        yield from verifier.findings(after, losses=losses)
 
 
 def _manifest(files: Mapping[str, bytes]) -> dict[str, Any]:

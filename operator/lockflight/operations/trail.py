@@ -154,12 +154,13 @@ def read_trail(  # noqa: PLR0913
     subjects: Collection[str] | None = None,
     trusts_labels: bool = True,
     since: datetime | None = None,
+    until: datetime | None = None,
 ) -> Trail:
     """Read the same as ``records``, page by page, and keep what is needed. Raises CliError.
 
     ``survey`` makes one for a stack, which gets all its records. Without it, ``subjects`` can name the UIDs of the only
-    releases, promotions, and changes whose records have to be read. Records before ``since`` need not be read from
-    the archive. Gaps in what is read are among the findings of the survey, or else among the unreadable records.
+    releases, promotions, and changes whose records have to be read. The archive need only be read from ``since`` to
+    ``until``. Gaps in that part are among the findings of the survey, or else among the unreadable records.
     """
     shelf, unreadable = Shelf(), list[Finding]()
     kept = defaultdict[str, ChosenRecords](lambda: ChosenRecords(choice, shelf.put))
@@ -173,6 +174,7 @@ def read_trail(  # noqa: PLR0913
         subjects,
         trusts_labels=trusts_labels,
         since=since,
+        until=until,
         finds_gaps=survey is None,
     ):
         stack = record.spec.stack
@@ -208,6 +210,7 @@ def _stream(  # noqa: PLR0913
     *,
     trusts_labels: bool = True,
     since: datetime | None = None,
+    until: datetime | None = None,
     finds_gaps: bool = True,
 ) -> Iterator[AuditRecord]:
     """The records of each stack in order. Those of another stack can come in between."""
@@ -224,19 +227,28 @@ def _stream(  # noqa: PLR0913
     shelf, chains = Shelf(), defaultdict[str, list[AuditRecord]](list)
     for record in in_cluster:
         chains[record.spec.stack].append(shelf.put(record))
-    chosen = app.chosen_namespace
+    chosen, end = app.chosen_namespace, until + _CLOCK_SKEW if until else None
     for stack in sorted(wanted or ({chosen, root, *only} if chosen else {*chains, *archived_stacks(archive)})):
         chain = chains.pop(stack, [])
         after = from_archive(_last_before(archive, stack, chain, since)) if since else 0
         own = _of_stack(stack, archived_records(archive, stack, unreadable, after), unreadable)
         finder, differences = GapFinder(after), list[Finding]()
-        for record in map(whole, joined_records(stack, own, chain, differences)):
+        for record in map(whole, joined_records(stack, _up_to(end, own), chain, differences)):
             finder.add(record.spec.sequence, record.spec)
             yield record
+        finder.found = [gap for gap in finder.found if gap.overlaps(None, end)]
         if finds_gaps and finder.found:
             unreadable += missing_records(stack, finder, losses_in(chain, stack))
         unreadable += (each for each in differences if not _was_sealed_meanwhile(app, root, each))
     yield from (whole(record) for chain in chains.values() for record in chain)
+
+
+def _up_to(end: datetime | None, archived: Iterable[AuditRecord]) -> Iterator[AuditRecord]:
+    """With the first record after that time, which shows that none is missing before it."""
+    for record in archived:
+        yield record
+        if end is not None and record.spec.instant >= end:
+            return
 
 
 def _was_sealed_meanwhile(app: Session, root: str, difference: Finding) -> bool:

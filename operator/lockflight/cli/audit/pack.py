@@ -239,8 +239,8 @@ def export(
     else:
         count = sum(len(chain) for chain in pack.chains.values())
         output.line(f"{target}: {count} records of {', '.join(pack.chains)}{', signed' if key else ''}")
-        for finding in left(pack.chains, scope.begin if scope else None):
-            output.note(f"{finding.record}: {finding.message}")
+        for finding in left(pack.chains, *((scope.begin, scope.end) if scope else ())):
+            output.note(": ".join(filter(None, (finding.record, finding.message))))
 
 
 def _registries(hosts: Collection[str], *, plain_http: bool) -> ArtifactSignatures:
@@ -320,6 +320,7 @@ def verify_pack(
     rows, scope = [_chain_data(chain) for chain in chains], audit.scope_of(files)
     open_ends = list(audit.open_ends(chains, scope))
     # Facts of records that were edited may be anything.
+    open_ends += () if findings else audit.accepted_losses(chains)
     custody = None if findings else recheck_pack(files, chains, opened, verifier, applications)
     if app.as_data:
         flaws = [{"flaw": f.flaw.value, "where": f.record, "message": f.message} for f in findings]

@@ -355,14 +355,14 @@ def _show_account(app: App, name: str, recorded_uids: Collection[str], zone: Zon
 def rules(app: App, environment: str, day: str, root: str, archive: Archive | None) -> None:
     """Show which version of each rule applied to an environment at a given time, and who approved it."""
     instant = parse_time(day, last=True)
-    trail = read_trail(app, root, archive, (app.namespace,), about_rules)
+    trail = read_trail(app, root, archive, (app.namespace,), about_rules, until=instant)
     chains = _noting_left_out(trail)
     # The last record of a rule may only be in the archive.
     lacking = left({stack: chains.get(stack, []) for stack in dict.fromkeys((app.namespace, root))}, end=instant)
-    missing_records = [each for each in trail.unreadable if each.flaw is Flaw.GAP]
-    missing_records += (each for each in lacking if each.flaw is Flaw.NOT_COMPARED)
+    missing_records = [f"{each.record} {each.message}" for each in trail.unreadable if each.flaw is Flaw.GAP]
+    missing_records += (each.message for each in lacking if each.flaw is Flaw.NOT_COMPARED)
     if missing_records:
-        msg = f"the rules at that time cannot be determined: {missing_records[0].message}"
+        msg = f"the rules at that time cannot be determined: {missing_records[0]}"
         raise CliError(msg)
     for loss in lacking:
         output.note(f"rules may be missing or outdated, because {loss.message}")
@@ -489,7 +489,8 @@ def restore(
         output.line(": ".join(filter(None, (finding.flaw.value, finding.record, finding.message))))
     if findings or survey.last is None:
         msg = f"the archive does not contain a complete chain of {stack}, so the trail cannot be continued from it"
-        raise CliError(msg)
+        advice = "copy back what is missing, or run lockflight restore, which can accept a loss (docs/backup.md)"
+        raise CliError(msg, advice=advice)
     head = head_of(survey.last.spec)
     if not dry_run:
         app.api.annotate_namespace(root, {RESTORE_PREFIX + stack: restore_order(app.api.whoami().user, head)})

@@ -155,6 +155,8 @@ class BackupOrders:
         self.schedule.postpone(self.deps.clock.now())
         message = f"{len(backup.objects)} objects and the ends of {len(backup.chains)} audit chains"
         log.info("a backup is in the archive", backup=backup.name, content=message)
+        if any(span.first > 1 for span in spans.values()):
+            message += "; only a part of the older archive was checked, and lockflight audit accept-loss lists all gaps"
         return replace(started, state=State.DONE, backup=backup.name, message=message)
 
     async def _remove_old_backups(self, archiver: Archiver) -> None:
