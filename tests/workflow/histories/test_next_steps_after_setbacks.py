@@ -137,7 +137,7 @@ async def test_a_ready_release_names_what_its_group_lacks_before_the_train(tmp_p
 
     await company.until("2027-02-22")
     first, _ = await steps(company, "Release", pair[0])
-    assert first["what"].endswith("too little lead time is left for 2027.02")
+    assert "too little lead time is left for train 2027.02" in first["what"]
     await company.run("jo", f"{NEW} {pair[1]} --name again")
     first, *_ = await steps(company, "Release", pair[1])
     assert (first["action"], first["by"]) == ("Approve", "2027-03-18T13:00:00Z")

@@ -33,7 +33,7 @@ class Deadlines:
     approval: datetime | None = None
     """The last meeting of the CAB before that."""
     change: datetime | None = None
-    """For raising its change: in time for that meeting, and for the lead time. None once that is too late."""
+    """For raising its change: in time for that meeting, and for the lead time."""
     acceptance: datetime | None = None
     """For passing UAT, which the board wants to see."""
     tests: datetime | None = None
@@ -109,4 +109,4 @@ def deadlines_of(
     # The soak time begins when the release enters UAT.
     tests = min(acceptance, start - parse_duration(production.spec.soak or "0s"))
     tests = min(tests, train.candidate) if train and now <= train.candidate else tests
-    return Deadlines(start, approval, change if now <= change else None, acceptance, tests)
+    return Deadlines(start, approval, change, acceptance, tests)

@@ -193,7 +193,7 @@ def raise_step(inputs: GateInput, environment: str, earlier: Sequence[ChangeRequ
         why = f"{describe_stop(drop)}; with a new change, it takes the next train"
     what = f"raise a change for {name} in {environment}"
     if train is not None and replaces is None and drop is None and _is_too_late_for(train, inputs, now):
-        what += f" for a later train, because too little lead time is left for {train.name}"
+        what += f" (too little lead time is left for train {train.name}, so expect a later one)"
     # Without a rollback plan, the change proposes one as soon as it has read the targets.
     knows_target = inputs.effective.name == environment and not inputs.environment.clusters
     spec = rollback_plan(advised_strategy([reversal_of(s)])) if knows_target else {}

@@ -137,7 +137,6 @@ _SAID_BY_CHANGE: Final = {
 """Reasons of gates that only repeat what the status of the change says in more detail."""
 _REASONS_OF_CHANGE: Final = frozenset(reason for found in _SAID_BY_CHANGE.values() for reason in found)
 _QUEUED: Final = (reasons.TARGET_BUSY, reasons.QUEUED_BEHIND_PROMOTION, reasons.TEST_IN_PROGRESS)
-_NOT_DUE_AT_START: Final = (StepAction.RAISE_CHANGE, StepAction.RATIFY, StepAction.REVIEW)
 _OPENED_BY_EDIT: Final = (reasons.RISK, reasons.ROLLBACK_PLAN, reasons.STANDARD_PATTERN)
 _BEFORE_UPSTREAM: Final = (
     reasons.BINDING,
@@ -639,7 +638,7 @@ class _Walk:
             times.append(deadlines.tests)
         if tier not in (None, Tier.PRODUCTION):
             times.append(deadlines.tests if enters else deadlines.to_pass(tier))
-        elif (tier is None or enters) and found.action not in _NOT_DUE_AT_START:
+        elif (tier is None or enters) and found.action not in (StepAction.RATIFY, StepAction.REVIEW):
             times.append(deadlines.start)
         has_deadline = found.action.needs_people and found.action is not StepAction.END
         by = min(filter(None, times), default=None) if has_deadline else None
