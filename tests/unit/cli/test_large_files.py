@@ -58,8 +58,8 @@ SAME = re.compile(
 )
 """Read by the same function as in one of the cases."""
 NOT_A_FILE_TO_READ = re.compile(
-    r"(cab|report|audit) \S+ --(file|to)|.* --(set|set-json|sign|git|ics|save-values|output-dir|clone|login|archive|kubeconfig)"
-    r"|guard policies folder|dev push chart|process init folder|source check --version-file"
+    r"(cab|report|audit) \S+ --(file|to)|.* --(set|sign|git|ics|save-values|output-dir|clone|login|archive|kubeconfig)"
+    r"|guard policies folder|dev push chart|process init folder|source check --version-file|.* --set-json"
 )
 """What is written, folders, paths of values, and what has a test of its own."""
 OWN_READS = {
