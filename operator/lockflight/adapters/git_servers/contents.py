@@ -2,6 +2,8 @@
 
 Several merge bases are merged first, as Git does. A merge that is clean from only one of them could bring back what the
 other side has removed. Running Git would need a clone of each repository.
+
+Renames are not followed. If one side renames a file that the other edits, the merge counts as having its own changes.
 """
 
 import asyncio

@@ -235,7 +235,10 @@ class _Run:
 
 
 def _stated_level(result: object) -> str | None:
-    """The level that the result has by itself; None if it depends on its rule."""
+    """The level that the result has by itself; None if it depends on its rule.
+
+    A result that is suppressed, has gone since the baseline, or reports a pass is no finding, whatever its level.
+    """
     if not isinstance(result, dict):
         return "error"
     suppressions, kind = result.get("suppressions"), result.get("kind")

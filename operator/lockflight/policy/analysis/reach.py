@@ -14,7 +14,7 @@ from functools import lru_cache
 from typing import Final
 
 LOOKBACK: Final = timedelta(minutes=5)
-"""For how long servers repeat the last sample of a series, unless they are told otherwise."""
+"""For how long servers repeat the last sample of a series, unless they are told otherwise. That hides shorter gaps."""
 LONG_RANGE: Final = timedelta(minutes=15)
 """A longer range holds up a release for longer than people expect."""
 _MAX_REACH: Final = timedelta(days=365)

@@ -29,7 +29,7 @@ class Eviction:
 
 
 def evicted_pods(pods: Iterable[Manifest]) -> Iterator[Eviction]:
-    """The evictions among pods that should always run."""
+    """The evictions among pods that should always run. A tool that deletes evicted pods at once hides them."""
     pods = list(pods)
     births = times(*(at(pod, "metadata", "creationTimestamp") for pod in pods))
     for pod in filter(_exceeded_own_limit, pods):

@@ -88,7 +88,11 @@ def starts_in(
 
 
 def _detours(effective: EffectiveEnvironment, release: Release, releases: Releases, running: str) -> tuple[str, ...]:
-    """Other starts, for a release that rightly lacks what runs. Gate Version guards hotfixes."""
+    """Other starts, for a release that rightly lacks what runs. Gate Version guards hotfixes.
+
+    They are needed once the branch of a fix is deleted. The successor of a Hotfix then begins after that Hotfix's base.
+    Below Production, so does the Hotfix itself, and any other fix and its successor begin after an earlier version.
+    """
 
     def commit_here(each: Release) -> str | None:
         was_here = any(passage.name == effective.name for passage in each.status.environments)
