@@ -53,7 +53,7 @@ class Repository:
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(content)
         _git("add", "--all", cwd=self.work)
-        _git("commit", "--quiet", "--message", ", ".join(files), cwd=self.work)
+        _git("commit", "--quiet", "--message", ", ".join(files) or "edits", cwd=self.work)
         _git("push", "--quiet", "origin", "HEAD:main", cwd=self.work)
         return _git("rev-parse", "HEAD", cwd=self.work).strip()
 

@@ -2568,6 +2568,8 @@ spec:
     evidence:
     - static-analysis
     - unit-tests
+    fixBranches:
+    - hotfix/*
   exit:
     verification:
     - helmTest:
@@ -2694,6 +2696,8 @@ spec:
       bypass:
       - Soak
       - SignOffs
+      - Order
+      orderDownTo: SystemTest
     normal:
       approvals:
       - count: 2

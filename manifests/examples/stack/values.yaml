@@ -8,7 +8,7 @@ environments:
 - name: integration
   tier: Integration
   spec:
-    entry: {branches: [main, develop], evidence: [static-analysis, unit-tests]}
+    entry: {branches: [main, develop], fixBranches: [hotfix/*], evidence: [static-analysis, unit-tests]}
     exit: {verification: [{name: smoke, helmTest: {timeout: 5m}}]}
     applications: &test-secrets
       payments:
@@ -39,7 +39,7 @@ environments:
     soak: 24h
     changeControl:
       normal: {approvals: [{role: cab, count: 2}], validFor: 168h}
-      emergency: {approvals: [{role: cab}], bypass: [Soak, SignOffs]}
+      emergency: {approvals: [{role: cab}], bypass: [Soak, SignOffs, Order], orderDownTo: SystemTest}
       attempts: 2
     exit:
       verification: [{name: smoke, helmTest: {timeout: 5m}}]
