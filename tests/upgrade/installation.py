@@ -22,8 +22,10 @@ from tests.apiserver import ApiServer, connected
 from tests.documents import ROOT
 from tests.e2e.operators import PEOPLE
 from tests.e2e.stack import Stack
+from tests.s3 import Bucket, served
 from tests.signing import pem
 from tests.upgrade.releases import RELEASED
+from tests.waiting import eventually
 
 HUB, TARGET = "hub", "prod-eu"
 OLD_DIGEST, NEW_DIGEST = "sha256:" + "1" * 64, "sha256:" + "2" * 64
@@ -113,6 +115,19 @@ class Installation:
         if TARGET in self.clusters:
             targets.register(self.hub, TARGET, TARGET)
         self.start_operator()
+
+    @contextmanager
+    def copy_of_archive(self) -> Iterator[Sequence[str]]:
+        """Have the new operator copy the old volume to a bucket. Yields the options with which a command reads it."""
+        with served(Bucket("trail", "AKID", "s3cret")) as bucket:
+            archive = {"s3": bucket.chart_values(self.hub)["s3"], "copyTo": {"kind": "S3"}}
+            self.stop_operator()
+            operator.install(self.hub, {"archive": archive}, keep_values=True)
+            self.start_operator()
+            eventually(lambda: "the copy of the archive is complete" in self.process.tail(10_000), "the copy")
+            (self.folder / "accessKey").write_text(bucket.access)
+            (self.folder / "secretKey").write_text(bucket.secret)
+            yield "--archive", "s3://trail", "--archive-endpoint", bucket.url, "--archive-keys", str(self.folder)
 
     def install_chart(self, release: str, chart: str, values: Mapping[str, Any], cluster: str = HUB) -> None:
         """Install a chart of the released commit."""

@@ -98,7 +98,9 @@ class Journey:
                 follow(site, command)
         with self.checks.that("the archive continues the old chains"):
             eventually(lambda: history.is_archived(site), "the archive to have all audit records")
-            self._lockflight("audit", "verify", "--archive", str(site.archive))
+            with site.copy_of_archive() as place:
+                checkpoint = ("--checkpoint", str(site.folder / "checkpoint.json"))
+                self._lockflight("audit", "verify", *place, *checkpoint, "--key", str(site.folder / "public.pem"))
 
     def _upgrade_operator(self) -> None:
         site = self.site
@@ -187,14 +189,14 @@ class Journey:
             eventually(recorded, "the last audit records")
 
     def _audit_trail(self) -> None:
-        folder, archive = self.site.folder, ("--archive", str(self.site.archive))
+        folder = self.site.folder
         key = ("--key", str(folder / "public.pem"))
         checkpoint = ("--checkpoint", str(folder / "checkpoint.json"), *key)
         pack = str(folder / "new-pack.tar.gz")
         by_hand = f"{history.spelled(self.site, 'unauthorized')}-production-by-hand"
         for claim, arguments, expected in (
             ("audit verify passes", ("audit", "verify"), ""),
-            ("the chains contain the old checkpoint", ("audit", "verify", *checkpoint, *archive), ""),
+            ("the chains contain the old checkpoint", ("audit", "verify", *checkpoint), ""),
             ("the old signed pack is valid", ("audit", "verify-pack", str(folder / "pack.tar.gz"), *key), ""),
             ("a new pack is exported", ("audit", "export", "--to", pack, "--sign", str(folder / "private.pem")), ""),
             ("the new pack is valid", ("audit", "verify-pack", pack, *key), ""),
