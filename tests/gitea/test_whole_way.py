@@ -10,11 +10,12 @@ from typing import Any
 import pytest
 
 from lockflight.cli.audit.pack import read
-from lockflight.devcluster.operator import NAMESPACE, start
+from lockflight.devcluster.operator import NAMESPACE, install, start
 from tests.e2e.operators import Operator, start_cluster
 from tests.e2e.stack import Stack
 from tests.gitea.server import GiteaRepository
 from tests.integration.adapters.test_cosign_layouts import cosign, push
+from tests.s3 import Bucket, log_in, served
 from tests.waiting import eventually
 from tests.workflow.custody import forge
 
@@ -26,14 +27,22 @@ _numbers = itertools.count(1)
 
 
 @pytest.fixture(scope="module")
-def hub(gitea, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Operator]:
+def bucket() -> Iterator[Bucket]:
+    with served(Bucket("trail", "AKID", "s3cret")) as found:
+        yield found
+
+
+@pytest.fixture(scope="module")
+def hub(gitea, bucket: Bucket, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Operator]:
     values = {
         "gitServers": [{"host": gitea.host, "type": "Gitea", "secretName": "gitea", "apiUrl": gitea.api_url}],
         "connector": {"enabled": True},
-        "archive": {"kind": "Directory", "directory": {"claimName": "trail"}},
         "people": {"auditors": [{"kind": "Group", "name": "auditors"}]},
     }
     with start_cluster(tmp_path_factory.mktemp("hub"), values=values) as operator:
+        install(operator.cluster, values | {"archive": bucket.chart_values(operator.cluster)})
+        assert operator.stop() == 0
+        operator.start()
         login = {
             "apiVersion": "v1",
             "kind": "Secret",
@@ -55,7 +64,6 @@ class Team:
 
     stack: Stack
     repository: GiteaRepository
-    archive: Path
 
     def __post_init__(self) -> None:
         self.ci, self.stranger = self.stack.folder / "ci", self.stack.folder / "stranger"
@@ -150,8 +158,9 @@ class Team:
 
 
 @pytest.fixture
-def team(hub: Operator, repository: GiteaRepository, tmp_path: Path) -> Iterator[Team]:
-    made = Team(Stack(hub.cluster, f"shop{next(_numbers)}", tmp_path), repository, hub.folder / "volumes/archive")
+def team(hub: Operator, repository: GiteaRepository, tmp_path: Path, bucket: Bucket, monkeypatch) -> Iterator[Team]:
+    log_in(monkeypatch, bucket.url, bucket.access, bucket.secret)
+    made = Team(Stack(hub.cluster, f"shop{next(_numbers)}", tmp_path), repository)
     made.require(made.ci)
     yield made
     # pytest shows this if the test has failed.
@@ -187,7 +196,7 @@ def test_changes_reach_production_by_merge_squash_and_rebase_and_an_auditor_chec
     assert "6 commits in 3 deployments" in team.run("admin", "audit", "custody", *ALWAYS)
 
     clone = team.auditors_clone("audit")
-    for pack in (team.export("a.tar.gz", "--archive", str(team.archive)), team.export("b.tar.gz", "--plain-http")):
+    for pack in (team.export("a.tar.gz"), team.export("b.tar.gz", "--no-archive", "--plain-http")):
         code, told = team.verify(pack, clone)
         checked = told["custody"]["checkedCommits"], told["custody"]["checkedDocuments"]
         assert (code, told["custody"]["problems"], checked) == (0, [], (6, 12))
@@ -243,7 +252,7 @@ def test_the_gates_and_the_auditor_notice_each_link_that_is_removed_or_altered(t
     stack.wait_for_gate(team.propose("1.2.0"), "Provenance", "ProvenanceMismatch")
     stack.wait_for_phase("to-1.2.0", "Rejected")
 
-    pack, clone = team.export("pack", "--archive", str(team.archive)), team.auditors_clone("audit")
+    pack, clone = team.export("pack"), team.auditors_clone("audit")
     code, told = team.verify(pack, clone)
     kinds = [each["kind"] for each in told["custody"]["exceptions"]]
     assert (code, kinds) == (0, ["DirectPush", "Unreviewed", "Waiver", "Emergency", "Unsigned", "StartingCommit"])
