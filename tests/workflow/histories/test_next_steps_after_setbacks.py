@@ -118,7 +118,8 @@ async def emergency(company: Company) -> str:
     return fix
 
 
-async def test_a_ready_release_names_what_its_group_lacks_before_the_train(tmp_path):
+async def group_in_uat(tmp_path) -> tuple[Company, tuple[str, str]]:
+    """The change of the first release is approved."""
     company = Company(tmp_path, "2027-02-01T09:00", "--first-release", "2027-01-26", teams=["payments=payments,ledger"])
     await company.settle()
     await company.approve_rules()
@@ -126,9 +127,14 @@ async def test_a_ready_release_names_what_its_group_lacks_before_the_train(tmp_p
     await company.run("quinn", "train sign-off --role qa")
     await company.run("jo", "train raise --assessment small --security-impact none --together")
     await company.until("2027-02-16")
-    await company.run("bea", "train sign-off --role business")
     for person in ("carl", "cora"):
         await company.run(person, f"approve {pair[0]}-production --role cab")
+    return company, pair
+
+
+async def test_a_ready_release_names_what_its_group_lacks_before_the_train(tmp_path):
+    company, pair = await group_in_uat(tmp_path)
+    await company.run("bea", "train sign-off --role business")
     await company.run("carl", f"reject {pair[1]}-production --role cab --reason Unclear")
     first, then = await steps(company, "Release", pair[0])
     assert (first["action"], first["object"]["name"], then["action"]) == ("RaiseChange", pair[1], "Wait")
@@ -249,3 +255,11 @@ async def test_evidence_that_fails_afterward_asks_for_a_fix(company):
     await company.run("ci", f"attest {release} --type unit-tests --result Failed", exit_code=None)
     first, *_ = await steps(company, "Release", release)
     assert first["what"].startswith("release a fixed version, or repeat the test")
+
+
+async def test_the_end_of_a_companion_is_not_the_end_of_its_group(tmp_path):
+    company, (release, companion) = await group_in_uat(tmp_path)
+    await company.run("bea", f"sign-off {release}-uat --role business")
+    await company.run("bea", f"sign-off {companion}-uat --role business --reject --comment Wrong")
+    first, *_ = await steps(company, "Release", release)
+    assert (first["action"], first["object"]["name"]) == ("Repair", f"{companion}-production")

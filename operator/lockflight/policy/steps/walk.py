@@ -403,10 +403,9 @@ class _Walk:
         has_edit = any(each.action in (StepAction.EDIT_CHANGE, StepAction.END) for each in of_changes)
         if of_changes and (gate.reason in _REASONS_OF_CHANGE or (gate.name in _OPENED_BY_EDIT and has_edit)):
             return of_changes
-        if steps := [
-            each for blocker in _blockers(gate) for each in self._of_blocker(blocker, gate, promotion, release)
-        ]:
-            return steps
+        steps = [each for blocker in _blockers(gate) for each in self._of_blocker(blocker, gate, promotion, release)]
+        if steps:
+            return _without_ends(steps) if gate.name == reasons.REQUIRES else steps
         if (
             release is not None
             and general.action is StepAction.RAISE_CHANGE
@@ -460,7 +459,7 @@ class _Walk:
         if isinstance(blocker, Release) and gate.name == reasons.HOLD:
             steps = [self._dated(unhold_step(blocker), release)]
         elif isinstance(blocker, Release) and gate.name == reasons.REQUIRES:
-            steps = map(_as_repair, self.release(blocker))
+            steps = self.release(blocker)
         elif isinstance(blocker, Promotion):
             steps = self.promotion(blocker)
         elif isinstance(blocker, ChangeRequest) and gate.name == reasons.REVIEW_DEBT:
@@ -785,9 +784,10 @@ def _waiting_until(
     )
 
 
-def _as_repair(found: NextStep) -> NextStep:
-    """The end of a release is not the end of those that wait for it."""
-    return found.with_fields(action=StepAction.REPAIR) if found.action is StepAction.END else found
+def _without_ends(steps: Sequence[NextStep]) -> list[NextStep]:
+    """The end of a release is not the end of those that require it, and another version may be on its way."""
+    others = [each for each in steps if each.action is not StepAction.END]
+    return others or [each.with_fields(action=StepAction.REPAIR) for each in steps]
 
 
 def _postponed(found: NextStep) -> NextStep:
