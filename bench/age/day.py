@@ -71,7 +71,7 @@ class Day:
     peaks: dict[str, int] = field(default_factory=dict)
     """By program, in MiB."""
     live_heap: int = 0
-    """Of the API server in the end, in MiB."""
+    """Of the API server with full caches and no work, in MiB."""
 
     def note(self, what: str, cost: Cost, pid: int = 0) -> None:
         """Keep and print a result."""
@@ -82,7 +82,7 @@ class Day:
 
 def measure(hub: Hub, *, pods: bool) -> Day:
     """With ``pods``, the operator is also killed during the emergency. Raises RuntimeError if a pod ends otherwise."""
-    day, start = Day(), as_pod if pods else as_process
+    day, start = Day(live_heap=live_heap(hub.cluster)), as_pod if pods else as_process
     build, log = _new_build(hub), AuditLog(hub.cluster.audit_log)
     began = monotonic()
     with start(hub, OPERATOR) as operator:
@@ -104,7 +104,6 @@ def measure(hub: Hub, *, pods: bool) -> Day:
     programs = Cluster.attach(hub.cluster.state).status()
     (server,) = (each.pid for each in programs if each.name == "kube-apiserver" and each.pid)
     day.peaks["kube-apiserver"] = peak_memory_of(server)
-    day.live_heap = live_heap(hub.cluster)
     return day
 
 

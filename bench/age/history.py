@@ -87,6 +87,7 @@ def _objects(originals: Originals, age: Age, archive: Path) -> Iterator[Object]:
             yield obj
     for stack in STACKS:
         yield from objects_of_stack(copier, builds, retained, stack, is_labeled=age.is_labeled)
+        retained.write_files(stack, archive)
         rules = [obj for obj in originals.rules if obj["spec"].get("stack") == stack]
         records = [*_records(copier, builds, stack, age), *rules]
         yield from _Chain(stack, archive, rules[0], age.cluster_days * _DAY).of(

@@ -4,6 +4,7 @@ import json
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from pathlib import Path
 
 from bench.age.copies import Build, Copier
 from bench.age.hub import RETENTION, SERVICES, STACKS
@@ -18,12 +19,12 @@ from lockflight.policy.approvals.coverage import contributions_to_keep, deciding
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.changes.past_builds import StackPast
 from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.retention.archived import pruned_record
+from lockflight.policy.retention.archived import archived_file, archived_path, pruned_record
 from lockflight.policy.retention.finished import FinishedObjects
 from lockflight.policy.retention.plan import Periods, plan_retention
 from lockflight.policy.retention.reasons import Stack
+from lockflight.policy.signatures.trust import content_digest
 from lockflight.policy.terms.baselines import baseline_for_tier
-from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.past_labels import Past
 from lockflight.workflow.audit.archive import Retention
 
@@ -41,6 +42,17 @@ class Retained:
     """By version: how the operator labels these objects."""
     pruned: dict[datetime, str]
     """What was moved to the archive on each day: entries, as JSON."""
+    files: dict[tuple[str, str], bytes]
+    """By name and digest. All services get those of the first: only the check of the archive reads them."""
+
+    def write_files(self, stack: str, archive: Path) -> None:
+        """Write the files that the records of a stack name. Without them, the archive has a gap, and backups fail."""
+        for service in SERVICES:
+            for (name, digest), content in self.files.items():
+                path = archive / archived_path(stack, name.replace(SERVICES[0], service), digest)
+                path.parent.mkdir(parents=True, exist_ok=True)
+                path.parent.chmod(0o777)
+                path.write_bytes(content)
 
     def records(self, stack: str) -> Iterator[tuple[datetime, AuditEntry]]:
         """The records Pruned of a stack, with their times."""
@@ -55,7 +67,7 @@ def retain(copier: Copier, builds: Sequence[Build], *, removes_releases: bool) -
         build: [BY_NAME[obj["kind"]].model.model_validate(obj) for obj in copier.objects(build, STACKS[0], SERVICES[0])]
         for build in builds
     }
-    gone, pruned = set[str](), dict[datetime, str]()
+    gone, pruned, files = set[str](), dict[datetime, str](), dict[tuple[str, str], bytes]()
 
     def stack_at(now: datetime) -> Stack:
         existing = (obj for build in builds if build.created <= now or build.version == RUNNING for obj in made[build])
@@ -70,7 +82,10 @@ def retain(copier: Copier, builds: Sequence[Build], *, removes_releases: bool) -
             now = copier.now - timedelta(days=days)
             if leaving := plan_retention(stack_at(now), periods, now).leaving:
                 gone |= {obj.metadata.uid for each in leaving for obj in each.objects.objects}
-                pruned[now] = json.dumps([each.entry(canonical_digest([each.name, days])).dump() for each in leaving])
+                contents = [archived_file(each.objects) for each in leaving]
+                entries = [each.entry(content_digest(file)) for each, file in zip(leaving, contents, strict=True)]
+                files |= {(each.name, each.file): file for each, file in zip(entries, contents, strict=True)}
+                pruned[now] = json.dumps([each.dump() for each in entries])
     else:
         stack = stack_at(copier.now)
         finished = FinishedObjects(stack.promotions, stack.changes, stack.releases)
@@ -86,7 +101,7 @@ def retain(copier: Copier, builds: Sequence[Build], *, removes_releases: bool) -
         now=copier.now,
     )
     past = labeler.past_builds(stack.releases, stack.promotions)
-    return Retained(left, {name.partition("-")[2]: each for name, each in past.items()}, pruned)
+    return Retained(left, {name.partition("-")[2]: each for name, each in past.items()}, pruned, files)
 
 
 def _stack(copier: Copier, objects: Sequence[AnyObject]) -> Stack:
