@@ -55,7 +55,10 @@ def check_statuses(user: User) -> None:
     if promotion and first and _leads_beyond(first[0], promotion):
         promotion = None
     for each in filter(None, (promotion, *_open_changes(user)[-1:])):
-        for own, common in zip(steps_of(each), first, strict=False):
+        # A change that was carried out, and owes nothing, does not wait for a test that is still open upstream.
+        is_done = each["status"].get("phase") == "Review" and not each["status"].get("debts")
+        relevant = [step for step in user.steps() if not is_done or step["object"]["kind"] != "Promotion"]
+        for own, common in zip(steps_of(each), relevant[:1], strict=False):
             message = f"{each['metadata']['name']} says {described(own)}, and its release {described(common)}"
             model.expect(12, f"the same step in a {each['kind']}", identity(own) == identity(common), message)
 

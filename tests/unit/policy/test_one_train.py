@@ -16,7 +16,6 @@ READS_THE_STATUS = {
         "workflow/runtime/keys.py",
     ),
     "asks only which candidate was replaced": (
-        "policy/changes/route_status.py",
         "policy/terms/companions.py",
         "policy/retention/reasons.py",
     ),
@@ -29,7 +28,11 @@ READS_THE_STATUS = {
         "policy/environments/queue.py",
         "web/offers.py",
     ),
-    "shows what is recorded": ("insight/documents/release.py", "policy/notifications/appointments.py"),
+    "shows what is recorded": (
+        "policy/changes/route_status.py",
+        "insight/documents/release.py",
+        "policy/notifications/appointments.py",
+    ),
     "reads the field of that name in a calendar": ("policy/calendar/trains.py",),
 }
 

@@ -13,7 +13,7 @@ from lockflight.policy.terms.versions import version_order
 
 if TYPE_CHECKING:
     from lockflight.api.changerequest import ChangeRequest
-    from lockflight.api.release import Release
+    from lockflight.api.release import Boarded, Release
 
 
 def takes_train(release: Release) -> bool:
@@ -31,6 +31,12 @@ def successor_of(release: Release, releases: Iterable[Release]) -> Release | Non
         if replaces is not None and replaces.release in place and version_order(other.spec.version) > own:
             return other
     return None
+
+
+def train_gone_by(release: Release, time: datetime) -> Boarded | None:
+    """The train that its status shows, if that will have left at this time."""
+    trains = release.status.trains if takes_train(release) else ()
+    return next((each for each in trains if each.production_until <= time), None)
 
 
 def progress_order(release: Release) -> tuple[int, object]:

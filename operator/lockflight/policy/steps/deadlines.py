@@ -17,7 +17,7 @@ from lockflight.policy.calendar.meetings import MEETING_LENGTH, changes_due, mee
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.asked import roles_asked
 from lockflight.policy.changes.replacement import current_train
-from lockflight.policy.changes.route_status import has_own_route, takes_train
+from lockflight.policy.changes.route_status import has_own_route, takes_train, train_gone_by
 from lockflight.policy.snapshot import EffectiveEnvironment
 
 _MARGIN: Final = timedelta(hours=1)
@@ -64,8 +64,8 @@ def train_to_take(
 
 def train_missed_by(change: ChangeRequest, release: Release | None) -> Boarded | None:
     """The train that the release is still on, if the change already knows that it can only take a later one."""
-    taken, trains = change.status.train, release.status.trains if release is not None else ()
-    return next((each for each in trains if taken is not None and each.production_until <= taken.start), None)
+    taken = change.status.train
+    return train_gone_by(release, taken.start) if release is not None and taken is not None else None
 
 
 def deadlines_of(

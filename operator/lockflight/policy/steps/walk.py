@@ -27,7 +27,7 @@ from lockflight.policy.changes.lifecycle import asked_to_sign_off, needs_no_revi
 from lockflight.policy.changes.replacement import replaced_by
 from lockflight.policy.changes.rest import waits_for_train
 from lockflight.policy.changes.review import review_command_for, reviewing_role
-from lockflight.policy.changes.route_status import leads_its_train, takes_train
+from lockflight.policy.changes.route_status import leads_its_train, train_gone_by
 from lockflight.policy.environments.remedies import causes, change_key, remedy
 from lockflight.policy.gates import soak
 from lockflight.policy.gates.evidence import evidence_steps
@@ -187,7 +187,10 @@ class _Walk:
         promoted = {each.spec.environment_ref.name for each in follower.promotions if not has_ended(each)}
         ahead = [each for each in follower.changes if _unused_in(each) and promoted.isdisjoint(_unused_in(each))]
         of_changes = (found for each in ahead for found in self.change(self._whole(each)) if not found.later)
-        return [*self._hold_ahead(follower), *of_changes]
+        owing = (
+            found for each in follower.changes if each.spec.hold and open_debts(each) for found in self.change(each)
+        )
+        return [*self._hold_ahead(follower), *of_changes, *(each for each in owing if each.action is StepAction.UNHOLD)]
 
     def _hold_ahead(self, follower: Follower) -> Iterator[NextStep]:
         """No gate names the hold of a release that is being tested, although it will get no further."""
@@ -771,8 +774,7 @@ def _waiting_until(
     start: datetime, wait: NextStep, release: Release | None, changes: Sequence[ChangeRequest]
 ) -> NextStep:
     """When the wait ends, something else will keep the promotion back until ``start``."""
-    trains = release.status.trains if release is not None and takes_train(release) else ()
-    missed = next((each for each in trains if each.production_until <= start), None)
+    missed = train_gone_by(release, start) if release is not None else None
     if missed is None or wait.reason == reasons.DROPPED_FROM_TRAIN:
         return wait.with_fields(what=f"{wait.what}, and then the next time that the calendar allows")
     unscheduled = (each.status.train for each in changes if each.spec.schedule is None)

@@ -54,11 +54,13 @@ def open_changes(facts: Facts, release: Release, now: datetime) -> list[Change]:
 
 
 def _has_expired(change: Change, reading: Reading) -> bool:
-    """An approved emergency that nobody carries out ends with its approval."""
+    """An approved emergency that nobody carries out ends with its approval, and a later one does not revive it."""
     is_unused_emergency = change.type == "Emergency" and not change.uses
     approvals = [each for each in change.words if (each.entry["role"], each.decision) == ("ecab", "Approved")]
-    is_approved = bool(approvals) and approvals[-1].edition == change.edition
-    return is_unused_emergency and is_approved and reading.has_passed(reading.end_of(change, approvals[-1]))
+    approvals = [each for each in approvals if each.edition == change.edition]
+    renewals = (*(each.at for each in approvals[1:]), reading.now)
+    lapses = (reading.end_of(change, each) + _SLACK < time for each, time in zip(approvals, renewals, strict=False))
+    return is_unused_emergency and any(lapses)
 
 
 def _was_rejected(change: Change, reading: Reading) -> bool:
