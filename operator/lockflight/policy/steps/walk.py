@@ -1,35 +1,30 @@
 """Follows what an object waits for, from cause to cause, until it reaches what somebody can do."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
-from typing import Final, Protocol
+from typing import Final
 
 from lockflight.api import reasons
-from lockflight.api.change_records import Bypass
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import Tier, find
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import RATIFICATION, Debt
-from lockflight.api.freezewindow import FreezeWindow
-from lockflight.api.kinds import AnyObject, Rule
+from lockflight.api.kinds import Rule
 from lockflight.api.next_steps import DELIVERY_TEAM, PLATFORM_TEAM, NextStep, StepAction, StepObject
 from lockflight.api.promotion import Action, GateStatus, Phase, Promotion
 from lockflight.api.release import Release
-from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.routes import RouteKind
 from lockflight.policy.changes.back_out import back_out_until
 from lockflight.policy.changes.base_release import has_reached_production, is_behind_production
 from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.emergency import is_emergency
-from lockflight.policy.changes.following import Follower, leading_to
-from lockflight.policy.changes.lapses import same_debts
+from lockflight.policy.changes.following import Follower
 from lockflight.policy.changes.lifecycle import asked_to_sign_off, needs_no_review
 from lockflight.policy.changes.replacement import replaced_by
 from lockflight.policy.changes.rest import waits_for_train
 from lockflight.policy.changes.review import review_command_for, reviewing_role
 from lockflight.policy.changes.route_status import leads_its_train, train_gone_by
 from lockflight.policy.environments.remedies import causes, change_key, remedy
-from lockflight.policy.gates import soak
 from lockflight.policy.gates.evidence import evidence_steps
 from lockflight.policy.gates.together import obstacle_in_group
 from lockflight.policy.gates.way_ahead import environments_ahead
@@ -41,54 +36,30 @@ from lockflight.policy.steps.changes import (
     schedule_step,
     steps_to_authorize,
 )
-from lockflight.policy.steps.deadlines import Deadlines, deadlines_of, train_missed_by, train_to_take
+from lockflight.policy.steps.debts import DebtSteps
+from lockflight.policy.steps.destinations import (
+    catching_up,
+    destinations_of,
+    is_candidate,
+    is_unrecorded,
+    runs_signed_off,
+    unused_changes,
+    unused_in,
+)
+from lockflight.policy.steps.due_dates import DueDates
 from lockflight.policy.steps.entering import end_step, raise_step, steps_to_enter, steps_without_place
+from lockflight.policy.steps.objects import Objects, look_up
 from lockflight.policy.steps.order import in_order
 from lockflight.policy.steps.started import sign_off_step, steps_while_running, work_of
 from lockflight.policy.steps.stops import approvals_that_open, past_freezes, unhold_step, with_end_of_hold
 from lockflight.policy.terms.companions import has_ended
-from lockflight.policy.terms.debts import debt_title, in_working_order, open_debts
+from lockflight.policy.terms.debts import in_working_order, open_debts
 from lockflight.policy.terms.internal_errors import internal_error_of
 from lockflight.policy.terms.persons import Persons
 from lockflight.policy.terms.rights import SIGN_OFF
 from lockflight.policy.terms.steps import step, under_way
-from lockflight.policy.terms.versions import version_order
-from lockflight.policy.upstream import updated_passages
 
 Subject = Release | Promotion | ChangeRequest
-
-
-class Objects(Protocol):
-    """What the steps are worked out from. Nothing in it changes meanwhile, and nothing is fetched."""
-
-    @property
-    def root(self) -> str:
-        """The operator's namespace."""
-
-    @property
-    def persons(self) -> Persons:
-        """How names are attributed to persons."""
-
-    def find(self, name: StepObject) -> AnyObject | None:
-        """The object, if it exists."""
-
-    def environments(self, stack: str) -> Mapping[str, EffectiveEnvironment]:
-        """The environments of a stack, by name."""
-
-    def calendar(self, stack: str, environment: EffectiveEnvironment) -> ReleaseCalendar | None:
-        """The calendar that an environment follows."""
-
-    def freezes(self, stack: str) -> Sequence[FreezeWindow]:
-        """Those of the stack, and those for all stacks."""
-
-    def siblings(self, release: Release) -> Iterable[Release]:
-        """All releases of its application."""
-
-    def follower(self, release: Release) -> Follower:
-        """The release with its promotions and changes."""
-
-    def planned(self, release: Release, environment: str, action: Action = Action.DEPLOY) -> GateInput | None:
-        """The input of the gates for a promotion that does not exist, with the target as its status shows it."""
 
 
 def next_steps(subject: Subject, objects: Objects, now: datetime) -> tuple[NextStep, ...]:
@@ -103,7 +74,7 @@ def next_steps(subject: Subject, objects: Objects, now: datetime) -> tuple[NextS
     elif isinstance(subject, Release):
         steps = walk.release(subject)
     else:
-        release = walk.release_of(subject) if _unused_in(subject) or open_debts(subject) else None
+        release = walk.release_of(subject) if unused_in(subject) or open_debts(subject) else None
         steps = (*(walk.release(release) if release else ()), *walk.change(subject))
     return in_order((_for_readers_of(subject.metadata.namespace, each) for each in steps), now)
 
@@ -118,7 +89,7 @@ def _for_readers_of(stack: str, found: NextStep) -> NextStep:
 
 def step_to_make_up(debt: Debt, change: ChangeRequest, objects: Objects, now: datetime) -> NextStep | None:
     """The first of the change's next steps for this debt; None if only a reviewer can accept it."""
-    return next(iter(in_order(_Walk(objects, now).making_up(debt, change), now)), None)
+    return next(iter(in_order(_Walk(objects, now).debts.making_up(debt, change), now)), None)
 
 
 _SAID_BY_CHANGE: Final = {
@@ -156,7 +127,8 @@ class _Walk:
     def __init__(self, objects: Objects, now: datetime) -> None:
         self._objects, self._now = objects, now
         self._steps: dict[str, tuple[NextStep, ...]] = {}
-        self._deadlines: dict[str, tuple[Deadlines, str | None]] = {}
+        self._dates = DueDates(objects, now)
+        self.debts = DebtSteps(objects, now, self._dates, self._pass)
 
     def release(self, release: Release) -> tuple[NextStep, ...]:
         return self._once(release, self._release(release))
@@ -175,7 +147,7 @@ class _Walk:
             return []
         follower = self._objects.follower(release)
         promoted = {each.spec.environment_ref.name for each in follower.promotions if not has_ended(each)}
-        lacking = (name for name in _destinations(follower) if name not in promoted)
+        lacking = (name for name in destinations_of(follower) if name not in promoted)
         ways = (each for name in lacking for each in self._way_to(follower, name, is_moving=True))
         return [each for each in ways if each.action is StepAction.END]
 
@@ -185,7 +157,7 @@ class _Walk:
             return []
         follower = self._objects.follower(release)
         promoted = {each.spec.environment_ref.name for each in follower.promotions if not has_ended(each)}
-        ahead = [each for each in follower.changes if _unused_in(each) and promoted.isdisjoint(_unused_in(each))]
+        ahead = [each for each in follower.changes if unused_in(each) and promoted.isdisjoint(unused_in(each))]
         of_changes = (found for each in ahead for found in self.change(self._whole(each)) if not found.later)
         owing = (
             found for each in follower.changes if each.spec.hold and open_debts(each) for found in self.change(each)
@@ -198,17 +170,14 @@ class _Walk:
         if (
             release.hold
             and any(each.status.phase in tested for each in follower.promotions)
-            and _destinations(follower)
+            and destinations_of(follower)
         ):
-            yield self._dated(unhold_step(release), release)
+            yield self._dates.dated(unhold_step(release), release)
 
     def release_of(self, obj: Promotion | ChangeRequest) -> Release | None:
         name = obj.spec.release_ref.name if obj.spec.release_ref else ""
-        found = self._find("Release", obj.metadata.namespace, name)
+        found = look_up(self._objects, "Release", obj.metadata.namespace, name)
         return found if isinstance(found, Release) else None
-
-    def _find(self, kind: str, namespace: str, name: str) -> AnyObject | None:
-        return self._objects.find(StepObject.model_construct(kind=kind, namespace=namespace, name=name))
 
     def _once(self, obj: Subject, steps: Iterator[NextStep]) -> tuple[NextStep, ...]:
         key = f"{obj.kind}/{obj.metadata.namespace}/{obj.metadata.name}"
@@ -220,10 +189,15 @@ class _Walk:
     # Releases
 
     def _release(self, release: Release) -> Iterator[NextStep]:
+        """The steps of its promotions, of the way to each destination that has none, and of its changes.
+
+        What leads to the destination comes first. Once the release is ahead of its other promotions, as on a route that
+        skips an environment, their steps are marked as later ones. So are those of a second change that nothing uses.
+        """
         follower = self._objects.follower(release)
         tiers = {name: each.spec.tier.rank for name, each in follower.environments.items()}
         promotions = [each for each in follower.promotions if not has_ended(each)]
-        destinations = _destinations(follower)
+        destinations = destinations_of(follower)
         leading = [each for each in promotions if each.spec.environment_ref.name in destinations]
         if not destinations:
             # It is live, so a sign-off upstream only matters because a change owes it.
@@ -238,7 +212,7 @@ class _Walk:
         raising = (each for each in ways if each.action is StepAction.RAISE_CHANGE)
         yield from (each for each in raising if follower.changes or each.displaces)
         is_ahead = bool(leading) or any(each.action is StepAction.PROMOTE and not each.later for each in ways)
-        if is_ahead and any(is_emergency(each) and _unused_in(each) for each in follower.changes):
+        if is_ahead and any(is_emergency(each) and unused_in(each) for each in follower.changes):
             promotions = [each for each in promotions if each.status.phase is not Phase.AWAITING_SIGN_OFF]
         for each in sorted(promotions, key=lambda each: tiers.get(each.spec.environment_ref.name, 0)):
             yield from (_postponed(found) if is_ahead else found for found in self.promotion(each))
@@ -246,17 +220,17 @@ class _Walk:
         yield from self._hold_ahead(follower)
         in_use = {each.spec.change_request_ref.name for each in leading if each.spec.change_request_ref}
         for change in follower.changes:
-            is_spare = bool(in_use) and change.metadata.name not in in_use and _unused_in(change) == destinations
+            is_spare = bool(in_use) and change.metadata.name not in in_use and unused_in(change) == destinations
             yield from (_postponed(each) if is_spare else each for each in self.change(self._whole(change)))
 
     def _way_to(self, follower: Follower, destination: str, *, is_moving: bool) -> Iterator[NextStep]:
         """The steps toward an environment without an open promotion. ``is_moving`` if it has one to another."""
-        release, unused = follower.release, _unused(follower, destination)
+        release, unused = follower.release, unused_changes(follower, destination)
         if release.status.digest is None:
             yield _resolving(release, unused)
             return
-        if _is_unrecorded(follower, destination, self._now):
-            yield _catching_up(release, destination)
+        if is_unrecorded(follower, destination, self._now):
+            yield catching_up(release, destination)
             return
         if any(each.spec.removes for each in unused) or not (unused or self._may_be_wanted(follower)):
             return
@@ -283,8 +257,8 @@ class _Walk:
             steps = () if is_moving else self._pass(follower, first, destination)
         yield from steps
         has_prospects = all(each.action not in (StepAction.END, StepAction.RAISE_CHANGE) for each in steps)
-        if not unused and has_prospects and inputs.effective.spec.change_control and _is_candidate(follower):
-            yield self._dated(raise_step(inputs, destination, follower.changes, self._now), release)
+        if not unused and has_prospects and inputs.effective.spec.change_control and is_candidate(follower):
+            yield self._dates.dated(raise_step(inputs, destination, follower.changes, self._now), release)
 
     def _may_be_wanted(self, follower: Follower) -> bool:
         """Without a change, nobody is asked for a build that has given way to others, or that the rules keep back."""
@@ -296,7 +270,7 @@ class _Walk:
         if is_asked_fix or release.status.in_use or waits_for_train(release, follower.environments, self._now):
             return True
         # After the cut-off, the builds for the next train take over the environments in which it ran.
-        return _is_candidate(follower) and leads_its_train(release, self._objects.siblings(release), self._now)
+        return is_candidate(follower) and leads_its_train(release, self._objects.siblings(release), self._now)
 
     def _pass(
         self, follower: Follower, name: str, destination: str, inputs: GateInput | None = None
@@ -306,12 +280,12 @@ class _Walk:
         for each in follower.promotions:
             if each.spec.environment_ref.name == name and each.spec.action is Action.DEPLOY and not has_ended(each):
                 return self.promotion(each)
-        if _is_unrecorded(follower, name, self._now):
-            return (_catching_up(release, name),)
+        if is_unrecorded(follower, name, self._now):
+            return (catching_up(release, name),)
         if (inputs := inputs or self._objects.planned(release, name)) is None:
             return ()
-        steps = steps_to_enter(inputs, follower, _unused(follower, destination), destination, self._now)
-        return tuple(self._dated(each, release, name) for each in steps)
+        steps = steps_to_enter(inputs, follower, unused_changes(follower, destination), destination, self._now)
+        return tuple(self._dates.dated(each, release, name) for each in steps)
 
     # Promotions
 
@@ -325,17 +299,23 @@ class _Walk:
         if phase in (Phase.WAITING, Phase.ON_HOLD):
             steps = list(self._waiting(promotion, release))
             if effective is not None and effective.spec.tier is not Tier.PRODUCTION:
-                steps = [self._dated(each, release, name, is_entry=True) for each in steps]
+                steps = [self._dates.dated(each, release, name, is_entry=True) for each in steps]
         elif phase is Phase.AWAITING_SIGN_OFF:
             requests = _asked_to_sign_off(promotion, effective, release, self._objects.persons)
-            steps = [self._dated(sign_off_step(promotion, each, release), release, name) for each in requests]
+            steps = [self._dates.dated(sign_off_step(promotion, each, release), release, name) for each in requests]
         elif phase is Phase.AWAITING_VERIFICATION:
-            steps = [self._dated(each, release, name) for each in steps_while_running(promotion)]
+            steps = [self._dates.dated(each, release, name) for each in steps_while_running(promotion)]
         elif phase is not None:
             steps = steps_while_running(promotion)
         yield from steps or [under_way(work_of(promotion), promotion, promotion.status.waits_for)]
 
     def _waiting(self, promotion: Promotion, release: Release | None) -> Iterator[NextStep]:
+        """The steps that open the closed gates of a promotion that has not started.
+
+        Gates that are only closed because of another gate give no step. All waits for a time become one, for the latest
+        of those times, because that is when the promotion can start. While the release is still being tested, the
+        steps for gates that may open on its way are marked as later ones.
+        """
         gates = causes(promotion)
         is_untested = any(gate.reason == reasons.UPSTREAM_NOT_PASSED and not _awaits_emergency(gate) for gate in gates)
         changes = self._changes_behind(promotion, release)
@@ -378,7 +358,7 @@ class _Walk:
             last = max(waits, key=lambda each: each.at or self._now)
             if start is not None and last.at is not None and start > last.at:
                 last = _waiting_until(start, last, release, changes)
-            yield self._dated(
+            yield self._dates.dated(
                 last.with_fields(at=max(filter(None, (last.at, start))), later=len(waits) < number_of_causes or None),
                 release,
             )
@@ -415,14 +395,14 @@ class _Walk:
             and promotion.spec.action is not Action.REMOVE
         ):
             follower = self._objects.follower(release)
-            destination = name if gate.name == reasons.CHANGE_CONTROL else next(iter(_destinations(follower)), name)
+            destination = name if gate.name == reasons.CHANGE_CONTROL else next(iter(destinations_of(follower)), name)
             if inputs := self._objects.planned(release, destination, promotion.spec.action):
                 general = raise_step(inputs, destination, follower.changes, self._now)
         effective = self._objects.environments(promotion.metadata.namespace).get(name)
         if release and effective and gate.reason in (reasons.ENVIRONMENT_HELD, reasons.APPLICATION_HELD):
             # The gate names only one hold.
             holds = (with_end_of_hold(general, effective, release), *([unhold_step(release)] if release.hold else ()))
-            return [self._dated(each, release, name, is_entry=True) for each in holds]
+            return [self._dates.dated(each, release, name, is_entry=True) for each in holds]
         if effective and gate.name == reasons.FREEZE:
             change = next(iter(self._changes_behind(promotion, release)), None)
             past = past_freezes(general, self._objects.freezes(promotion.metadata.namespace), effective, change)
@@ -435,12 +415,12 @@ class _Walk:
             and gate.evidence
         ):
             return [
-                self._dated(each, release, name, is_entry=True)
+                self._dates.dated(each, release, name, is_entry=True)
                 for each in evidence_steps(
                     release, gate.evidence, gate.message, is_signed=gate.reason == reasons.EVIDENCE_UNSIGNED
                 )
             ]
-        return [self._dated(general, release, name, is_entry=True)]
+        return [self._dates.dated(general, release, name, is_entry=True)]
 
     def _of_blocker(
         self, name: StepObject, gate: GateStatus, promotion: Promotion, release: Release | None
@@ -448,10 +428,10 @@ class _Walk:
         blocker = self._objects.find(name)
         if name.kind == "Environment" and gate.name in (reasons.ORDER, reasons.SOAK) and release is not None:
             is_answered = gate.name == reasons.SOAK or gate.reason == reasons.UPSTREAM_NOT_PASSED
-            if is_answered and _runs_signed_off(release, name.name):
-                return [_catching_up(release, name.name)]
+            if is_answered and runs_signed_off(release, name.name):
+                return [catching_up(release, name.name)]
             follower = self._objects.follower(release)
-            destination = next(iter(_destinations(follower)), promotion.spec.environment_ref.name)
+            destination = next(iter(destinations_of(follower)), promotion.spec.environment_ref.name)
             passing = self._pass(follower, name.name, destination)
             is_withdrawn = gate.reason == reasons.UPSTREAM_RESULT_WITHDRAWN
             return [
@@ -460,7 +440,7 @@ class _Walk:
             ]
         steps: Iterable[NextStep] = ()
         if isinstance(blocker, Release) and gate.name == reasons.HOLD:
-            steps = [self._dated(unhold_step(blocker), release)]
+            steps = [self._dates.dated(unhold_step(blocker), release)]
         elif isinstance(blocker, Release) and gate.name == reasons.REQUIRES:
             steps = self.release(blocker)
         elif isinstance(blocker, Promotion):
@@ -479,36 +459,40 @@ class _Walk:
 
     def _changes_behind(self, promotion: Promotion, release: Release | None) -> list[ChangeRequest]:
         """The change that it is under. Without one, those that may ask for a route for its release."""
-        named = self._find("ChangeRequest", *change_key(promotion))
+        named = look_up(self._objects, "ChangeRequest", *change_key(promotion))
         if isinstance(named, ChangeRequest):
             return [named]
         changes = self._objects.follower(release).changes if release is not None else ()
         is_removal = promotion.spec.action is Action.REMOVE
-        return [self._whole(each) for each in changes if _unused_in(each) and each.spec.removes is is_removal]
+        return [self._whole(each) for each in changes if unused_in(each) and each.spec.removes is is_removal]
 
     # Changes
 
     def _whole(self, change: ChangeRequest) -> ChangeRequest:
         """People decide on all of a bulk change, of which a release knows only its part."""
-        found = self._find(change.kind, change.metadata.namespace, change.metadata.name)
+        found = look_up(self._objects, change.kind, change.metadata.namespace, change.metadata.name)
         return found if isinstance(found, ChangeRequest) else change
 
     def _change(self, change: ChangeRequest) -> Iterator[NextStep]:
+        """The steps in the order of a change's life: its authorization, the debts of its use, and its review.
+
+        A debt that no step can make up for is left to the review, which then names it as one to accept.
+        """
         phase, release = change.status.phase, self.release_of(change)
         if phase is not None and phase.ended:
             return
         wanted, route = change.spec.replaces, release.status.route if release else None
         candidate = wanted.release if wanted and not (route and route.replaces) else None
         if candidate is not None and release is not None:
-            for inputs in filter(None, (self._objects.planned(release, name) for name in _unused_in(change)[:1])):
+            for inputs in filter(None, (self._objects.planned(release, name) for name in unused_in(change)[:1])):
                 yield from steps_without_place(change, inputs, self._now)
         for each in steps_to_authorize(change, release):
             takes_place = candidate is not None and each.action.needs_people and each.action is not StepAction.END
-            yield self._dated(each.with_fields(displaces=candidate) if takes_place else each, release)
+            yield self._dates.dated(each.with_fields(displaces=candidate) if takes_place else each, release)
         accepted = []
         for debt in in_working_order(open_debts(change)):
             if not is_settled_by_decisions(debt):
-                steps = self.making_up(debt, change)
+                steps = self.debts.making_up(debt, change)
                 accepted += [] if steps else [debt]
                 yield from (
                     each.with_fields(by=min(each.by or debt.due_by, debt.due_by)) if each.action.needs_people else each
@@ -522,7 +506,9 @@ class _Walk:
                 f"change {change.metadata.name} to close by itself",
                 "it has succeeded, and still covers a rollback",
             )
-            yield self._dated(step(StepAction.WAIT, None, what, change, why=why, at=back_out_until(change)), release)
+            yield self._dates.dated(
+                step(StepAction.WAIT, None, what, change, why=why, at=back_out_until(change)), release
+            )
         elif phase is ChangePhase.REVIEW:
             stacks = [each.stack for each in change.spec.releases or ()] or [change.metadata.namespace]
             known = (
@@ -533,7 +519,7 @@ class _Walk:
             if is_reviewed and not (accepted or is_owed):
                 return
             if (role := reviewing_role(filter(None, known))) is not None:
-                yield self._dated(review_step(change, release, role, accepted), release)
+                yield self._dates.dated(review_step(change, release, role, accepted), release)
             else:
                 what = f"have change {change.metadata.name} reviewed"
                 why, command = "the rules no longer name a role for that", review_command_for(change)
@@ -541,140 +527,9 @@ class _Walk:
 
     def _pattern_approvals(self, change: ChangeRequest, name: str) -> Iterator[NextStep]:
         for namespace in (change.metadata.namespace, self._objects.root):
-            if isinstance(pattern := self._find("StandardChange", namespace, name), Rule):
+            if isinstance(pattern := look_up(self._objects, "StandardChange", namespace, name), Rule):
                 yield from rule_steps(pattern)
                 return
-
-    def making_up(self, debt: Debt, change: ChangeRequest) -> Sequence[NextStep]:
-        """The steps that make up for a skipped gate; none if only a reviewer can accept the debt."""
-        release = self._find("Release", change.metadata.namespace, debt.release or change.spec.release)
-        if not isinstance(release, Release) or debt.environment is None:
-            return ()
-        why = f"change {change.metadata.name} was carried out in {debt.environment}, and still owes {debt_title(debt)}"
-        steps: Sequence[NextStep] = ()
-        if (successor := self._successor(release, debt.environment)) is not None:
-            return self._owed_by(successor, debt)
-        if debt.upstream is not None and _runs_signed_off(release, debt.upstream):
-            steps = [_catching_up(release, debt.upstream)]
-        elif debt.upstream is not None and debt.gate == Bypass.SIGN_OFFS:
-            steps = self._pass(self._objects.follower(release), debt.upstream, debt.environment)
-        elif debt.upstream is not None:
-            steps = self._passing_skipped(release, debt.upstream, debt.environment)
-        elif debt.evidence:
-            steps = list(evidence_steps(release, debt.evidence, why))
-        elif debt.gate == reasons.SOAK:
-            steps = self._soaking(release, debt.environment, change)
-        if any(each.action is StepAction.END for each in steps):
-            return ()
-        if candidate := next((each.displaces for each in steps if each.displaces), None):
-            # Its test settles the debt if it contains the fix, and must not be cut short for that.
-            what = f"{candidate} to go live, whose tests can settle what change {change.metadata.name} owes"
-            steps = [step(StepAction.WAIT, None, what, change, why=why, at=debt.due_by)] * (self._now < debt.due_by)
-        return [
-            self._dated(each.with_fields(why=why) if each.action.needs_people else each, release)
-            for each in steps
-            if each.action is not StepAction.RAISE_CHANGE
-        ]
-
-    def _successor(self, release: Release, name: str) -> Release | None:
-        """The higher version that runs in the environment instead."""
-        stack = release.metadata.namespace
-        environment = self._find("Environment", stack, name)
-        targets = environment.targets_of(release.spec.application) if isinstance(environment, Environment) else ()
-        running = (self._find("Release", stack, each.release) for each in targets)
-        releases = (each for each in running if isinstance(each, Release))
-        lowest = min(releases, key=lambda each: version_order(each.spec.version), default=release)
-        return lowest if version_order(lowest.spec.version) > version_order(release.spec.version) else None
-
-    def _owed_by(self, successor: Release, debt: Debt) -> Sequence[NextStep]:
-        """Tests are owed for what runs, so those of the successor settle the debt."""
-        return [
-            found
-            for change in self._objects.follower(successor).changes
-            for same in in_working_order(same_debts(debt, [change]))
-            if same.settled_by is None
-            for found in self.making_up(same, change)
-        ]
-
-    def _passing_skipped(self, release: Release, skipped: str, destination: str) -> Sequence[NextStep]:
-        """The steps in the first environment that the release needs in order to pass the one that it has skipped."""
-        inputs = self._objects.planned(release, skipped)
-        first = next(iter(environments_ahead(inputs, self._now)), skipped) if inputs else skipped
-        return self._pass(self._objects.follower(release), first, destination)
-
-    def _soaking(self, release: Release, destination: str, change: ChangeRequest) -> Sequence[NextStep]:
-        """The wait for a soak time that is owed, or else the steps that get the release running upstream."""
-        if (inputs := self._objects.planned(release, destination)) is None:
-            return ()
-        verdict, what = (
-            soak.evaluate(inputs.snapshot, self._now),
-            f"the soak time that change {change.metadata.name} owes",
-        )
-        if verdict.retry_at is not None:
-            return [step(StepAction.WAIT, None, what, change, why=verdict.message, at=verdict.retry_at)]
-        if verdict.reason == reasons.UNHEALTHY_UPSTREAM:
-            return ()
-        upstream = () if verdict.open else inputs.effective.promotes_from
-        missing = (name for name in upstream if not _runs_signed_off(release, name))
-        steps = [each for name in missing for each in self._passing_skipped(release, name, destination)]
-        return steps or [under_way(what, change, verdict.message)]
-
-    # Deadlines
-
-    def _dated(
-        self, found: NextStep, release: Release | None, environment: str | None = None, *, is_entry: bool = False
-    ) -> NextStep:
-        """The step with its deadline. It helps to pass ``environment``, or with ``is_entry``, to enter it."""
-        if release is None:
-            return found
-        deadlines, zone = self._deadlines_of(release)
-        effective = self._objects.environments(release.metadata.namespace).get(environment or "")
-        tier, times = effective.spec.tier if effective else None, [found.by]
-        enters = is_entry or found.action is StepAction.PROMOTE
-        if found.action is StepAction.RAISE_CHANGE:
-            candidate = self._find("Release", release.metadata.namespace, found.displaces) if found.displaces else None
-            times.append(self._deadlines_of(candidate)[0].tests if isinstance(candidate, Release) else deadlines.change)
-        elif found.action in (StepAction.APPROVE, StepAction.EDIT_CHANGE, StepAction.SUBMIT):
-            times.append(deadlines.approval)
-        elif found.action is StepAction.UNHOLD and not self._has_entered_uat(release):
-            times.append(deadlines.tests)
-        if tier not in (None, Tier.PRODUCTION):
-            times.append(deadlines.tests if enters else deadlines.to_pass(tier))
-        elif (tier is None or enters) and found.action not in (StepAction.RATIFY, StepAction.REVIEW):
-            times.append(deadlines.start)
-        has_deadline = found.action.needs_people and found.action is not StepAction.END
-        by = min(filter(None, times), default=None) if has_deadline else None
-        return found.with_fields(by=by, time_zone=zone)
-
-    def _has_entered_uat(self, release: Release) -> bool:
-        environments = self._objects.environments(release.metadata.namespace)
-        entered = (environments.get(each.name) for each in release.status.environments)
-        return any(each is not None and each.spec.tier.rank >= Tier.UAT.rank for each in entered)
-
-    def _deadlines_of(self, release: Release) -> tuple[Deadlines, str | None]:
-        if (key := release.metadata.uid or release.metadata.name) not in self._deadlines:
-            follower = self._objects.follower(release)
-            stack, environments = release.metadata.namespace, follower.environments
-            productions = [name for name, each in environments.items() if each.spec.tier is Tier.PRODUCTION]
-            name = next(iter(_destinations(follower) or productions), None)
-            calendar = self._objects.calendar(stack, environments[name]) if name else None
-            deadlines = Deadlines()
-            if name is not None:
-                unused = _unused(follower, name)
-                wanted = next((each.spec.replaces.release for each in unused if each.spec.replaces), None)
-                candidate = self._find("Release", stack, wanted) if wanted else None
-                later = (each.status.train for each in unused if train_missed_by(each, release))
-                ready_at = max((each.start for each in later if each is not None), default=self._now)
-                trains = (
-                    train_to_take(each, environments[name], calendar, self._objects.freezes(stack), ready_at)
-                    for each in (candidate, release)
-                    if isinstance(each, Release)
-                )
-                # A late fix whose candidate has left takes its own train. A fix of what runs is advised to take none.
-                train = next(filter(None, trains), None) if unused or release.spec.based_on is None else None
-                deadlines = deadlines_of(train, unused, environments[name], calendar, self._now)
-            self._deadlines[key] = deadlines, calendar.spec.time_zone if calendar else None
-        return self._deadlines[key]
 
 
 def _reporting_errors(*objects: Subject | Environment | None) -> Iterator[NextStep]:
@@ -682,41 +537,6 @@ def _reporting_errors(*objects: Subject | Environment | None) -> Iterator[NextSt
         if obj is not None and (error := internal_error_of(obj)):
             what = f"report an error in Lockflight with {obj.metadata.name}"
             yield step(StepAction.REPAIR, PLATFORM_TEAM, what, obj, why=error)
-
-
-def _unused_in(change: ChangeRequest) -> list[str]:
-    """The environments in which an open change has yet to be carried out."""
-    phase = change.status.phase
-    if change.spec.cancel is not None or (phase is not None and (phase.ended or phase is ChangePhase.REVIEW)):
-        return []
-    done = {use.environment for use in change.status.used_by if use.finished}
-    return [name for name in change.spec.environments if name not in done]
-
-
-def _unused(follower: Follower, environment: str) -> list[ChangeRequest]:
-    return [each for each in follower.changes if environment in _unused_in(each)]
-
-
-def _destinations(follower: Follower) -> list[str]:
-    """Where it is headed: to the environments of its changes, or else to the first production that lacks it."""
-    environments, release = follower.environments, follower.release
-    if named := [name for each in follower.changes for name in _unused_in(each) if name in environments]:
-        return sorted(set(named), key=lambda name: (len(leading_to(environments[name], environments)), name))
-    in_use = [
-        each for each in environments.values() if not each.spec.retired and release.spec.adopts in (None, each.name)
-    ]
-    last_tier = max((each.spec.tier.rank for each in in_use), default=0)
-    passed = {each.name for each in release.status.environments if each.verified_at is not None}
-    ahead = (each for each in in_use if each.spec.tier.rank == last_tier and each.name not in passed)
-    return [each.name for each in sorted(ahead, key=lambda each: (len(leading_to(each, environments)), each.name))[:1]]
-
-
-def _is_candidate(follower: Follower) -> bool:
-    """Whether it has got beyond Integration, which takes every build."""
-    reached = {each.name for each in follower.release.status.environments}
-    return any(
-        each.spec.tier.rank > Tier.INTEGRATION.rank for name, each in follower.environments.items() if name in reached
-    )
 
 
 def _resolving(release: Release, unused: Sequence[ChangeRequest]) -> NextStep:
@@ -742,32 +562,6 @@ def _asked_to_sign_off(
         return asked_to_sign_off(promotion, effective, release, persons)
     missing = [(each.role, each.count) for each in promotion.status.missing_sign_offs or ()] or [("ROLE", 1)]
     return [DecisionRequest(role, SIGN_OFF, count, {}, frozenset()) for role, count in missing]
-
-
-def _is_unrecorded(follower: Follower, environment: str, now: datetime) -> bool:
-    """Whether a promotion has just succeeded there, which the release or its change does not show yet.
-
-    Each status is written by itself. In the moment between, it would seem that the release had to be promoted again.
-    """
-    release, effective = follower.release, follower.environments.get(environment)
-    there = [each for each in follower.promotions if each.spec.environment_ref.name == environment]
-    succeeded = {each.metadata.uid for each in there if each.status.phase is Phase.SUCCEEDED}
-    if effective is None or effective.environment is None or not succeeded:
-        return False
-    uses = (use for change in _unused(follower, environment) for use in change.status.used_by)
-    if any(use.promotion_uid in succeeded and not use.finished for use in uses):
-        return True
-    stored = [each for each in release.status.environments if each.name == environment]
-    current = updated_passages(stored, release, there, {environment: effective.environment}, now)
-    return not {each.signed_off_at for each in current} <= {None, *(each.signed_off_at for each in stored)}
-
-
-def _runs_signed_off(release: Release, environment: str) -> bool:
-    return any(each.name == environment and each.signed and each.running_since for each in release.status.environments)
-
-
-def _catching_up(release: Release, environment: str) -> NextStep:
-    return under_way(f"the operator to record that {release.metadata.name} has passed {environment}", release)
 
 
 def _waiting_until(

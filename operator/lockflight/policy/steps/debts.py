@@ -1,0 +1,113 @@
+"""The steps that make up for the gates that an emergency has skipped."""
+
+from collections.abc import Callable, Sequence
+from datetime import datetime
+
+from lockflight.api import reasons
+from lockflight.api.change_records import Bypass
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.environment import Environment
+from lockflight.api.environment_rules import Debt
+from lockflight.api.next_steps import NextStep, StepAction
+from lockflight.api.release import Release
+from lockflight.policy.changes.following import Follower
+from lockflight.policy.changes.lapses import same_debts
+from lockflight.policy.gates import soak
+from lockflight.policy.gates.evidence import evidence_steps
+from lockflight.policy.gates.way_ahead import environments_ahead
+from lockflight.policy.steps.destinations import (
+    catching_up,
+    runs_signed_off,
+)
+from lockflight.policy.steps.due_dates import DueDates
+from lockflight.policy.steps.objects import Objects, look_up
+from lockflight.policy.terms.debts import debt_title, in_working_order
+from lockflight.policy.terms.steps import step, under_way
+from lockflight.policy.terms.versions import version_order
+
+_Passing = Callable[[Follower, str, str], Sequence[NextStep]]
+
+
+class DebtSteps:
+    """``passing`` gives the steps with which a release passes an environment on its way to a destination."""
+
+    def __init__(self, objects: Objects, now: datetime, dates: DueDates, passing: _Passing) -> None:
+        self._objects, self._now, self._dates, self._pass = objects, now, dates, passing
+
+    def making_up(self, debt: Debt, change: ChangeRequest) -> Sequence[NextStep]:
+        """The steps that make up for a skipped gate; none if only a reviewer can accept the debt.
+
+        If a higher version runs by now, its steps count instead. If making up would displace a candidate from its test
+        environment, the step is to wait for that candidate, until the debt is due.
+        """
+        release = look_up(self._objects, "Release", change.metadata.namespace, debt.release or change.spec.release)
+        if not isinstance(release, Release) or debt.environment is None:
+            return ()
+        why = f"change {change.metadata.name} was carried out in {debt.environment}, and still owes {debt_title(debt)}"
+        steps: Sequence[NextStep] = ()
+        if (successor := self._successor(release, debt.environment)) is not None:
+            return self._owed_by(successor, debt)
+        if debt.upstream is not None and runs_signed_off(release, debt.upstream):
+            steps = [catching_up(release, debt.upstream)]
+        elif debt.upstream is not None and debt.gate == Bypass.SIGN_OFFS:
+            steps = self._pass(self._objects.follower(release), debt.upstream, debt.environment)
+        elif debt.upstream is not None:
+            steps = self._passing_skipped(release, debt.upstream, debt.environment)
+        elif debt.evidence:
+            steps = list(evidence_steps(release, debt.evidence, why))
+        elif debt.gate == reasons.SOAK:
+            steps = self._soaking(release, debt.environment, change)
+        if any(each.action is StepAction.END for each in steps):
+            return ()
+        if candidate := next((each.displaces for each in steps if each.displaces), None):
+            # Its test settles the debt if it contains the fix, and must not be cut short for that.
+            what = f"{candidate} to go live, whose tests can settle what change {change.metadata.name} owes"
+            steps = [step(StepAction.WAIT, None, what, change, why=why, at=debt.due_by)] * (self._now < debt.due_by)
+        return [
+            self._dates.dated(each.with_fields(why=why) if each.action.needs_people else each, release)
+            for each in steps
+            if each.action is not StepAction.RAISE_CHANGE
+        ]
+
+    def _successor(self, release: Release, name: str) -> Release | None:
+        """The higher version that runs in the environment instead."""
+        stack = release.metadata.namespace
+        environment = look_up(self._objects, "Environment", stack, name)
+        targets = environment.targets_of(release.spec.application) if isinstance(environment, Environment) else ()
+        running = (look_up(self._objects, "Release", stack, each.release) for each in targets)
+        releases = (each for each in running if isinstance(each, Release))
+        lowest = min(releases, key=lambda each: version_order(each.spec.version), default=release)
+        return lowest if version_order(lowest.spec.version) > version_order(release.spec.version) else None
+
+    def _owed_by(self, successor: Release, debt: Debt) -> Sequence[NextStep]:
+        """Tests are owed for what runs, so those of the successor settle the debt."""
+        return [
+            found
+            for change in self._objects.follower(successor).changes
+            for same in in_working_order(same_debts(debt, [change]))
+            if same.settled_by is None
+            for found in self.making_up(same, change)
+        ]
+
+    def _passing_skipped(self, release: Release, skipped: str, destination: str) -> Sequence[NextStep]:
+        """The steps in the first environment that the release needs in order to pass the one that it has skipped."""
+        inputs = self._objects.planned(release, skipped)
+        first = next(iter(environments_ahead(inputs, self._now)), skipped) if inputs else skipped
+        return self._pass(self._objects.follower(release), first, destination)
+
+    def _soaking(self, release: Release, destination: str, change: ChangeRequest) -> Sequence[NextStep]:
+        """The wait for a soak time that is owed, or else the steps that get the release running upstream."""
+        if (inputs := self._objects.planned(release, destination)) is None:
+            return ()
+        verdict, what = (
+            soak.evaluate(inputs.snapshot, self._now),
+            f"the soak time that change {change.metadata.name} owes",
+        )
+        if verdict.retry_at is not None:
+            return [step(StepAction.WAIT, None, what, change, why=verdict.message, at=verdict.retry_at)]
+        if verdict.reason == reasons.UNHEALTHY_UPSTREAM:
+            return ()
+        upstream = () if verdict.open else inputs.effective.promotes_from
+        missing = (name for name in upstream if not runs_signed_off(release, name))
+        steps = [each for name in missing for each in self._passing_skipped(release, name, destination)]
+        return steps or [under_way(what, change, verdict.message)]

@@ -1,0 +1,76 @@
+"""Where a release is headed, and how far it has got."""
+
+from datetime import datetime
+
+from lockflight.api.changerequest import ChangePhase, ChangeRequest
+from lockflight.api.common import Tier
+from lockflight.api.next_steps import NextStep
+from lockflight.api.promotion import Phase
+from lockflight.api.release import Release
+from lockflight.policy.changes.following import Follower, leading_to
+from lockflight.policy.terms.steps import under_way
+from lockflight.policy.upstream import updated_passages
+
+
+def unused_in(change: ChangeRequest) -> list[str]:
+    """The environments in which an open change has yet to be carried out."""
+    phase = change.status.phase
+    if change.spec.cancel is not None or (phase is not None and (phase.ended or phase is ChangePhase.REVIEW)):
+        return []
+    done = {use.environment for use in change.status.used_by if use.finished}
+    return [name for name in change.spec.environments if name not in done]
+
+
+def unused_changes(follower: Follower, environment: str) -> list[ChangeRequest]:
+    """The open changes of the release that have yet to be carried out in the environment."""
+    return [each for each in follower.changes if environment in unused_in(each)]
+
+
+def destinations_of(follower: Follower) -> list[str]:
+    """Where it is headed: to the environments of its changes, or else to the first production that lacks it."""
+    environments, release = follower.environments, follower.release
+    if named := [name for each in follower.changes for name in unused_in(each) if name in environments]:
+        return sorted(set(named), key=lambda name: (len(leading_to(environments[name], environments)), name))
+    in_use = [
+        each for each in environments.values() if not each.spec.retired and release.spec.adopts in (None, each.name)
+    ]
+    last_tier = max((each.spec.tier.rank for each in in_use), default=0)
+    passed = {each.name for each in release.status.environments if each.verified_at is not None}
+    ahead = (each for each in in_use if each.spec.tier.rank == last_tier and each.name not in passed)
+    return [each.name for each in sorted(ahead, key=lambda each: (len(leading_to(each, environments)), each.name))[:1]]
+
+
+def is_candidate(follower: Follower) -> bool:
+    """Whether it has got beyond Integration, which takes every build."""
+    reached = {each.name for each in follower.release.status.environments}
+    return any(
+        each.spec.tier.rank > Tier.INTEGRATION.rank for name, each in follower.environments.items() if name in reached
+    )
+
+
+def is_unrecorded(follower: Follower, environment: str, now: datetime) -> bool:
+    """Whether a promotion has just succeeded there, which the release or its change does not show yet.
+
+    Each status is written by itself. In the moment between, it would seem that the release had to be promoted again.
+    """
+    release, effective = follower.release, follower.environments.get(environment)
+    there = [each for each in follower.promotions if each.spec.environment_ref.name == environment]
+    succeeded = {each.metadata.uid for each in there if each.status.phase is Phase.SUCCEEDED}
+    if effective is None or effective.environment is None or not succeeded:
+        return False
+    uses = (use for change in unused_changes(follower, environment) for use in change.status.used_by)
+    if any(use.promotion_uid in succeeded and not use.finished for use in uses):
+        return True
+    stored = [each for each in release.status.environments if each.name == environment]
+    current = updated_passages(stored, release, there, {environment: effective.environment}, now)
+    return not {each.signed_off_at for each in current} <= {None, *(each.signed_off_at for each in stored)}
+
+
+def runs_signed_off(release: Release, environment: str) -> bool:
+    """Whether the release runs in the environment, and has its sign-offs there."""
+    return any(each.name == environment and each.signed and each.running_since for each in release.status.environments)
+
+
+def catching_up(release: Release, environment: str) -> NextStep:
+    """The step for the moment in which one status knows that the release has passed, and another does not."""
+    return under_way(f"the operator to record that {release.metadata.name} has passed {environment}", release)

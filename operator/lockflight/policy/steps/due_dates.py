@@ -1,0 +1,90 @@
+"""Which of the deadlines of a release applies to each of its steps."""
+
+from datetime import datetime
+
+from lockflight.api.common import Tier
+from lockflight.api.next_steps import NextStep, StepAction
+from lockflight.api.release import Release
+from lockflight.policy.steps.deadlines import Deadlines, deadlines_of, train_missed_by, train_to_take
+from lockflight.policy.steps.destinations import (
+    destinations_of,
+    unused_changes,
+)
+from lockflight.policy.steps.objects import Objects, look_up
+
+
+class DueDates:
+    """Gives steps their deadlines, and works out those of each release only once."""
+
+    def __init__(self, objects: Objects, now: datetime) -> None:
+        self._objects, self._now = objects, now
+        self._deadlines: dict[str, tuple[Deadlines, str | None]] = {}
+
+    def dated(
+        self, found: NextStep, release: Release | None, environment: str | None = None, *, is_entry: bool = False
+    ) -> NextStep:
+        """The step with its deadline, and with the time zone in which people read it.
+
+        The step helps the release to pass ``environment``, or with ``is_entry``, to enter it. Several deadlines of the
+        release can apply, by the action and by the environment's tier, and the earliest one counts. A wait gets none,
+        and neither does ending a release.
+        """
+        if release is None:
+            return found
+        deadlines, zone = self._deadlines_of(release)
+        effective = self._objects.environments(release.metadata.namespace).get(environment or "")
+        tier, times = effective.spec.tier if effective else None, [found.by]
+        enters = is_entry or found.action is StepAction.PROMOTE
+        if found.action is StepAction.RAISE_CHANGE:
+            candidate = (
+                look_up(self._objects, "Release", release.metadata.namespace, found.displaces)
+                if found.displaces
+                else None
+            )
+            times.append(self._deadlines_of(candidate)[0].tests if isinstance(candidate, Release) else deadlines.change)
+        elif found.action in (StepAction.APPROVE, StepAction.EDIT_CHANGE, StepAction.SUBMIT):
+            times.append(deadlines.approval)
+        elif found.action is StepAction.UNHOLD and not self._has_entered_uat(release):
+            times.append(deadlines.tests)
+        if tier not in (None, Tier.PRODUCTION):
+            times.append(deadlines.tests if enters else deadlines.to_pass(tier))
+        elif (tier is None or enters) and found.action not in (StepAction.RATIFY, StepAction.REVIEW):
+            times.append(deadlines.start)
+        has_deadline = found.action.needs_people and found.action is not StepAction.END
+        by = min(filter(None, times), default=None) if has_deadline else None
+        return found.with_fields(by=by, time_zone=zone)
+
+    def _has_entered_uat(self, release: Release) -> bool:
+        environments = self._objects.environments(release.metadata.namespace)
+        entered = (environments.get(each.name) for each in release.status.environments)
+        return any(each is not None and each.spec.tier.rank >= Tier.UAT.rank for each in entered)
+
+    def _deadlines_of(self, release: Release) -> tuple[Deadlines, str | None]:
+        """The deadlines of the release, and the time zone of its calendar.
+
+        They follow from the train that it really takes. That is the train of the candidate that it is to replace, if
+        any, and a later one if its change cannot be ready in time.
+        """
+        if (key := release.metadata.uid or release.metadata.name) not in self._deadlines:
+            follower = self._objects.follower(release)
+            stack, environments = release.metadata.namespace, follower.environments
+            productions = [name for name, each in environments.items() if each.spec.tier is Tier.PRODUCTION]
+            name = next(iter(destinations_of(follower) or productions), None)
+            calendar = self._objects.calendar(stack, environments[name]) if name else None
+            deadlines = Deadlines()
+            if name is not None:
+                unused = unused_changes(follower, name)
+                wanted = next((each.spec.replaces.release for each in unused if each.spec.replaces), None)
+                candidate = look_up(self._objects, "Release", stack, wanted) if wanted else None
+                later = (each.status.train for each in unused if train_missed_by(each, release))
+                ready_at = max((each.start for each in later if each is not None), default=self._now)
+                trains = (
+                    train_to_take(each, environments[name], calendar, self._objects.freezes(stack), ready_at)
+                    for each in (candidate, release)
+                    if isinstance(each, Release)
+                )
+                # A late fix whose candidate has left takes its own train. A fix of what runs is advised to take none.
+                train = next(filter(None, trains), None) if unused or release.spec.based_on is None else None
+                deadlines = deadlines_of(train, unused, environments[name], calendar, self._now)
+            self._deadlines[key] = deadlines, calendar.spec.time_zone if calendar else None
+        return self._deadlines[key]

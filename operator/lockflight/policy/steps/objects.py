@@ -1,0 +1,52 @@
+"""The objects that next steps are read from."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Protocol
+
+from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.kinds import AnyObject
+from lockflight.api.next_steps import StepObject
+from lockflight.api.promotion import Action
+from lockflight.api.release import Release
+from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.policy.changes.following import Follower
+from lockflight.policy.snapshot import EffectiveEnvironment, GateInput
+from lockflight.policy.terms.persons import Persons
+
+
+class Objects(Protocol):
+    """What the steps are worked out from. Nothing in it changes meanwhile, and nothing is fetched."""
+
+    @property
+    def root(self) -> str:
+        """The operator's namespace."""
+
+    @property
+    def persons(self) -> Persons:
+        """How names are attributed to persons."""
+
+    def find(self, name: StepObject) -> AnyObject | None:
+        """The object, if it exists."""
+
+    def environments(self, stack: str) -> Mapping[str, EffectiveEnvironment]:
+        """The environments of a stack, by name."""
+
+    def calendar(self, stack: str, environment: EffectiveEnvironment) -> ReleaseCalendar | None:
+        """The calendar that an environment follows."""
+
+    def freezes(self, stack: str) -> Sequence[FreezeWindow]:
+        """Those of the stack, and those for all stacks."""
+
+    def siblings(self, release: Release) -> Iterable[Release]:
+        """All releases of its application."""
+
+    def follower(self, release: Release) -> Follower:
+        """The release with its promotions and changes."""
+
+    def planned(self, release: Release, environment: str, action: Action = Action.DEPLOY) -> GateInput | None:
+        """The input of the gates for a promotion that does not exist, with the target as its status shows it."""
+
+
+def look_up(objects: Objects, kind: str, namespace: str, name: str) -> AnyObject | None:
+    """The object with this kind and name, if it exists. The name is not validated, so it may be empty."""
+    return objects.find(StepObject.model_construct(kind=kind, namespace=namespace, name=name))
