@@ -418,7 +418,7 @@ class Exit(Schema):
     sign_offs: Annotated[tuple[RoleCount, ...], Field(max_length=8, json_schema_extra=keyed("role"))] = ()
 
 
-MAX_SOURCES: Final = 16
+_MAX_SOURCES: Final = 16
 """The most entries in one list ``valuesFrom``."""
 
 _PATH_STEP: Final = r"([-_/a-zA-Z0-9]|\\\.)+"
@@ -454,7 +454,7 @@ class ApplicationValues(Schema):
     )
 
     values: Values | None = Field(None, description="Helm values. They override the values of the environment.")
-    values_from: Annotated[tuple[ValuesSource, ...], Field(max_length=MAX_SOURCES)] | None = Field(
+    values_from: Annotated[tuple[ValuesSource, ...], Field(max_length=_MAX_SOURCES)] | None = Field(
         None, description="ConfigMaps and Secrets for this application only. They override all other values."
     )
     hold: Reason | None = Field(
@@ -541,7 +541,7 @@ class EnvironmentSpec(Schema):
         None, description="Configuration for all applications. Overrides the values of the Release."
     )
     applications: Annotated[dict[str, ApplicationValues], Field(max_length=64)] | None = None
-    values_from: Annotated[tuple[ValuesSource, ...], Field(max_length=MAX_SOURCES)] = Field(
+    values_from: Annotated[tuple[ValuesSource, ...], Field(max_length=_MAX_SOURCES)] = Field(
         (), description="ConfigMaps and Secrets that every application gets. For only one, use applications."
     )
     data: DataRules | None = None

@@ -481,11 +481,11 @@ def _dump(change_diff: ChangeDiff) -> Mapping[str, object]:
         "submissions": _dump_all(status.submissions),
         "review": _dump_all(status.review),
         "spec": spec.dump(),
-        "account": [dump_statement(each) for each in change_diff.account(UTC).statements],
+        "account": [_dump_statement(each) for each in change_diff.account(UTC).statements],
     }
 
 
-def dump_statement(statement: Statement) -> dict[str, str]:
+def _dump_statement(statement: Statement) -> dict[str, str]:
     """A statement as data for programs. Its label and its text are wording, which may change."""
     return {
         "part": statement.part.value,

@@ -57,7 +57,7 @@ def _is_outdated(gate: GateStatus, promotion: Promotion) -> bool:
     return has_ended(promotion) and gate.outcome is not Outcome.DENIED
 
 
-def current_result(promotion: Promotion, changes: Sequence[ChangeRequest]) -> str:
+def current_result(promotion: Promotion, changes: Sequence[ChangeRequest] = ()) -> str:
     """The message of the condition Succeeded. ``changes`` are no longer needed."""
     succeeded = find(promotion.status.conditions, reasons.SUCCEEDED)
     return succeeded.message if succeeded else ""
@@ -180,7 +180,10 @@ def describe_watch(watch: WatchStatus) -> str:
 def summary(
     promotion: Promotion, environment: Environment | None = None, changes: Sequence[ChangeRequest] = ()
 ) -> Iterator[str]:
-    """The release, the environment, and the phase of a promotion. With its ``environment``, also what runs now."""
+    """The release, the environment, and the phase of a promotion. With its ``environment``, also what runs now.
+
+    ``changes`` are no longer needed.
+    """
     spec, status = promotion.spec, promotion.status
     phase = status.phase or Phase.WAITING
     preposition = "from" if spec.action is Action.REMOVE else "to"
@@ -200,7 +203,7 @@ def summary(
         yield "the operator has not processed it yet"
     elif instead is not None and phase is Phase.SUCCEEDED and _targets_of(promotion, environment):
         yield "it was adopted at the time" if status.adoption else "it was deployed and verified at the time"
-    elif result := current_result(promotion, changes):
+    elif result := current_result(promotion):
         yield result if instead is None else f"when it ended: {result}"
     if status.watch is not None:
         yield f"watch period {status.watch.state.value}: {describe_watch(status.watch)}"
@@ -283,10 +286,13 @@ def _how_to_read(log: FailureLog) -> list[str]:
 def gates(
     promotion: Promotion, zone: tzinfo | None = None, *, everything: bool = False, changes: Sequence[ChangeRequest] = ()
 ) -> list[GateView]:
-    """The gates, closed ones first; only with ``everything`` those that do not apply or ``waiting_for_cluster``."""
+    """The gates, closed ones first; only with ``everything`` those that do not apply or ``waiting_for_cluster``.
+
+    ``changes`` are no longer needed.
+    """
     unjudged = waiting_for_cluster(promotion)
     return [
-        _gate(promotion, gate, zone, changes)
+        _gate(promotion, gate, zone)
         for gate in sorted_gates(promotion.status.gates)
         if everything or (gate.outcome is not Outcome.NOT_APPLICABLE and gate.name not in unjudged)
     ]
@@ -298,7 +304,7 @@ def waiting_for_cluster(promotion: Promotion) -> list[str]:
     return [gate.name for gate in promotion.status.gates if gate.name in unjudged]
 
 
-def _gate(promotion: Promotion, gate: GateStatus, zone: tzinfo | None, changes: Sequence[ChangeRequest]) -> GateView:
+def _gate(promotion: Promotion, gate: GateStatus, zone: tzinfo | None) -> GateView:
     reason = "" if gate.reason == gate.outcome.value else f" {gate.reason}"
     is_stale = closed(gate) and _is_outdated(gate, promotion)
     message = "it was still closed when the promotion ended" if is_stale else gate.message
@@ -306,9 +312,7 @@ def _gate(promotion: Promotion, gate: GateStatus, zone: tzinfo | None, changes: 
     shown = gate.model_copy(update={"message": message})
     if not closed(gate) or _is_outdated(gate, promotion):
         return GateView(shown, text)
-    return GateView(
-        shown, text, next_step(gate, promotion, changes), when(gate.retry_at, zone) if gate.retry_at else ""
-    )
+    return GateView(shown, text, next_step(gate, promotion), when(gate.retry_at, zone) if gate.retry_at else "")
 
 
 def forecast(promotion: Promotion, zone: tzinfo | None = None) -> Iterator[str]:

@@ -60,8 +60,7 @@ async def show(visit: Visit) -> web.Response:
     fates = objects.fates((stack,))
     fate = fates.of_promotion(promotion)
     shows_everything = "all" in visit.request.query
-    changes = objects.all(ChangeRequest, (stack,))
-    gates = view.gates(promotion, visit.zone, everything=shows_everything, changes=changes)
+    gates = view.gates(promotion, visit.zone, everything=shows_everything)
     order = {gate.name: position for position, gate in enumerate(closed_gates(promotion))}
     closed = sorted((gate for gate in gates if gate.closed), key=lambda each: order[each.gate.name])
     offered = (await offers.StackOffers.of(visit, objects, stack)).for_promotion(promotion)
@@ -76,7 +75,7 @@ async def show(visit: Visit) -> web.Response:
         found=overview(promotion, release),
         headline=headline(promotion, visit.now, visit.zone, [change] if change else (), fate=fate),
         sentence=standing.describe_phase(promotion),
-        message=view.current_result(promotion, changes),
+        message=view.current_result(promotion),
         notes=[*route_lines(release, promotion), *health_of_promotion(promotion, environment), *view.notes(promotion)],
         fate=fate,
         since_then=list(since_then(promotion, fates, visit.zone, visit.now)),

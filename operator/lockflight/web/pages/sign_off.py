@@ -68,7 +68,6 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         promotion=promotion,
         not_counted=not_counted,
         release=release,
-        environment=environment,
         url=environment.url(release.spec.application) if environment else None,
         route=describe_route(release, promotion),
         warnings=(
