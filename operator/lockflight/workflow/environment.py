@@ -1,6 +1,6 @@
 """Reconcile an Environment: validate it, show its rules and what runs, and manage access to its target namespaces."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any, Final
 
@@ -18,7 +18,7 @@ from lockflight.api.common import (
     listed,
     merge,
 )
-from lockflight.api.environment import Environment, RemovedTarget, TargetStatus
+from lockflight.api.environment import Environment, RemovedTarget, TargetStatus, UnknownTarget
 from lockflight.api.environment_rules import AccessLevel, Program, SubjectAccess
 from lockflight.api.identities import NO_IDENTITIES
 from lockflight.api.in_force import as_written, has_edit
@@ -39,6 +39,7 @@ from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.access.ladder import HIGHEST_LEVEL, is_cluster_component, operations_subjects
 from lockflight.policy.access.rbac import Holding, RbacSubject, holdings
 from lockflight.policy.approvals.required import required_rule_approvals
+from lockflight.policy.audit.release_records import ReleaseRecords
 from lockflight.policy.environments.configuration import pending_condition
 from lockflight.policy.environments.effective import baseline_problems
 from lockflight.policy.environments.health_text import TROUBLE
@@ -49,6 +50,7 @@ from lockflight.policy.environments.stage import entry_requirements, exit_requir
 from lockflight.policy.environments.upstream import upstream_environments
 from lockflight.policy.environments.waves import removed_targets
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.upstream import may_have_withdrawn_results, withdrawn_results
 from lockflight.ports.errors import ConflictError, GoneError, PortError, RefusedError
 from lockflight.ports.operator import Severity
@@ -79,7 +81,6 @@ from lockflight.workflow.gather.passages import current_targets_and_copies
 from lockflight.workflow.gather.rule_lookup import calendar_of
 from lockflight.workflow.gather.rule_objects import environment_approvals, missing_calendar
 from lockflight.workflow.gather.snapshot import effective_environment
-from lockflight.workflow.gather.unknown_targets import find_unknown_targets
 from lockflight.workflow.live.configuration import (
     check_configuration,
     last_returning_values,
@@ -157,7 +158,7 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
     left_behind = [each for each in copies if await _is_still_bound(deps, environment, each)]
     known = {row.application for row in rows}
     records = await deps.audit.release_records(stack)
-    unknown_targets = await find_unknown_targets(deps, environment, (*rows, *copies), records)
+    unknown_targets = await _unknown_targets(deps, environment, (*rows, *copies), records)
     running = [
         *dict.fromkeys(_describe_running(environment, row) for row in rows),
         *(f"{each.application}: unknown" for each in unknown_targets),
@@ -231,6 +232,44 @@ def _with_pasts(
             name: each for name in names if (each := deps.store.get(Release, environment.metadata.namespace, name))
         }
     return with_service_pasts(environment, stack, promotions, running, releases, recorded)
+
+
+async def _unknown_targets(
+    deps: Deps, environment: Environment, installed: Sequence[TargetStatus], records: ReleaseRecords
+) -> tuple[UnknownTarget, ...]:
+    """The applications that may run there although the status has no row for them.
+
+    A restore has marked them, or an earlier Environment of this name has left them running. The audit trail outlasts a
+    stack, and names the candidates. Helm is asked only about these.
+    """
+    name, created_at = environment.metadata.name, environment.metadata.creation_timestamp
+    known = {row.application for row in installed}
+    unknown = {each.application: each for each in environment.status.unknown_targets or ()}
+    for application in records.applications(name):
+        if application in known or application in unknown:
+            continue
+        recorded = [each for each in records.promotions(application, name) if each.left_changes]
+        last = max(recorded, key=lambda each: (each.started_at, each.sequence), default=None)
+        if last is None or created_at is None or last.started_at > created_at:
+            continue
+        removals = (each for each in records.removals(name) if each.application == application)
+        if any(each.removed_at >= last.started_at for each in removals):
+            continue
+        if await _may_run(deps, environment, application, {each.promotion_uid for each in recorded}):
+            unknown[application] = UnknownTarget(application=application, last_started=last.version)
+    return tuple(each for each in unknown.values() if each.application not in known)
+
+
+async def _may_run(deps: Deps, environment: Environment, application: str, promotion_uids: Collection[str]) -> bool:
+    """Whether Helm still has what one of these promotions deployed, or cannot be asked."""
+    for each in environment.by_cluster():
+        try:
+            revisions = await deps.helm.revisions(each.target_namespace(application), None)
+        except PortError:
+            return True
+        if any(revision.promotion_uid in promotion_uids for revision in running_revisions(revisions)):
+            return True
+    return False
 
 
 async def _is_still_bound(deps: Deps, environment: Environment, copy: TargetStatus) -> bool:

@@ -84,12 +84,11 @@ from lockflight.workflow.gather import rule_objects
 from lockflight.workflow.gather.artifacts import look_up_ahead
 from lockflight.workflow.gather.coverage import kept_contributions
 from lockflight.workflow.gather.fixes import fix_obstacles
-from lockflight.workflow.gather.followers import follower_of
 from lockflight.workflow.gather.gatherer import secrets_allowed
 from lockflight.workflow.gather.needs import with_protection
 from lockflight.workflow.gather.passages import application_history, current_passages
 from lockflight.workflow.gather.rule_objects import ask_rights, assign_trains, calendar_of
-from lockflight.workflow.gather.snapshot import bulk_changes, effective_environment
+from lockflight.workflow.gather.snapshot import bulk_changes, effective_environment, follower_of
 from lockflight.workflow.gather.tools import find_unsupported
 from lockflight.workflow.plans.planning import check_values_size, plan_for
 from lockflight.workflow.runtime.deps import Deps

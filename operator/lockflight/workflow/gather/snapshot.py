@@ -1,6 +1,6 @@
 """Build a Snapshot from Lockflight's own objects, for the operator and ``lockflight plan``. Does no I/O."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from datetime import datetime
 from typing import Protocol
@@ -23,7 +23,9 @@ from lockflight.policy.audit.chain import RULE_KINDS
 from lockflight.policy.changes import bulk
 from lockflight.policy.changes.adverse import standing_events
 from lockflight.policy.changes.back_out import changes_for_rollback
+from lockflight.policy.changes.bulk import part_for_stack
 from lockflight.policy.changes.emergency import has_debts_for, is_emergency
+from lockflight.policy.changes.following import Follower, is_followed_to
 from lockflight.policy.changes.risk import rollback_rehearsals
 from lockflight.policy.changes.route import requested_route
 from lockflight.policy.changes.standard import is_unfit
@@ -424,6 +426,35 @@ def route_changes_of(context: ReadContext, release: Release | None) -> tuple[Cha
 def hotfix_changes_of(context: ReadContext, release: Release | None) -> tuple[ChangeRequest, ...]:
     """The open changes of a hotfix release; empty for other releases."""
     return route_changes_of(context, release) if release is not None and release.spec.type is ReleaseType.HOTFIX else ()
+
+
+def follower_of(
+    context: ReadContext,
+    release: Release,
+    environments: Mapping[str, EffectiveEnvironment],
+    promotions: Sequence[Promotion],
+) -> Follower:
+    """A release with all that takes it along its route.
+
+    Unless one of its changes is open, it does not read what only a promotion under them would need.
+    """
+    store, stack, root = context.store, release.metadata.namespace, context.options.root_namespace
+    own = store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, release.metadata.name)
+    bulk = (store.get(ChangeRequest, root, each.name) for each in release.status.bulk_changes or ())
+    changes = (*own, *filter(None, (part_for_stack(each, stack) for each in bulk if each is not None)))
+    if all(each.status.phase and each.status.phase.ended for each in changes):
+        return Follower(release, environments, promotions, changes)
+    calendars = {name: calendar_of(context, stack, each) for name, each in environments.items() if is_followed_to(each)}
+    namespace = store.namespace(stack)
+    return Follower(
+        release,
+        environments,
+        promotions,
+        changes,
+        hotfix_rules={name: each.spec.hotfix for name, each in calendars.items() if each and each.spec.hotfix},
+        restricted=namespace.restricted if namespace else (),
+        persons=persons_in_force(context.options.persons, store.list(Environment, root), [Tier.PRODUCTION]),
+    )
 
 
 def _productions(

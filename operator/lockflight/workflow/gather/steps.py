@@ -20,13 +20,13 @@ from lockflight.policy.terms.helm_history import revisions_from_status
 from lockflight.policy.terms.internal_errors import describe_exception
 from lockflight.policy.terms.rights import AssumedRights
 from lockflight.policy.terms.steps import step
-from lockflight.workflow.gather.followers import follower_of
 from lockflight.workflow.gather.related_applications import running_targets
 from lockflight.workflow.gather.rule_lookup import calendar_of
 from lockflight.workflow.gather.snapshot import (
     build_snapshot,
     cached_objects,
     effective_environment,
+    follower_of,
     releases_in_production,
 )
 from lockflight.workflow.runtime.context import ReadContext
