@@ -6,9 +6,8 @@ from datetime import UTC, datetime, timedelta
 import click
 
 from lockflight.api import reasons
-from lockflight.api.address import namespace_in
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import Tier, find
+from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import DriftState, DriftStatus
 from lockflight.api.kinds import CHANGE_REQUEST, PROMOTION
@@ -155,10 +154,13 @@ def revert(app: App, *, environment: str, application: str | None, yes: bool) ->
             continue
         written = edit(app, CHANGE_REQUEST, app.api.get(CHANGE_REQUEST, app.namespace, name), revert_drift_spec(row))
         output.show_object(app, written, CHANGE_REQUEST.plural, f"asks to revert the drift of {row.application}")
-        emergency = find(current.status.conditions, reasons.BREAK_GLASS_ACTIVE)
-        target = namespace_in(row.namespace)
-        if emergency is not None and emergency.status == "True" and f"namespace {target}:" in emergency.message:
+        if _is_guard_open(app, row.namespace):
             output.note(f"it is reverted when the emergency access has ended: {close_guard_command(row.namespace)}")
+
+
+def _is_guard_open(app: App, namespace: str) -> bool:
+    openings = (each for change in list_all(app, ChangeRequest, app.namespace) for each in change.status.openings or ())
+    return any(each.namespace == namespace and each.closed_at is None for each in openings)
 
 
 def _up_to_date(app: App, name: str, application: str | None) -> Environment:

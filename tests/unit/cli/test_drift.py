@@ -2,6 +2,8 @@
 
 from typing import Any
 
+import pytest
+
 from tests.unit.cli.fakes import DIGEST, OTHER, STACK, FakeApi, change, data, environment, obj, release, run
 
 ROW: dict[str, Any] = {
@@ -101,20 +103,19 @@ def test_revert_requests_it_on_the_open_record() -> None:
     assert "revertDrift" not in found.objects["ChangeRequest", STACK, "old"]["spec"]
 
 
-def test_revert_says_that_it_waits_for_the_end_of_emergency_access() -> None:
+@pytest.mark.parametrize(
+    ("opening", "waits"),
+    [({}, True), ({"closedAt": "2026-11-24T10:30:00Z"}, False), ({"namespace": "ledger-production"}, False)],
+)
+def test_revert_says_that_it_waits_while_the_guard_is_open(opening: dict[str, str], *, waits: bool) -> None:
+    """That holds for emergency access, and for access under any other change."""
     found = api(ROW)
     found.put(record("open", "Review", "2026-11-24T09:00:00Z"))
-    assert "guard close" not in run(found, "drift", "revert", "--env", "production", "-y").stderr
-    active = {
-        "type": "BreakGlassActive",
-        "status": "True",
-        "reason": "BreakGlass",
-        "message": "emergency access to namespace payments-production: by gus until 2026-11-24T11:00:00Z",
-        "lastTransitionTime": "2026-11-24T10:00:00Z",
-    }
-    found.objects["Environment", STACK, "production"]["status"]["conditions"] = [active]
+    access = {"namespace": "payments-production", "since": "2026-11-24T10:00:00Z", "until": "2026-11-24T11:00:00Z"}
+    found.objects["ChangeRequest", STACK, "chg-1042"]["status"]["openings"] = [access | opening]
     result = run(found, "drift", "revert", "--env", "production", "-y")
-    assert "lockflight guard close payments-production" in result.stderr
+    assert result.exit_code == 0, result.stderr
+    assert ("lockflight guard close payments-production" in result.stderr) is waits
 
 
 def test_revert_works_with_a_reviewed_record() -> None:
