@@ -32,6 +32,7 @@ from lockflight.operations.session import Session
 from lockflight.policy.changes.automatic import promotion_name
 from lockflight.policy.environments.fates import Fate, Fates
 from lockflight.policy.environments.way_back import changed_only_values
+from lockflight.policy.terms.companions import has_ended as has_ended
 from lockflight.policy.terms.names import numbered as numbered
 from lockflight.policy.terms.progress import promoted_application
 
@@ -307,8 +308,3 @@ def _still_open(app: Session, manifest: Manifest) -> Promotion:
         msg = f"promotion {promotion.metadata.name} has ended already: {promotion.status.phase.value}"
         raise CliError(msg)
     return promotion
-
-
-def has_ended(promotion: Promotion) -> bool:
-    """Whether it is in a final phase."""
-    return promotion.status.phase is not None and promotion.status.phase.final

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.insight.documents.model import Block, table
 from lockflight.policy.approvals.coverage import describe_comparison, describe_work_items
-from lockflight.policy.terms.status_text import describe_versions
+from lockflight.policy.terms.status_text import describe_versions, is_in_stack
 
 
 def covered_table(changes: Iterable[ChangeRequest], stack: str | None = None) -> Block | None:
@@ -17,6 +17,6 @@ def covered_table(changes: Iterable[ChangeRequest], stack: str | None = None) ->
         )
         for change in changes
         for each in change.status.covers
-        if stack is None or each.environment.rpartition("/")[0] in ("", stack)
+        if is_in_stack(each.environment, stack)
     ]  # fmt: skip
     return table(("Change", "Environment", "Releases", "Work items", "Commits"), rows, "") if rows else None

@@ -11,8 +11,8 @@ from lockflight.api.history import EventType
 from lockflight.insight.views.headline import Tone, needs
 from lockflight.policy.account.outcome import untold_setbacks
 from lockflight.policy.account.request import risk_reasons as risk_reasons
+from lockflight.policy.account.way import standing_deferral
 from lockflight.policy.approvals.failures import describe_replacements
-from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.asked import roles_asked
 from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.readiness import why_not_ready as why_not_ready
@@ -142,13 +142,7 @@ def history(change: ChangeRequest) -> Story:
 def history_beside_topics(change: ChangeRequest) -> Story:
     """The same without the deferrals that still stand: those are among the topics of the agenda, with their answers."""
     story = story_of(change)
-    standing = {(each.by, each.entry.role, each.entry.comment) for each in standing_deferrals(change)}
-
-    def is_topic(concern: Concern) -> bool:
-        event = concern.event
-        return concern.is_own and event.type is EventType.DEFERRED and (event.by, event.role, event.comment) in standing
-
-    return replace(story, concerns=tuple(concern for concern in story.concerns if not is_topic(concern)))
+    return replace(story, concerns=tuple(each for each in story.concerns if standing_deferral(change, each) is None))
 
 
 def taken_back_since(change: ChangeRequest, fates: Fates) -> list[Fate]:

@@ -23,6 +23,7 @@ from lockflight.insight.views.headline import (
 from lockflight.insight.views.pipeline import Pipeline
 from lockflight.policy.environments.fates import Fate, State
 from lockflight.policy.forecast.path import PathStage, forecast_path
+from lockflight.policy.terms.companions import has_ended
 from lockflight.policy.terms.gate_traits import TRAITS
 from lockflight.policy.terms.progress import failed_watch
 from lockflight.policy.terms.verdicts import NamedVerdict
@@ -145,7 +146,7 @@ class _Stay:
     @property
     def setback(self) -> Fate | None:
         """That it was taken back, unless it is on its way again."""
-        is_on_its_way = self.promotion is not None and _is_open(self.promotion)
+        is_on_its_way = self.promotion is not None and not has_ended(self.promotion)
         return self.fate if self.fate is not None and self.fate.is_taken_back and not is_on_its_way else None
 
 
@@ -168,17 +169,13 @@ def _is_on_the_way(environment: Environment) -> bool:
 
 def _latest(promotions: Iterable[Promotion]) -> Promotion | None:
     deployments = (each for each in promotions if each.spec.action is Action.DEPLOY)
-    return max(deployments, key=lambda p: (_is_open(p), str(p.metadata.creation_timestamp or "")), default=None)
-
-
-def _is_open(promotion: Promotion) -> bool:
-    return not (promotion.status.phase and promotion.status.phase.final)
+    return max(deployments, key=lambda p: (not has_ended(p), str(p.metadata.creation_timestamp or "")), default=None)
 
 
 def _state(pipeline: Pipeline, stay: _Stay) -> Headline | None:
     passage, promotion, fate = stay.passage, stay.promotion, stay.fate
     if fate is not None and fate.is_taken_back:
-        if promotion is not None and _is_open(promotion):
+        if promotion is not None and not has_ended(promotion):
             return pipeline.headline(promotion)
         # A deployment that has backed out by itself says what failed.
         if fate.state is State.BACKED_OUT and fate.promotion is not None and fate.promotion is fate.ended_by:
@@ -204,7 +201,7 @@ def _step(pipeline: Pipeline, stay: _Stay, reached: datetime | None, stage: Path
     status = promotion.status if promotion is not None else None
     requested = reached or (promotion.metadata.creation_timestamp if promotion is not None else None)
     started = _started_at(promotion, passage)
-    if state is not None and (state.tone is Tone.GOOD or promotion is None or not _is_open(promotion)):
+    if state is not None and (state.tone is Tone.GOOD or promotion is None or has_ended(promotion)):
         ended = _ended_at(stay, promotion) or started
         return Step(name, state, ended, promotion=promotion, bars=_past(requested, started, ended))
     bars = _past(requested, started, now)

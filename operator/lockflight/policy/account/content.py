@@ -12,13 +12,8 @@ from lockflight.policy.changes.removals import LOSSES, describe_removals
 from lockflight.policy.custody.line import custody_rows, custody_topics
 from lockflight.policy.scans.summary import scan_rows, scan_topics
 from lockflight.policy.terms.git_links import without_login
-from lockflight.policy.terms.status_text import describe_versions, join_names
+from lockflight.policy.terms.status_text import describe_versions, is_in_stack, join_names
 from lockflight.policy.terms.undone_text import undone_rows
-
-
-def is_in_stack(environment: str, stack: str | None) -> bool:
-    """Whether an environment in a status is of that stack. Those of a bulk change have their stack before them."""
-    return stack is None or environment.rpartition("/")[0] in ("", stack)
 
 
 def content_statements(change: ChangeRequest, release: Release | None, stack: str | None) -> Iterator[Statement]:

@@ -7,7 +7,6 @@ from lockflight.api.change_records import Bypass
 from lockflight.api.changerequest import ChangeRequest, Use
 from lockflight.api.environment_rules import Debt
 from lockflight.api.history import StageResult
-from lockflight.policy.account.content import is_in_stack
 from lockflight.policy.account.request import SKIPPED
 from lockflight.policy.account.statements import Part, Statement, detail, key, moment, unusual
 from lockflight.policy.approvals.required import same_person
@@ -15,6 +14,7 @@ from lockflight.policy.changes.counted import approvals_in_status
 from lockflight.policy.changes.removal_words import removal_noun
 from lockflight.policy.changes.story import Story
 from lockflight.policy.environments.fates import Fate
+from lockflight.policy.terms.status_text import is_in_stack
 
 
 def outcome_statements(

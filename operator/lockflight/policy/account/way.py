@@ -11,7 +11,8 @@ from lockflight.api.history import CheckResult, EventType, StageResult
 from lockflight.api.release import Release
 from lockflight.policy.account.statements import HISTORY, Part, Statement, Weight, detail, key, moment, unusual
 from lockflight.policy.approvals.failures import describe_replacements
-from lockflight.policy.changes.answers import answers_to, standing_deferrals
+from lockflight.policy.changes.answers import Deferral, answers_to, standing_deferrals
+from lockflight.policy.changes.readiness import only_adopts
 from lockflight.policy.changes.stages import (
     NO_TESTS,
     NOT_COUNTED,
@@ -64,13 +65,20 @@ def setback_statements(
         yield unusual(Part.WAY, "Edited or held", f"after the approval of {', '.join(map(str, approvers))}{editor}")
 
 
-def _topics(change: ChangeRequest, concern: Concern, zone: tzinfo | None) -> list[str]:
-    """A deferral that still stands is named with its answers."""
+def standing_deferral(change: ChangeRequest, concern: Concern) -> Deferral | None:
+    """The deferral of the change itself that the concern tells of, if that still stands."""
     event = concern.event
     if concern.is_own and event.type is EventType.DEFERRED:
         for deferral in standing_deferrals(change):
             if (deferral.by, deferral.entry.role, deferral.entry.comment) == (event.by, event.role, event.comment):
-                return [str(deferral)]
+                return deferral
+    return None
+
+
+def _topics(change: ChangeRequest, concern: Concern, zone: tzinfo | None) -> list[str]:
+    """A deferral that still stands is named with its answers."""
+    if (deferral := standing_deferral(change, concern)) is not None:
+        return [str(deferral)]
     return [concern.describe(zone)] if concern.needs_discussion else []
 
 
@@ -100,8 +108,7 @@ def checklist(
     if story.sign_offs and not any(check.result == SIGNED_OFF for each in stages for check in each.checks):
         # An older operator has written the status, and the reader does not have the promotions.
         yield key(Part.WAY, "Sign-offs", ". ".join(story.sign_offs))
-    only_adopts = bool(change.status.plans) and all(plan.adoption for plan in change.status.plans)
-    if (not_passed := change.status.not_passed) and not only_adopts:
+    if (not_passed := change.status.not_passed) and not only_adopts(change):
         statement = (unusual if change.status.used_by else key)(Part.WAY, "Not passed", not_passed)
         yield replace(statement, topics=(f"has not passed {not_passed}",), result="NotPassed")
 

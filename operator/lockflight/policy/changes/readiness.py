@@ -5,6 +5,11 @@ from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.route_status import has_own_route
 
 
+def only_adopts(change: ChangeRequest) -> bool:
+    """Whether it takes over what already runs in all of its environments."""
+    return bool(change.status.plans) and all(plan.adoption for plan in change.status.plans)
+
+
 def why_not_ready(change: ChangeRequest) -> str:
     """Why a decision would come too early, although it is possible; empty if it would not."""
     spec, status = change.spec, change.status
@@ -13,7 +18,6 @@ def why_not_ready(change: ChangeRequest) -> str:
     if spec.hold is not None:
         return f"On hold: {spec.hold.reason}"
     # A route has to be approved before the release can be tested on it, and an adoption is never tested.
-    only_adopts = bool(status.plans) and all(plan.adoption for plan in status.plans)
-    if status.not_passed and not has_own_route(change) and not only_adopts:
+    if status.not_passed and not has_own_route(change) and not only_adopts(change):
         return f"Has not passed {status.not_passed}"
     return ""

@@ -17,6 +17,7 @@ from lockflight.api.release import Release
 from lockflight.policy.changes.automatic import automatic_promotions, environments_to_draft_for
 from lockflight.policy.changes.history import ApplicationHistory
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.companions import has_ended
 
 _NEW_RELEASE_AGE: Final = timedelta(hours=1)
 """Older releases without an open promotion are not checked for obstacles, because that means rendering charts."""
@@ -38,7 +39,7 @@ def is_at_rest(
     if not seems_at_rest(release, own, changes, now) or waits_for_train(release, environments, now):
         return False
     # If the open promotion of a higher version fails, this release may go instead, and no event tells it so.
-    ended, highest = [each for each in promotions if _has_ended(each)], history.highest_releases
+    ended, highest = [each for each in promotions if has_ended(each)], history.highest_releases
     uids = {name: each.environment.metadata.uid for name, each in environments.items() if each.environment}
     return not (
         any(automatic_promotions(release, environments, uids, ended, highest))
@@ -57,7 +58,7 @@ def seems_at_rest(
 def is_moving(release: Release, promotions: Iterable[Promotion], now: datetime) -> bool:
     """Whether the release is new, or one of its ``promotions`` is open."""
     created = release.metadata.creation_timestamp
-    return (created is not None and now - created < _NEW_RELEASE_AGE) or not all(map(_has_ended, promotions))
+    return (created is not None and now - created < _NEW_RELEASE_AGE) or not all(map(has_ended, promotions))
 
 
 def waits_for_train(release: Release, environments: Mapping[str, EffectiveEnvironment], now: datetime) -> bool:
@@ -65,10 +66,6 @@ def waits_for_train(release: Release, environments: Mapping[str, EffectiveEnviro
     tiers = {environments[each.name].spec.tier for each in release.status.environments if each.name in environments}
     has_train = any(now < each.production_until and not each.missed for each in release.status.trains)
     return has_train and Tier.UAT in tiers and Tier.PRODUCTION not in tiers
-
-
-def _has_ended(promotion: Promotion) -> bool:
-    return promotion.status.phase is not None and promotion.status.phase.final
 
 
 def is_settled(release: Release) -> bool:

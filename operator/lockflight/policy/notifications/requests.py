@@ -17,7 +17,6 @@ from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.account import account_of
-from lockflight.policy.account.content import is_in_stack
 from lockflight.policy.account.request import subject
 from lockflight.policy.account.statements import HISTORY, Account, Part, Weight
 from lockflight.policy.approvals.coverage import describe_comparison, describe_work_items
@@ -43,7 +42,7 @@ from lockflight.policy.steps.started import sign_off_step
 from lockflight.policy.terms.debts import describe_debt, open_debts
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.policy.terms.rights import AssumedRights
-from lockflight.policy.terms.status_text import describe_versions
+from lockflight.policy.terms.status_text import describe_versions, is_in_stack
 from lockflight.policy.terms.undone_text import awaiting_acceptance, undone_rows, what_is_undone
 from lockflight.policy.terms.verdicts import format_utc
 

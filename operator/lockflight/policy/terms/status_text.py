@@ -16,6 +16,11 @@ _WITHOUT_REFERENCE: Final = {
 }
 
 
+def is_in_stack(environment: str, stack: str | None) -> bool:
+    """Whether an environment in a status is of that stack. Those of a bulk change have their stack before them."""
+    return stack is None or environment.rpartition("/")[0] in ("", stack)
+
+
 def no_tests_in(verifications: Sequence[str] | None) -> str:
     """What is said in place of "verified" if these verifications ran nothing; empty if there are none."""
     return f"no tests in {', '.join(verifications)}" if verifications else ""

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from lockflight.api.common import API_VERSION
 from lockflight.api.next_steps import NextStep, StepAction, StepObject
+from lockflight.policy.terms.commands import step_option
 
 if TYPE_CHECKING:
     from lockflight.api.kinds import Living
@@ -58,7 +59,7 @@ def create_change(stack: str, release: str, environment: str, more: Mapping[str,
 
 def rollback_plan(strategy: str) -> dict[str, object]:
     """That part of a change's spec. What people carry out needs their steps."""
-    steps = {} if strategy in ("HelmRollback", "Uninstall") else {"steps": ["HOW"]}
+    steps = {"steps": ["HOW"]} if step_option(strategy) else {}
     return {"rollbackPlan": {"strategy": strategy, **steps}}
 
 

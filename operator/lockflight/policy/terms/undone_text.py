@@ -9,6 +9,7 @@ from lockflight.api.fixes import UndoneFix
 from lockflight.api.release import Release
 from lockflight.policy.terms.commands import create_release_command
 from lockflight.policy.terms.kubectl import append_command
+from lockflight.policy.terms.status_text import is_in_stack
 
 _MAX_NAMED: Final = 3
 """How many losses one message describes. Its command names all of them."""
@@ -23,7 +24,7 @@ def describe_undone(undone: UndoneFix) -> str:
 def undone_rows(change: ChangeRequest, stack: str | None = None) -> Iterator[tuple[str, str]]:
     """What those who decide on the change are told. Of a bulk change, only what concerns ``stack``, if one is given."""
     for each in change.status.undoes or ():
-        if stack is None or each.environment.rpartition("/")[0] in ("", stack):
+        if is_in_stack(each.environment, stack):
             yield "After a rollback" if each.is_rollback else "Undoes", describe_undone(each)
 
 

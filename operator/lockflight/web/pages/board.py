@@ -11,6 +11,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.insight.views.board import Cell, Stack
 from lockflight.insight.views.pipeline import Pipeline, Place
+from lockflight.policy.changes.past import releases_of
 from lockflight.web import offers, waiting
 from lockflight.web.pipelines import banners, pipeline_of
 from lockflight.web.visit import Visit
@@ -95,15 +96,10 @@ def _changes_with(words: Sequence[str], changes: Iterable[ChangeRequest], stacks
             *(f"{item.id} {item.title or ''}" for covers in status.covers for item in covers.work_items),
         )
         text = " ".join(texts).lower()
-        if all(word in text for word in words) and any(stack in stacks for stack, _ in _releases_of(change)):
+        own_stacks = {stack for stack, _ in releases_of(change)} or {change.metadata.namespace}
+        if all(word in text for word in words) and not own_stacks.isdisjoint(stacks):
             found.append(change)
     return sorted(found, key=lambda change: str(change.metadata.creation_timestamp), reverse=True)
-
-
-def _releases_of(change: ChangeRequest) -> list[tuple[str, str]]:
-    """Stack and name of each of its releases. The name is empty for a change without one."""
-    own = (change.metadata.namespace, change.spec.release)
-    return [(each.stack, each.name) for each in change.spec.releases or ()] or [own]
 
 
 def _sections(
@@ -115,7 +111,7 @@ def _sections(
     limit: int | None,
 ) -> tuple[list[Section], int]:
     """The most urgent rows, by stack, and how many quiet ones are left out."""
-    releases = {release for change in changes for release in _releases_of(change)}
+    releases = {release for change in changes for release in releases_of(change)}
     found = (row for each in pipelines.values() for row in _rows(each, words, releases))
     rows = [row for row in found if not only_open or row.urgency < 2]
     rows.sort(key=lambda row: (row.urgency, row.stack, row.application))
