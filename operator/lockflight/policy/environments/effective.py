@@ -123,6 +123,10 @@ def merge_baseline(
         base = _over_defaults(tier, baseline.spec.model_dump_json(by_alias=True, exclude_none=True, exclude_unset=True))
     routes = _merge_routes(spec.routes, base.routes) if baseline else spec.routes
     merged = _merge_spec(spec, base, problems).with_fields(routes=routes)
+    # The tier's default is All, too, but only a baseline that speaks of the upstream environments is a limit.
+    limits_upstream = baseline is not None and (baseline.spec.require is not None or base.promotes_from is not None)
+    if limits_upstream and spec.require is Require.ANY and base.require is Require.ALL:
+        problems.refuse("require", spec.require, "All, as the baseline says")
     upstream = upstream_environments(environment, stack)
     _check_tier_minimum(merged, problems)
     check_metric_rules(merged, problems.refuse)
@@ -240,8 +244,6 @@ def _refuse_laxer_spec(spec: EnvironmentSpec, base: EnvironmentSpec, problems: _
         problems.refuse("soak", spec.soak, f"at least {base.soak}, the baseline of tier {spec.tier}")
     if spec.calendar_ref and base.calendar_ref and spec.calendar_ref != base.calendar_ref:
         problems.refuse("calendarRef", spec.calendar_ref.name, f"{base.calendar_ref.name}, as the baseline says")
-    if spec.require is Require.ANY and base.require is Require.ALL and base.promotes_from is not None:
-        problems.refuse("require", spec.require, "All, as the baseline says")
 
 
 def _merge_applications(
