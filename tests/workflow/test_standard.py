@@ -47,14 +47,14 @@ async def stack(fake: FakeWorld, **spec: Any) -> None:
     assert await fake.phase(promotion) == "Succeeded"
 
 
-async def approve(fake: FakeWorld, *people: str) -> None:
+async def approve(fake: FakeWorld, *people: str, decision: str = "Approved") -> None:
     """Approve the pattern, stamped like by the API server."""
     raw = await fake.raw("StandardChange", "patch")
     digest = raw["status"]["planDigest"]
     entries = [
         {
             "role": "cab",
-            "decision": "Approved",
+            "decision": decision,
             "by": who,
             "planDigest": digest,
             "generation": raw["metadata"]["generation"],
@@ -105,6 +105,14 @@ async def test_a_change_beyond_its_pattern_needs_a_normal_change(fake: FakeWorld
     await fake.approve("std-1.0.1")
     await fake.settle()
     assert await fake.phase(promotion) == "Succeeded"
+
+
+async def test_nobody_is_asked_to_approve_a_rejected_pattern(fake: FakeWorld) -> None:
+    await stack(fake)
+    await approve(fake, "bob", decision="Rejected")
+    promotion = await standard(fake, "1.0.1")
+    assert "howToApprove" not in await entry(fake)
+    assert [each["action"] for each in (await fake.status("Promotion", promotion))["nextSteps"]] == ["EditChange"]
 
 
 async def test_an_expired_standard_change_closes_the_gate(fake: FakeWorld) -> None:

@@ -87,7 +87,8 @@ def explain_in_detail(app: App, name: str, root: str, *, everything: bool) -> No
             output.note(f"to see the gates as they were when it ended: {app.command(f'why {name} --all')}")
         else:
             _explain(app, current, root, everything=everything)
-        _show_displaced(app, current.spec.release_ref.name)
+        if not _cannot_go_on(steps):
+            _show_displaced(app, current.spec.release_ref.name)
         _show_section("Internal errors", errors)
 
 
@@ -103,6 +104,11 @@ def _leads_on(steps: Sequence[NextStep]) -> bool:
     """Whether they are about the way of a release, and not only about closing a change that was carried out."""
     closing = (StepAction.REVIEW, StepAction.RATIFY, StepAction.WAIT)
     return bool(steps) and (steps[0].gate is not None or steps[0].action not in closing)
+
+
+def _cannot_go_on(steps: Sequence[NextStep]) -> bool:
+    """Whether the release has to end, so that it is no use to bring it back to an environment."""
+    return bool(steps) and steps[0].action is StepAction.END
 
 
 def _steps_of(app: App, obj: Promotion | Release | ChangeRequest, root: str) -> Sequence[NextStep]:
@@ -203,10 +209,11 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
         else:
             _explain(app, each, root, everything=everything)
     explained = {each.spec.environment_ref.name for each in shown}
-    if not (is_brief and open_promotions) or route_warnings(stored):
+    if not is_brief or route_warnings(stored):
         _show_section("Health elsewhere", _health_elsewhere(app, release, explained))
     _show_section("Where it stops", (end.message for end in ends if end.environment not in explained))
-    _show_displaced(app, release)
+    if not _cannot_go_on(steps):
+        _show_displaced(app, release)
     _show_section("Internal errors", errors)
     if is_brief and open_promotions:
         note_missing_operator(app, root)
@@ -244,7 +251,7 @@ def _dump(app: App, promotion: Promotion, fates: Fates) -> dict[str, object]:
     rows = environment.status.health or () if environment is not None else ()
     health = [each.dump() for each in rows if each.promotion_uid == promotion.metadata.uid]
     more = ({"fate": fate.dump()} if fate is not None else {}) | ({"health": health} if health else {})
-    return promotion_view.dump(promotion, _changes(app)) | more
+    return promotion_view.dump(promotion) | more
 
 
 def _health_elsewhere(app: App, release: str, explained: Collection[str]) -> Iterator[str]:
@@ -274,10 +281,10 @@ def _dead_ends(app: App, release: str, root: str) -> "list[DeadEnd]":
 def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> None:
     fates, zone = _fates_around(app, current), zone_of_stack(app, root)
     output.heading(promotion_view.title(current, fates.of_promotion(current)))
-    gates = promotion_view.gates(current, zone, everything=everything, changes=_changes(app))
+    gates = promotion_view.gates(current, zone, everything=everything)
     for text in since_then(current, fates, zone):
         output.line(text, 2)
-    summary = promotion_view.summary(current, _environment_of(app, current), _changes(app))
+    summary = promotion_view.summary(current, _environment_of(app, current))
     for text in (*summary, *describe_tools(current)):
         output.line(_without_repetition(text, gates, "stopped at gate"), 2)
     release = readable_release(app, current.spec.release_ref.name)

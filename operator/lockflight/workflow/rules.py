@@ -458,7 +458,7 @@ async def reconcile_standard_change(deps: Deps, standard: StandardChange) -> dat
         missing_approvals=count.missing_counts(),
         uncounted_approvals=count.uncounted,
         how_to_approve=how_to_approve(standard, needs[0].role, ballot.plan_digest)
-        if needs and not count.complete
+        if needs and not count.complete and not count.rejected_by
         else None,
         approved_spec=versions.approved_spec,
         in_force=versions.in_force,

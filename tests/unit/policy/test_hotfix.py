@@ -314,7 +314,9 @@ def test_a_later_release_must_include_the_running_hotfix(spec: dict[str, Any], o
     assert found.open is open_
     if not open_:
         assert (found.outcome, found.reason) == (Outcome.DENIED, reasons.HOTFIX_NOT_INCLUDED)
-        create = "lockflight -n payments release create --application payments --version VERSION --chart CHART"
+        create = (
+            "lockflight -n payments release create --application payments --version VERSION --chart CHART --from-git"
+        )
         assert f"{create} --includes payments-2.3.2" in found.message
 
 

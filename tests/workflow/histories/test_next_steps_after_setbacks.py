@@ -175,7 +175,10 @@ async def test_a_candidate_that_lacks_a_hotfix_is_built_again_before_it_is_teste
     fix = await emergency(company)
     await company.run("erin", "approve inc --role ecab")
     first, *_ = await steps(company, "Release", release)
-    assert first["command"].endswith(f"--application payments --version VERSION --chart CHART --includes {fix}")
+    assert first["command"].endswith(
+        f"--application payments --version VERSION --chart CHART --from-git --includes {fix}"
+    )
+    assert "bring-back" not in await company.run("jo", f"why {release}")
 
 
 async def test_nobody_is_asked_to_approve_a_rejected_release_and_its_fix_asks_for_its_place(company):
@@ -184,6 +187,8 @@ async def test_nobody_is_asked_to_approve_a_rejected_release_and_its_fix_asks_fo
     await company.until("2027-02-16")
     await company.run("bea", f"sign-off {release}-uat --role business --reject --comment Wrong")
     assert [each["action"] for each in await steps(company, "Release", release)] == ["End"]
+    await company.run("jo", f"change cancel {release}-production --reason Rejected")
+    assert f"--replaces {release}" in (await steps(company, "Release", release))[0]["why"]
     first, *_ = await steps(company, "Release", await company.build("payments", "1.1.1"))
     assert first["command"].endswith(f"--replaces {release}")
     assert first["by"] < "2027-02-23"
@@ -263,3 +268,28 @@ async def test_the_end_of_a_companion_is_not_the_end_of_its_group(tmp_path):
     await company.run("bea", f"sign-off {companion}-uat --role business --reject --comment Wrong")
     first, *_ = await steps(company, "Release", release)
     assert (first["action"], first["object"]["name"]) == ("Repair", f"{companion}-production")
+
+
+async def test_a_late_change_is_due_by_the_last_meeting_and_then_waits_for_its_lead_time(company):
+    release = await company.tested("1.1.0")
+    await company.until("2027-02-17")
+    await company.run("jo", f"promote {release} --env uat")
+    await company.run("bea", f"sign-off {release}-uat --role business")
+    (raising,) = (each for each in await steps(company, "Release", release) if each["action"] == "RaiseChange")
+    assert raising["by"] == "2027-02-18T13:00:00Z"
+    await company.until("2027-02-19")
+    await approved(company, release)
+    await company.until("2027-02-23")
+    assert (await company.run("jo", f"why {release}")).startswith(f"{release} waits for the lead time of change")
+    await company.advance(hours=25)
+    assert "covers a rollback" in (await steps(company, "Release", release))[0]["why"]
+    await company.until("2027-02-27")
+    assert (await steps(company, "Release", release))[0]["why"] == "somebody who was not involved has to close it"
+
+
+async def test_a_change_beyond_its_pattern_is_not_promised_the_window_of_a_standard_change(company):
+    release = await company.tested("1.1.0")
+    await company.run("jo", f"change new --env production --release {release} --standard patch-upgrade", exit_code=None)
+    actions = [each["action"] for each in await steps(company, "Promotion", f"{release}-production")]
+    assert actions[0] == "EditChange"
+    assert "Wait" not in actions

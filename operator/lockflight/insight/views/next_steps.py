@@ -53,11 +53,11 @@ def describe_step(step: NextStep, now: datetime, zone: tzinfo | None = None) -> 
     return text
 
 
-def answer(name: str, steps: Sequence[NextStep], now: datetime, zone: tzinfo | None = None) -> str:
+def answer(name: str, steps: Sequence[NextStep], now: datetime) -> str:
     """One sentence about the first of the ``steps`` of the object with this name."""
     first = steps[0]
     verb = "cannot go on; it is for" if first.action is StepAction.END else "waits for"
-    return f"{name} {verb} {describe_step(first, now, zone)}"
+    return f"{name} {verb} {describe_step(first, now)}"
 
 
 def describe_wait(steps: Sequence[NextStep] | None, now: datetime) -> str:

@@ -218,8 +218,8 @@ _REASONS_BY_REMEDY: Final[Mapping[_Remedy, tuple[str, ...]]] = {
         reasons.CRASHING_UPSTREAM,
         reasons.UNHEALTHY_UPSTREAM,
     ),
-    _team("merge its commit, or release a new version", "{create_release} --from-git"): (reasons.NOT_ON_BRANCH,),
-    _team("push its tag, or release a new version", "{create_release} --from-git"): (reasons.TAG_NOT_CONFIRMED,),
+    _team("merge its commit, or release a new version", "{create_release}"): (reasons.NOT_ON_BRANCH,),
+    _team("push its tag, or release a new version", "{create_release}"): (reasons.TAG_NOT_CONFIRMED,),
     _new_version(""): (reasons.UPSTREAM_SIGN_OFF_REJECTED, reasons.BASE_MISSING),
     _new_version("merge the hotfix", "--includes {hotfixes}"): (reasons.HOTFIX_NOT_INCLUDED,),
     _new_version("fix what has failed, unless the test was wrong"): (reasons.EVIDENCE_FAILED,),
@@ -229,7 +229,7 @@ _REASONS_BY_REMEDY: Final[Mapping[_Remedy, tuple[str, ...]]] = {
     _new_version("keep the fields or allow the replacement", "--replace KIND/NAME"): (reasons.IMMUTABLE_FIELD,),
     _new_version("keep the data or allow its deletion", "--delete-data KIND/NAME"): (reasons.DELETES_DATA,),
     _new_version("base the hotfix on what runs there", "--hotfix-of RELEASE"): (reasons.BASE_NOT_RUNNING,),
-    _new_version("build it from its commit in an allowed repository", "--from-git"): (
+    _new_version("build it from its commit in an allowed repository"): (
         reasons.REPOSITORY_NOT_ALLOWED,
         reasons.REVISION_MISSING,
         reasons.PROVENANCE_MISMATCH,
@@ -257,7 +257,7 @@ _BY_GATE: Final = for_each_gate(
         reasons.RULES: _platform("correct the rules of {environment}, and have them approved", _SHOW_ENVIRONMENT),
         reasons.ORDER: _team("take {release} through the environments before {environment}", "{plan}"),
         reasons.SOAK: _wait("the soak time of {release} before {environment}"),
-        reasons.SOURCE: _new_version("merge and tag it", "--from-git"),
+        reasons.SOURCE: _new_version("merge and tag it"),
         reasons.ARTIFACTS: _new_version("use the images that have passed upstream, by digest"),
         reasons.PROVENANCE: _team("have CI sign what gate Provenance names"),
         reasons.EVIDENCE: _team(

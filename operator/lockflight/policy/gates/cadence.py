@@ -71,8 +71,10 @@ def _evaluate(inputs: GateInput, calendar: ReleaseCalendar, now: datetime) -> Ve
         return train
     if train.open:
         return too_early
-    times = [v.retry_at for v in (train, too_early) if v.retry_at is not None]
-    return waiting(train.reason, f"{train.message}; {too_early.message}", max(times))
+    opens = max(each.retry_at for each in (train, too_early) if each.retry_at is not None)
+    # The gate is not evaluated again when the train opens, so its reason has to stay true until the lead time ends.
+    outlasts_train = train.reason == reasons.TRAIN_NOT_DUE and opens != train.retry_at
+    return waiting(too_early.reason if outlasts_train else train.reason, f"{train.message}; {too_early.message}", opens)
 
 
 def _replaced(inputs: GateInput, route: Route) -> Verdict | None:

@@ -280,7 +280,7 @@ def review_requests(
     role, has_debts = reviewing_role(effective), any(row.gate != RATIFICATION for row in open_debts(change))
     is_reviewed = not has_debts and reviews(change, release).evaluate_entries(AssumedRights(persons=persons))[0]
     if change.status.phase is ChangePhase.REVIEW and role is not None and not is_reviewed:
-        yield from review_requests_among([review_step(change, release, role, ())], change, now)
+        yield from review_requests_among([review_step(change, release, role, (), now)], change, now)
 
 
 def review_requests_among(steps: Iterable[NextStep], change: ChangeRequest, now: datetime) -> Iterator[Item]:

@@ -280,7 +280,9 @@ def _decisions(change: ChangeRequest, release: Release | None) -> Iterator[NextS
         yield decision(StepAction.ACCEPT_LOSS, request, what, command, why=why, kubectl=status.how_to_accept_loss)
 
 
-def review_step(change: ChangeRequest, release: Release | None, role: str, accepted: Sequence[Debt]) -> NextStep:
+def review_step(
+    change: ChangeRequest, release: Release | None, role: str, accepted: Sequence[Debt], now: datetime
+) -> NextStep:
     """The review, which accepts the debts that cannot be made up for.
 
     A review ends the time in which the change covers a rollback, so it is not due before that, unless it is overdue
@@ -288,7 +290,9 @@ def review_step(change: ChangeRequest, release: Release | None, role: str, accep
     """
     owed = [each for each in open_debts(change) if each.gate != RATIFICATION]
     by, covered_until = min((each.due_by for each in owed), default=None), back_out_until(change)
-    titles = ", ".join(debt_title(each) for each in accepted)
+    titles, why = ", ".join(debt_title(each) for each in accepted), "somebody who was not involved has to close it"
+    if covered_until is not None and now < covered_until:
+        why += "; a review ends the time in which it covers a rollback"
     review = how_to_review(
         change,
         role,
@@ -301,7 +305,7 @@ def review_step(change: ChangeRequest, release: Release | None, role: str, accep
         role,
         f"review change {change.metadata.name}{f', and accept that it has skipped {titles}' if titles else ''}",
         change,
-        why="somebody who was not involved has to close it; a review ends the time in which it covers a rollback",
+        why=why,
         barred=tuple(barred_from_reviewing(change, release)) or None,
         at=covered_until if by is None or (covered_until is not None and covered_until < by) else None,
         by=by,

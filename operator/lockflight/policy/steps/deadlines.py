@@ -101,7 +101,8 @@ def deadlines_of(
                 approval = before[-1].at if now <= before[-1].at else before[-1].at + MEETING_LENGTH
             change = changes_due(calendar, start, before)
             if change < now:
-                change = changes_due(calendar, closes - _MARGIN, ())
+                # It is too late for the agenda, but the CAB can still decide in the meeting.
+                change = min([changes_due(calendar, closes - _MARGIN, ()), *(m.at for m in before[-1:] if now <= m.at)])
     is_approved = bool(changes) and not any(
         roles_asked(each.status) or each.status.missing_statements for each in changes
     )

@@ -241,8 +241,12 @@ def end_step(release: Release, unused: Sequence[ChangeRequest], why: str, *, has
     """
     own = next((each for each in unused if each.spec.releases is None), None)
     if own is not None:
-        if has_place and release.status.train and own.spec.hotfix is None and own.spec.type is ChangeType.NORMAL:
-            why += f"; after the cut-off, a fix can take its place with change new --replaces {release.metadata.name}"
+        is_candidate = own.spec.hotfix is None and own.spec.type is ChangeType.NORMAL
+    else:
+        is_candidate = release.spec.based_on is None and bool(release.status.environments)
+    if has_place and release.status.train and is_candidate:
+        why += f"; after the cut-off, a fix can take its place with change new --replaces {release.metadata.name}"
+    if own is not None:
         return cancel_step(own, why, "go on with another version")
     command = create_release_command(release.metadata.namespace, release.spec.application)
     return step(

@@ -354,7 +354,9 @@ class _Walk:
         start = forecast.earliest_start if forecast else None
         if forecast is not None and forecast.needs_schedule and start is not None:
             yield from (schedule_step(each, start) for each in changes)
-        if waits and not is_delayed_by_others:
+        # As a normal change, it will wait for other things than it does as a standard one.
+        leaves_pattern = any(each.reason == reasons.PATTERN_EXCEEDED for each in gates)
+        if waits and not is_delayed_by_others and not leaves_pattern:
             last = max(waits, key=lambda each: each.at or self._now)
             if start is not None and last.at is not None and start > last.at:
                 last = _waiting_until(start, last, release, changes)
@@ -500,7 +502,9 @@ class _Walk:
                 )
         approved, pattern = find(change.status.conditions, reasons.APPROVED), change.spec.standard_change_ref
         if pattern is not None and approved is not None and approved.reason == reasons.CATALOG_APPROVALS_MISSING:
-            yield from self._pattern_approvals(change, pattern.name)
+            yield from (
+                each.with_fields(why=approved.message) for each in self._pattern_approvals(change, pattern.name)
+            )
         if phase is ChangePhase.REVIEW and needs_no_review(change, change.status.used_by):
             what, why = (
                 f"change {change.metadata.name} to close by itself",
@@ -519,7 +523,7 @@ class _Walk:
             if is_reviewed and not (accepted or is_owed):
                 return
             if (role := reviewing_role(filter(None, known))) is not None:
-                yield self._dates.dated(review_step(change, release, role, accepted), release)
+                yield self._dates.dated(review_step(change, release, role, accepted, self._now), release)
             else:
                 what = f"have change {change.metadata.name} reviewed"
                 why, command = "the rules no longer name a role for that", review_command_for(change)

@@ -36,8 +36,12 @@ def step_option(strategy: str) -> str:
 
 
 def create_release_command(stack: str, application: str = "APPLICATION") -> str:
-    """The command that creates a new version of an application."""
-    return f"lockflight -n {stack} release create --application {application} --version VERSION --chart CHART"
+    """The command that creates a new version of an application.
+
+    A release cannot be edited, and gate Source refuses one that does not name its branch, so this reads it from Git.
+    """
+    create = f"lockflight -n {stack} release create --application {application}"
+    return f"{create} --version VERSION --chart CHART --from-git"
 
 
 def promote_command(stack: str, release: str, environment: str) -> str:
