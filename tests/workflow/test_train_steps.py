@@ -116,7 +116,7 @@ async def test_an_approver_is_warned_of_reviewing_and_a_release_manager_is_not(f
 async def test_what_the_person_may_not_do_is_not_offered(fleet, line, missing):
     await fleet.run("jo", "train promote --env production")
     api, clock = as_api(fleet)
-    api.holds = {"cab": {("patch", "freezewindows", "*")}}
+    api.holds = {"cab": {("create", "freezewindows", "*")}}
 
     result = run(api, *line.split(), "--yes", clock=clock)
 

@@ -183,7 +183,7 @@ async def test_a_drop_warns_a_reviewer_and_leaves_nothing_ready_to_promote(tmp_p
     await fleet.build_all("1.1.0")
     await fleet.run("jo", f"{RAISE} --together")
     await fleet.through_uat("2027-02-16")
-    rights = READ | {"patch freezewindows", "patch promotions", "patch changerequests"}
+    rights = READ | {"create freezewindows", "patch promotions", "patch changerequests"}
     for role in ("release-manager", "other"):
         async with pages(fleet, tmp_path) as (browser, api):
             api.people["jo-token"] = FakeUser("jo", rights=rights | {f"review approvalroles/{role}"})
