@@ -12,6 +12,8 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
+from click.testing import Result
+
 from tests.surface.declared import Groups
 from tests.unit.cli.fakes import Clock, FakeApi, run
 
@@ -58,19 +60,28 @@ def shape(data: Any) -> set[str]:
     return {path for path in _paths("", data) if ".spec." in path}
 
 
-def replay(case: dict[str, Any]) -> tuple[int, Any]:
-    """The exit code, and the data that was printed."""
-    api, clock = FakeApi(), Clock()
+def server_of(case: dict[str, Any]) -> FakeApi:
+    api = FakeApi()
     for each in case["objects"]:
         api.objects[each["kind"], each["metadata"].get("namespace", ""), each["metadata"]["name"]] = each
     api.objects = {key: json.loads(json.dumps(each)) for key, each in api.objects.items()}
     api.rbac, api.secrets = case.get("rbac", {}), case.get("secrets", {})
     api.holds = {who: set(map(tuple, rights)) for who, rights in case.get("holds", {}).items()}
     api.exposition = case.get("exposition", "")
+    return api
+
+
+def run_case(case: dict[str, Any], api: Any, output: str) -> Result:
+    clock = Clock()
     if "now" in case:
         clock.time = datetime.fromisoformat(case["now"])
     with patch.dict(os.environ, case.get("variables", {})):
-        result = run(api, *case["arguments"], "-o", "json", clock=clock)
+        return run(api, *case["arguments"], "-o", output, clock=clock)
+
+
+def replay(case: dict[str, Any]) -> tuple[int, Any]:
+    """The exit code, and the data that was printed."""
+    result = run_case(case, server_of(case), "json")
     return result.exit_code, json.loads(result.stdout or "null")
 
 
