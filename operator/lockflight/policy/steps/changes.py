@@ -81,13 +81,13 @@ def steps_to_authorize(change: ChangeRequest, release: Release | None) -> Iterat
         yield step(StepAction.WAIT, None, what, change, why=status.waits_for, at=start)
 
 
-def cancel_step(change: ChangeRequest, why: str | None, then: str = "") -> NextStep:
-    """Nothing can be deployed under the change. ``then`` is what the team does next."""
+def cancel_step(change: ChangeRequest, why: str | None) -> NextStep:
+    """Nothing can be deployed under the change."""
     name = change.metadata.name
     return step(
         StepAction.END,
         REQUESTER,
-        f"cancel change {name}{f', and {then}' if then else ''}",
+        f"cancel change {name}",
         change,
         why=why,
         command=f"lockflight -n {change.metadata.namespace} change cancel {name} --reason WHY",

@@ -247,7 +247,7 @@ def end_step(release: Release, unused: Sequence[ChangeRequest], why: str, *, has
     if has_place and release.status.train and is_candidate:
         why += f"; after the cut-off, a fix can take its place with change new --replaces {release.metadata.name}"
     if own is not None:
-        return cancel_step(own, why, "go on with another version")
+        return cancel_step(own, f"{why}; go on with another version")
     command = create_release_command(release.metadata.namespace, release.spec.application)
     return step(
         StepAction.END,
