@@ -149,7 +149,7 @@ _OPTIONS: Final[Sequence[Callable[[Callable[..., None]], Callable[..., None]]]] 
         "settings",
         metavar=FORM,
         multiple=True,
-        help="One value on top of all others, such as image.tag=1.4.1; repeat.",
+        help="One value on top of the release's others, such as image.tag=1.4.1; repeat.",
     ),
     click.option(
         "--set-json",

@@ -2,12 +2,13 @@
 
 import json
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 import click
 
-from lockflight.api.release import ChartComponent, EnvironmentValues, ReleaseSpec
+from lockflight.api.environment import EnvironmentSpec
+from lockflight.api.release import ChartComponent, EnvironmentValues, Release, ReleaseSpec
 from lockflight.policy.plans.release_values import (
     ValuePath,
     by_path,
@@ -18,6 +19,7 @@ from lockflight.policy.plans.release_values import (
     with_value,
     yielding,
 )
+from lockflight.policy.plans.values import merge_layers, parse_source
 from lockflight.policy.plans.values_file import PRINTED_WITH_EXPONENT, read_values_file, write_values_file
 
 FORM: Final = "[[ENV][/COMPONENT]:]PATH=VALUE"
@@ -55,12 +57,34 @@ def with_settings(
     return spec
 
 
+def overridden_settings(
+    release: Release, given: Sequence[str], rules: Mapping[str, EnvironmentSpec]
+) -> Iterator[tuple[str, str]]:
+    """The environment and the path of each setting of ``release`` that an Environment's own value replaces.
+
+    The author need not be allowed to read ConfigMaps and Secrets, so of those, only a ``targetPath`` counts.
+    """
+    for setting in filter(None, map(_SETTING.fullmatch, given)):
+        part, path, place = _subject(release.spec, setting)
+        for name, spec in rules.items():
+            targeted = (each for each in spec.sources(release.spec.application) if each.target_path)
+            external = [(each.title, parse_source(each, each.title, each.title, 0)) for each in targeted]
+            gets = by_path(merge_layers(release, part, name, spec, external).values)
+            if place in (None, name) and gets.get(path) != by_path(values_in(release.spec, part, name)).get(path):
+                yield name, setting["path"]
+
+
+def _subject(spec: ReleaseSpec, setting: re.Match[str]) -> tuple[ChartComponent, ValuePath, str | None]:
+    """The component, the path, and the environment, which is None for all."""
+    path = tuple(key.replace("\\.", ".") for key in re.findall(_KEY, setting["path"]))
+    place = None if setting["environment"] == _EVERYWHERE else setting["environment"] or None
+    return _component(spec, setting["component"]), path, place
+
+
 def _with_setting(
     spec: ReleaseSpec, setting: re.Match[str], environments: Collection[str], *, is_json: bool
 ) -> ReleaseSpec:
-    part, entries = _component(spec, setting["component"]), dict(spec.environments or {})
-    path = tuple(key.replace("\\.", ".") for key in re.findall(_KEY, setting["path"]))
-    place = None if setting["environment"] == _EVERYWHERE else setting["environment"]
+    (part, path, place), entries = _subject(spec, setting), dict(spec.environments or {})
     before = _values_at(spec, part, path, [place] if place else ["", *entries])
     value = _from_json(setting["text"]) if is_json else _typed(setting, path, before)
     if place:
