@@ -1,6 +1,7 @@
 """The generated CRDs: what they contain, what they omit, and which models are refused."""
 
 import json
+import re
 from enum import StrEnum
 from pathlib import Path
 from typing import Annotated, Any, Literal
@@ -315,6 +316,12 @@ def test_the_json_schemas_accept_the_examples() -> None:
     documents = [each for path in (ROOT / "manifests/examples").rglob("*.yaml") for each in parsed(path.read_text())]
     assert {each.get("kind") for each in documents} >= {kind.name for kind in LIVING}
     assert _schema_errors(*documents) == []
+
+
+def test_the_documented_check_leaves_out_only_the_files_that_kubeconform_cannot_read() -> None:
+    (pattern,) = re.findall("-ignore-filename-pattern '(.*?)'", (ROOT / "docs/gitops.md").read_text())
+    for path in (ROOT / "manifests/examples").rglob("*.yaml"):
+        assert all("kind" in each for each in parsed(path.read_text())) != bool(re.search(pattern, path.name)), path
 
 
 @pytest.mark.parametrize(
