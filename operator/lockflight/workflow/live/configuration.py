@@ -150,10 +150,8 @@ def with_overlap_condition(
     if not isinstance(last, _Check) or not last.overlap:
         return tuple(each for each in conditions if each.type != name)
     reason, now = reasons.SHARED_BY_APPLICATIONS, deps.clock.now()
-    return merge(
-        tuple(conditions),
-        [condition(name, bool(last.overlap), reason, last.overlap, generation=meta.generation, now=now)],
-    )
+    warning = condition(name, status=True, reason=reason, message=last.overlap, generation=meta.generation, now=now)
+    return merge(tuple(conditions), [warning])
 
 
 def next_configuration_check(deps: Deps, environment: Environment, effective: EffectiveEnvironment) -> datetime | None:
