@@ -12,9 +12,11 @@ import pytest
 import yaml
 
 from lockflight.api.deployer import DeployerType
+from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.release import WITHHELD
 from lockflight.cli.adoption.argocd import read_application
 from lockflight.cli.adoption.build import Builder, Built
+from lockflight.cli.adoption.command import _notes_on_secrets
 from lockflight.cli.adoption.draft import Draft, Goal, draft_components, images_by_tag
 from lockflight.cli.adoption.flux import read_helm_release, read_kustomization
 from lockflight.cli.adoption.origin import GitPath, Parameter, ValuesFile
@@ -338,3 +340,11 @@ def test_each_service_that_joins_an_environment_gets_its_own_secret_once(tmp_pat
     (environment,) = yaml.safe_load(stack.changed_files()[file])["environments"]
     own = {name: {"valuesFrom": [{"kind": "Secret", "name": f"{name}-uat-values"}]} for name in ("cart", "search")}
     assert environment["spec"] == {"applications": own}
+
+
+@pytest.mark.parametrize(("shared", "count"), [("cart-uat-values", 1), ("search-uat-values", 0), ("proxy", 0)])
+def test_the_shared_secret_of_an_earlier_adoption_is_pointed_out(shared: str, count: int) -> None:
+    rules = EnvironmentSpec.model_validate({"tier": "UAT", "valuesFrom": [{"kind": "Secret", "name": shared}]})
+    draft: Any = SimpleNamespace(components=(), secret_values={})
+    goal: Any = SimpleNamespace(application="search", environment="uat")
+    assert "".join(_notes_on_secrets(draft, goal, rules)).count(f"search would also get Secret {shared}") == count

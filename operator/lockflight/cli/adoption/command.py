@@ -223,6 +223,13 @@ def _notes_on_secrets(draft: Draft, goal: Goal, rules: EnvironmentSpec) -> Itera
             f"before the next release, add {{kind: Secret, name: {name}}} to "
             f"spec.applications.{goal.application}.valuesFrom of environment {goal.environment}"
         )
+    # Earlier versions gave the Secret of an adopted service to the whole environment.
+    shared = (each.name for each in rules.values_from if each.kind == "Secret" and each.name != name)
+    for other in (each for each in shared if each.endswith(values_secret("", goal.environment))):
+        yield (
+            f"{goal.application} would also get Secret {other}: before the next release, move that from "
+            f"spec.valuesFrom of environment {goal.environment} to spec.applications.<name>.valuesFrom of its service"
+        )
 
 
 def _check_destination(origins: Sequence[Origin], options: Options) -> None:
