@@ -38,6 +38,8 @@ class Example:
         shutil.copytree(ROOT / "manifests/examples", work, dirs_exist_ok=True)
         for file in ("delivery/payments.yaml", "delivery/ledger.yaml", "later/emergency.yaml"):
             self.edit(file, "registry.example", operator.cluster.registry)
+        authors = ", ".join(f"author-{number}@bank.example" for number in range(300))
+        self.edit("delivery/payments.yaml", "authors: [jo]", f"authors: [jo, {authors}]")
 
     def play(self) -> None:
         """The whole story. If it fails, the objects are described while their cluster still runs."""
@@ -69,6 +71,7 @@ class Example:
         self.roll_back()
         assert self.production("ledger") == ("Ledger", 2, "0070")
         self.check_secrets()
+        self.check_overview()
 
     def release_both(self) -> None:
         self.stack.chart("1.0.0")
@@ -140,6 +143,13 @@ class Example:
                 assert set(re.findall('"password":"(.*?)"', history)) == own
         shown = self.stack.kubectl("get", "lfenv,lfrel,lfpromo,lfchg,auditrecords,events", "-A", "-o", "json")
         assert not re.findall("example-payments|example-ledger|n3w,|replicas=9", shown)
+
+    def check_overview(self) -> None:
+        """Everybody can list the whole category, and no object warns of a name or of a Secret."""
+        for person in PEOPLE:
+            shown = self.stack.cluster.kubectl("-n", "payments", "get", "lockflight", "-o", "json", person=person.name)
+            assert "payments-2.4.1" in shown
+            assert not re.findall("NamesKnown|SecretsOverlap", shown)
 
     def promote_again(self, application: str, name: str, pending: str) -> None:
         def is_pending() -> bool:
