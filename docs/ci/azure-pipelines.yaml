@@ -12,7 +12,8 @@ steps:
       set -eu
       lockflight -n payments ci login --server https://hub.bank.example:6443 --ca ci/hub-ca.pem
       lockflight release create --application payments --version "${BUILD_SOURCEBRANCHNAME#v}" \
-        --chart oci://registry.bank.example/charts/payments --from-git --wait integration
+        --chart oci://registry.bank.example/charts/payments --from-git \
+        --evidence reports --evidence integration-tests=integration-reports
     env:
       SYSTEM_ACCESSTOKEN: $(System.AccessToken)
       KUBECONFIG: $(Agent.TempDirectory)/kubeconfig

@@ -19,6 +19,8 @@ jobs:
           server: https://hub.bank.example:6443
           ca: ci/hub-ca.pem
           stack: payments
+      # Earlier steps build the chart, and write the reports.
       - run: >-
           lockflight release create --application payments --version "${GITHUB_REF_NAME#v}"
-          --chart oci://registry.bank.example/charts/payments --from-git --wait integration
+          --chart oci://registry.bank.example/charts/payments --from-git
+          --evidence reports --evidence integration-tests=integration-reports

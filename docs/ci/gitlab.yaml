@@ -11,4 +11,5 @@ include:
       stack: payments
       args: >-
         release create --application payments --version $CI_COMMIT_TAG
-        --chart oci://registry.bank.example/charts/payments --from-git --wait integration
+        --chart oci://registry.bank.example/charts/payments --from-git
+        --evidence reports --evidence integration-tests=integration-reports

@@ -21,4 +21,5 @@ spec:
         - --version=$(params.version)
         - --chart=oci://registry.bank.example/charts/payments
         - --from-git
-        - --wait=integration
+        - --evidence=reports
+        - --evidence=integration-tests=integration-reports
