@@ -34,5 +34,5 @@ AnyObject = Living | AuditRecord
 """All Lockflight kinds."""
 
 Rule = Environment | FreezeWindow | ReleaseCalendar | StandardChange | ChangeSystem
-"""The kinds that hold rules: people approve each version, and it is on the agenda of the board until they have."""
+"""The kinds that hold rules: people approve each version, and it is on the agenda of the CAB until they have."""
 RULE_MODELS: tuple[type[Rule], ...] = get_args(Rule)

@@ -219,8 +219,16 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
         note_missing_operator(app, root)
         output.note(f"to see all promotions with all their gates: {app.command(f'why {release} --all')}")
     elif not open_promotions:
-        command = app.command(f"plan {release} --env ENVIRONMENT")
-        output.note(f"{release} has no open promotion; to see what an environment needs: {command}")
+        output.note(_what_to_try(app, release, () if steps else shown))
+
+
+def _what_to_try(app: App, release: str, last: Sequence[Promotion]) -> str:
+    """For a release without an open promotion. ``last`` is its last one, if nothing else says how it goes on."""
+    if failed := next((p for p in last if any(check.state == "Failed" for check in p.status.verification)), None):
+        command = app.command(f"verify rerun {failed.metadata.name}")
+        return f"if the test was wrong, and no later version has followed, repeat it: {command}"
+    command = app.command(f"plan {release} --env ENVIRONMENT")
+    return f"{release} has no open promotion; to see what an environment needs: {command}"
 
 
 def _where_it_is(release: Release) -> str:

@@ -185,7 +185,7 @@ def _reports(change: ChangeRequest, record: TicketRecord, deployments: Mapping[s
 
 
 def _is_between_approvals(change: ChangeRequest, record: TicketRecord) -> bool:
-    """Jira's older template waits in Planning after the peer review, until somebody asks the board."""
+    """Jira's older template waits in Planning after the peer review, until somebody asks the CAB."""
     reading = record.reading
     if reading is None or (reading.stage, reading.approval) != (TicketStage.OPEN, TicketApproval.APPROVED):
         return False

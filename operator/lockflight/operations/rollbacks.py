@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from pydantic import ValidationError
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest, ChangeRequestSpec, Strategy
-from lockflight.api.common import ChangeType, Ref
+from lockflight.api.common import ChangeType, Ref, Tier
 from lockflight.api.configuration import ReturningValues
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Phase, Promotion
@@ -42,6 +42,7 @@ from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.waves import environment_targets
 from lockflight.policy.environments.way_back import changed_only_values, release_before, way_back
 from lockflight.policy.snapshot import ApplicationReleases, TargetPromotions
+from lockflight.policy.terms.commands import emergency_rollback_command
 from lockflight.policy.terms.progress import execution_start, promoted_application
 from lockflight.policy.terms.versions import version_order
 
@@ -443,10 +444,14 @@ def open_change(request: RollbackRequest, changes: Iterable[ChangeRequest]) -> s
 
 
 def _raised(app: Session, request: RollbackRequest, taken_names: set[str]) -> Manifest:
-    if not request.reason or not request.assessment:
-        msg = f"{request.target.metadata.name} requires a change, and no open one matches"
-        raise CliError(msg, advice="create it with --reason and --assessment, or choose one with --change")
     release, environment = request.release.metadata.name, request.target.metadata.name
+    if not request.reason or not request.assessment:
+        advice = "create it with --reason and --assessment, or choose one with --change"
+        if not request.removes and request.target.spec.tier is Tier.PRODUCTION:
+            urgent = emergency_rollback_command(app.namespace, request.release.spec.application, release, environment)
+            advice += f"; a normal change waits for its lead time and approvals, so in an incident, run {urgent}"
+        msg = f"{environment} requires a change, and no open one matches"
+        raise CliError(msg, advice=advice)
     verb, suffix = (removal_verb(request.removal), "remove") if request.removes else ("back to", "back")
     try:
         spec = ChangeRequestSpec.model_validate(

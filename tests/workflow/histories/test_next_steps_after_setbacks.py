@@ -293,3 +293,24 @@ async def test_a_change_beyond_its_pattern_is_not_promised_the_window_of_a_stand
     actions = [each["action"] for each in await steps(company, "Promotion", f"{release}-production")]
     assert actions[0] == "EditChange"
     assert "Wait" not in actions
+
+
+async def test_a_rollback_whose_cover_has_ended_names_the_way_for_an_incident(company):
+    await accepted_candidate(company)
+    await company.until("2027-02-23")
+    await company.until("2027-03-01")
+    refusal = await company.run("jo", "rollback payments --env production", exit_code=1)
+    (command,) = re.findall(r"in an incident, run lockflight (.+)", refusal)
+    await company.run("jo", f"{command.replace('INCIDENT', 'INC-1')} --security-impact none --name inc")
+    await company.run("erin", "approve inc --role ecab")
+    assert await company.running("production") == {"app": "1.0.0"}
+
+
+async def test_a_build_that_has_failed_its_first_test_is_told_how_to_repeat_it(company):
+    company.unreported = {"regression"}
+    release = await company.build("payments", "1.1.0")
+    await company.run("ci", f"attest {release}-integration --step regression --role regression --result Failed")
+    (command,) = re.findall(r"repeat it: lockflight (.+)", await company.run("jo", f"why {release}"))
+    company.unreported = set()
+    await company.run("jo", command)
+    assert await company.running("integration") == {"app": "1.1.0"}

@@ -17,7 +17,7 @@ class Workflow(NamedTuple):
     """By status: its category. Requests begin in the first."""
     transitions: tuple[Transition, ...]
     approvals: Mapping[str, str]
-    """By status with an approval step: where the approval leads. The last one is that of the board."""
+    """By status with an approval step: where the approval leads. The last one is that of the CAB."""
 
 
 STATUSES: Final = {

@@ -96,14 +96,14 @@ def why_board_waits(change: ChangeRequest, steps: Sequence[NextStep], now: datet
 
 
 def is_to_decide(change: ChangeRequest, day: date, zone: ZoneInfo) -> bool:
-    """Whether the board still has to decide, in time for the schedule."""
+    """Whether the CAB still has to decide, in time for the schedule."""
     schedule = change.spec.schedule
     is_open = change.status.phase in _TO_DECIDE or bool(awaiting_acceptance(change))
     return is_open and (schedule is None or schedule.end.astimezone(zone).date() >= day)
 
 
 def agenda_facts(change: ChangeRequest, zone: ZoneInfo) -> Iterator[tuple[str, str]]:
-    """Everything that the board needs to decide on a change, as names and texts."""
+    """Everything that the CAB needs to decide on a change, as names and texts."""
     account = account_of(change, zone)
     details = (each for each in account.details if each.part is not Part.PEOPLE)
     yield from ((each.label, each.whole) for each in by_label((*account.summary, *details)))
@@ -142,7 +142,7 @@ def why_to_review(change: ChangeRequest, now: datetime, zone: ZoneInfo, rules: I
 
 
 def review_tasks(change: ChangeRequest, now: datetime, zone: ZoneInfo, rules: Iterable[Rule] = ()) -> str:
-    """What the board still has to do about a change that was carried out. ``rules`` say what runs."""
+    """What the CAB still has to do about a change that was carried out. ``rules`` say what runs."""
     tasks = ["unauthorized modification", running_now(change, rules)] if change.spec.unauthorized else []
     tasks += ["emergency change: ratify it"] if owes_ratification(change) else []
     if due := min((each.due_by for each in open_debts(change)), default=None):
@@ -248,7 +248,7 @@ def risk(change: ChangeRequest) -> str:
 
 
 def to_discuss(change: ChangeRequest) -> tuple[str, ...]:
-    """Why the board should discuss a change instead of deciding on it together with others."""
+    """Why the CAB should discuss a change instead of deciding on it together with others."""
     return account_of(change).topics
 
 
@@ -270,12 +270,12 @@ def route_topics(change: ChangeRequest) -> tuple[str, ...]:
 
 
 def is_high_risk(change: ChangeRequest) -> bool:
-    """Whether the board should discuss the change."""
+    """Whether the CAB should discuss the change."""
     return change.status.risk is not None and change.status.risk.effective is RiskLevel.HIGH
 
 
 def agenda_document(items: Agenda, now: datetime, stacks: str) -> Document:
-    """The agenda, with everything that the board needs for its decisions."""
+    """The agenda, with everything that the CAB needs for its decisions."""
     zone = items.zone
     overview = [
         (

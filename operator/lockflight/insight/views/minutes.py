@@ -103,7 +103,7 @@ def deferred(items: Agenda, recorded: Sequence[Decision]) -> list[ChangeRequest]
 
 
 def _waited(change: ChangeRequest, day: date, zone: ZoneInfo) -> bool:
-    """Whether the change waited for the board on ``day``."""
+    """Whether the change waited for the CAB on ``day``."""
     if is_to_decide(change, day, zone):
         return True
     schedule, status = change.spec.schedule, change.status

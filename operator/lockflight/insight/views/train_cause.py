@@ -20,7 +20,7 @@ from lockflight.policy.forecast.path import ReleasePath
 from lockflight.policy.terms.gate_traits import TRAITS
 
 APPROVE: Final = "approve"
-"""The step that the board takes on its agenda."""
+"""The step that the CAB takes on its agenda."""
 _NOBODY: Final = ("upstream", "other promotion", "operator")
 _IN_WORDS: Final[dict[StepAction, tuple[str, str | None]]] = {
     StepAction.APPROVE: ("Needs {who} approval", APPROVE),

@@ -16,6 +16,7 @@ from lockflight.policy.changes.route import Route, route_of
 from lockflight.policy.changes.route_advice import how_to_go_as_standard, how_to_permit, how_to_replace
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.snapshot import PLANNED_UID, GateInput, needs_release_and_environment
+from lockflight.policy.terms.commands import emergency_rollback_command
 from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
 
 _TIERS_WITH_TRAINS: Final = (Tier.UAT, Tier.PRODUCTION)
@@ -145,12 +146,11 @@ def _lead_time(inputs: GateInput, calendar: ReleaseCalendar, schedule: Trains, n
     if planned is not None and planned.end <= earliest:
         message += f": its schedule ends before that, so move spec.schedule of {name}"
     elif inputs.rollback and emergency_terms(inputs.effective.spec.change_control) is not None:
-        command, release = f"lockflight -n {inputs.snapshot.stack}", inputs.release
+        stack, release = inputs.snapshot.stack, inputs.release
         promotion = inputs.snapshot.promotion.metadata
-        aborts = "" if promotion.uid == PLANNED_UID else f"{command} abort {promotion.name}, then "
-        message += (
-            f"; in an incident, run {aborts}{command} "
-            f"emergency rollback {release.spec.application} --to {release.metadata.name} --env {inputs.effective.name} "
-            "--incident INCIDENT"
+        aborts = "" if promotion.uid == PLANNED_UID else f"lockflight -n {stack} abort {promotion.name}, then "
+        urgent = emergency_rollback_command(
+            stack, release.spec.application, release.metadata.name, inputs.effective.name
         )
+        message += f"; in an incident, run {aborts}{urgent}"
     return waiting(reasons.LEAD_TIME_NOT_MET, message, earliest)

@@ -35,7 +35,7 @@ class Deadlines:
     change: datetime | None = None
     """For raising its change: in time for that meeting, and for the lead time."""
     acceptance: datetime | None = None
-    """For passing UAT, which the board wants to see."""
+    """For passing UAT, which the CAB wants to see."""
     tests: datetime | None = None
     """For passing the environments before UAT, and for entering it."""
 

@@ -243,7 +243,7 @@ def end_step(release: Release, unused: Sequence[ChangeRequest], why: str, *, has
     if own is not None:
         is_candidate = own.spec.hotfix is None and own.spec.type is ChangeType.NORMAL
     else:
-        is_candidate = release.spec.based_on is None and bool(release.status.environments)
+        is_candidate = release.spec.based_on is None and any(each.rejected_in for each in release.status.environments)
     if has_place and release.status.train and is_candidate:
         why += f"; after the cut-off, a fix can take its place with change new --replaces {release.metadata.name}"
     if own is not None:

@@ -44,6 +44,13 @@ def create_release_command(stack: str, application: str = "APPLICATION") -> str:
     return f"{create} --version VERSION --chart CHART --from-git"
 
 
+def emergency_rollback_command(stack: str, application: str, release: str, environment: str) -> str:
+    """The command that returns to a release under an emergency change."""
+    return (
+        f"lockflight -n {stack} emergency rollback {application} --to {release} --env {environment} --incident INCIDENT"
+    )
+
+
 def promote_command(stack: str, release: str, environment: str) -> str:
     """The command that promotes a release."""
     return f"lockflight -n {stack} promote {release} --env {environment}"

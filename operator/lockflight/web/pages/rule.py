@@ -1,4 +1,4 @@
-"""A rule for the board: what would change compared with the approved version, and the decision on it."""
+"""A rule for the CAB: what would change compared with the approved version, and the decision on it."""
 
 from dataclasses import replace
 from typing import Final
