@@ -3,6 +3,7 @@
 import asyncio
 import re
 import secrets
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -16,6 +17,7 @@ from lockflight.policy.audit.chain import hash_of, head_of, next_record
 from lockflight.policy.audit.losses import Gap, Loss, losses_in
 from lockflight.policy.backup.orders import LATEST, LOSS, RESTORE_ANSWER, RESTORE_ORDER, Answer, Order, parse_order
 from lockflight.policy.retention import finished
+from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.audit import continuity
 from lockflight.workflow.audit.trail import record_manifest
 from tests.unit.cli.fakes import FakeApi, run
@@ -215,10 +217,14 @@ async def test_a_rejection_and_failed_evidence_outlive_their_records():
     assert ("digest" in status, "cannot be read" in str(status["conditions"])) == (False, True)
 
 
-async def test_a_backup_is_not_done_if_the_archive_could_not_be_checked():
+async def test_a_backup_is_not_done_if_the_archive_could_not_be_checked(monkeypatch):
     hub = await backed_up_hub()
     hub.archive.contents[f"records/{STACK}/notes.txt"] = b"moved"
     assert "notes.txt is not the name of a record" in (await hub.back_up()).message
+
+    monkeypatch.setattr(continuity.ContinuityCheck, "_list", AsyncMock(side_effect=UnreachableError("too slow")))
+    await hub.advance(minutes=1)
+    assert "was not checked: too slow" in (await hub.back_up()).message
 
 
 async def test_only_what_was_shown_is_accepted():

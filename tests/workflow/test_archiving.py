@@ -540,12 +540,12 @@ async def test_a_legal_hold_that_is_only_in_the_archive_still_applies() -> None:
     assert (await kept.trail.spans())[STACK].hold == LegalHold(5, "case 12")
 
 
-async def test_an_unreadable_record_of_a_rule_in_the_archive_is_an_error() -> None:
-    kept = Kept()
-    await kept.seal("rule", action=AuditAction.RULES_CHANGED)
+async def test_an_unreadable_record_of_a_hold_in_the_archive_is_an_error() -> None:
+    kept, subject = Kept(), AuditSubject(kind="Release", namespace=STACK, name="held", uid="held")
+    await kept.trail.seal(STACK, AuditEntry(AuditAction.PUT_ON_HOLD, subject))
     await kept.round()
     meta = kept.records[0].metadata
     await kept.world.cluster.remove("AuditRecord", ROOT, meta.name, meta.uid)
     kept.archive.contents[record_path(STACK, 1)] = b"damaged"
     with pytest.raises(UnreachableError):
-        await kept.trail.rule("Promotion", STACK, "rule")
+        await kept.trail.rule("Release", STACK, "held")

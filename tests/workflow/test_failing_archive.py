@@ -8,6 +8,7 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.policy.artifacts.facts import document_path, missing_documents_folder
+from lockflight.policy.audit.archive import record_path
 from lockflight.policy.retention.archived import pruned_record
 from lockflight.policy.terms.persons import Persons
 from lockflight.ports import audit
@@ -163,3 +164,24 @@ async def test_findings_outlive_their_lost_record(fake, is_deleted):
     await fake.settle()
     assert not await fake.running("production")
     assert ("the archive lacks it" if is_deleted else "CVE-1, CVE-2") in (await scans.evidence(fake))["message"]
+
+
+async def test_a_foreign_file_among_the_records_stops_neither_an_emergency_nor_archiving(world):
+    world.archive.contents |= {"records/payments/": b"", "records/payments/readme.txt": b"moved here in May"}
+    await world.restart()
+    await deploy_fix(world)
+    await archive_records(world)
+    assert {record_path(each.spec.stack, each.spec.sequence) for each in world.records()} <= set(world.archive.contents)
+
+
+@pytest.mark.parametrize("content", [None, b"{", b"[" * 100_000], ids=["down", "damaged", "deep"])
+async def test_every_version_of_a_rule_is_recorded_although_the_one_before_cannot_be_read(world, content):
+    await world.process.deps.audit.seal("payments", pruned_record("payments", []))
+    await world.advance(days=100)
+    await archive_records(world)
+    world.archive.problem = None if content else FULL
+    world.archive.contents = dict.fromkeys(world.archive.contents, content)
+    for soak in ("1h", "2h"):
+        await world.edit("Environment", "production", soak=soak)
+        await world.settle()
+    assert [each.spec.facts["spec"]["soak"] for each in world.records(AuditAction.RULES_CHANGED)] == ["1h", "2h"]

@@ -2,13 +2,22 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Final, Protocol, TypeVar
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.policy.artifacts.facts import document_path
-from lockflight.policy.audit.archive import RECORDS_FOLDER, ArchiveLink, LegalHold, stack_folder, stack_of_path
+from lockflight.policy.audit.archive import (
+    RECORDS_FOLDER,
+    ArchiveLink,
+    LegalHold,
+    record_path,
+    sequence_of,
+    stack_folder,
+    stack_of_path,
+)
 from lockflight.policy.audit.chain import AuditEntry, Head, SealedRule
 from lockflight.policy.audit.deliveries import DeliveryRecords
 from lockflight.policy.audit.losses import Loss
@@ -44,6 +53,15 @@ _PARALLEL_READS: Final = 16
 async def stacks_in_archive(archive: Archive) -> list[str]:
     """The stacks that have records there. Raises PortError."""
     return sorted({stack for path in await archive.names(RECORDS_FOLDER) if (stack := stack_of_path(path))})
+
+
+async def archived_numbers(archive: Archive, stack: str, after: int = 0) -> list[int]:
+    """Those of a stack's records, in order. Other files in its folder do not count. Raises PortError."""
+    numbers = []
+    for path in await archive.names(stack_folder(stack), record_path(stack, after)):
+        with suppress(ValueError):
+            numbers += [number] if path == record_path(stack, number := sequence_of(path)) else []
+    return numbers
 
 
 async def read_archive(archive: Archive, stack: str) -> AsyncIterator[tuple[str, bytes]]:

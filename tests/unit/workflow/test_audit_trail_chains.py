@@ -59,8 +59,7 @@ async def test_a_link_stands_in_for_the_records_that_have_left() -> None:
 
     assert await AuditTrail(hub.cluster, hub.clock, ROOT).rule(*RULE) is None
     hub.archive.contents[record_path(STACK, 1)] = b"{}"
-    with pytest.raises(UnreachableError, match="is not an audit record"):
-        await hub.trail.rule(*RULE)
+    assert (await hub.trail.rule(*RULE)).spec.key == "lost"
     hub.archive.contents.clear()
     assert (await hub.trail.rule(*RULE)).spec.key == "lost"
 

@@ -176,7 +176,7 @@ def read_record(name: str, content: bytes) -> AuditRecord:
     """Parse an archived record. Raises ValueError naming the object."""
     try:
         return AuditRecord.model_validate(json.loads(content))
-    except ValueError as error:
+    except (ValueError, RecursionError) as error:
         msg = f"{name} is not an audit record: {str(error).splitlines()[0]}"
         raise ValueError(msg) from error
 

@@ -42,7 +42,6 @@ from lockflight.policy.audit.archive import (
     record_line,
     record_path,
     records_to_archive,
-    sequence_of,
     stack_folder,
     verify_next,
 )
@@ -51,7 +50,7 @@ from lockflight.policy.audit.losses import Gap, Loss, unaccepted, with_loss
 from lockflight.policy.audit.release_records import ReleaseRecords
 from lockflight.policy.backup.proof import revived
 from lockflight.policy.retention.finished import FinishedObjects, ended_at
-from lockflight.ports.audit import Archive, ChainStore, Checkpoints, Span
+from lockflight.ports.audit import Archive, ChainStore, Checkpoints, Span, archived_numbers
 from lockflight.ports.errors import PortError, TamperedError
 from lockflight.workflow.audit import trail
 from lockflight.workflow.audit.continuity import ContinuityCheck
@@ -228,12 +227,10 @@ class Archiver:
     async def _last_archived(self, stack: str, span: Span) -> Head:
         """The last record up to which the archive is complete, from the first one in the cluster on."""
         last_sequence = span.first - 1
-        for name in await self.archive.names(
-            stack_folder(stack), record_path(stack, last_sequence) if last_sequence else ""
-        ):
-            if sequence_of(name) > _following(last_sequence, span) or last_sequence == span.head.sequence:
+        for number in await archived_numbers(self.archive, stack, last_sequence):
+            if number > _following(last_sequence, span) or last_sequence == span.head.sequence:
                 break
-            last_sequence = sequence_of(name)
+            last_sequence = number
         if last_sequence >= span.first:
             return head_of((await self._archived(record_path(stack, last_sequence))).spec)
         if span.first == 1:
@@ -314,8 +311,8 @@ class Archiver:
         If the import ``has_begun`` before, the archive may go on beyond ``head``.
         """
         archived, releases, later, ends = genesis(stack), ReleaseRecords(), list[AuditRecord](), list[AuditRecord]()
-        for name in (await self.archive.names(stack_folder(stack)))[: head.sequence if has_begun else None]:
-            record = await self._archived(name)
+        for number in (await archived_numbers(self.archive, stack))[: head.sequence if has_begun else None]:
+            record = await self._archived(record_path(stack, number))
             if record.spec.stack != stack:
                 msg = f"{record.metadata.name} belongs to stack {record.spec.stack}, not {stack}"
                 raise BrokenChainError(msg)

@@ -25,7 +25,6 @@ from lockflight.policy.gates.rules import baseline_digest, with_metrics_servers
 from lockflight.policy.signatures.trust import content_digest
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import short_digest
-from lockflight.ports.errors import PortError
 from lockflight.workflow.runtime.deps import Deps
 
 
@@ -78,10 +77,7 @@ async def _seal_values(
     if last is None or not last.key.endswith(content):
         spec: Mapping[str, object] = values if isinstance(values, dict) else {"servers": values}
         spec, baselines = spec if values else {}, _baselines_with_digests(deps)
-        try:
-            before = await deps.audit.rule(kind, root, name)
-        except PortError:
-            before = None
+        before = await deps.audit.rule(kind, root, name)
         entry = chart_values_changed(subject, spec, before, baselines)
         if last is not None and before is None:
             entry = chart_values_entry(subject, spec, int(last.key.split("/")[1]) + 1, baselines)

@@ -42,8 +42,6 @@ from lockflight.policy.audit.archive import (
     lost_record,
     read_record,
     record_path,
-    sequence_of,
-    stack_folder,
 )
 from lockflight.policy.audit.chain import (
     DELETED_RULE_KEY,
@@ -76,7 +74,7 @@ from lockflight.policy.records import (
     rule_entries,
 )
 from lockflight.policy.terms.persons import BUILT_IN, Persons
-from lockflight.ports.audit import Archive, Span, TimeLimit
+from lockflight.ports.audit import Archive, Span, TimeLimit, archived_numbers
 from lockflight.ports.errors import PortError, UnreachableError
 from lockflight.ports.kubernetes import Hub
 from lockflight.ports.operator import Clock
@@ -145,7 +143,7 @@ class _Chain:
         self._join(spec)
 
     def stand_in(self, kind: str, stack: str, name: str) -> AuditRecord | None:
-        """For a last record that the archive has lost: every "no" still counts, and a rule can still be deleted."""
+        """For a last record that cannot be read: every "no" still counts, and a rule can still be deleted."""
         rule = self.rules.get((kind, stack, name))
         if kind == RELEASE_DIGEST_KIND and (failed := self.releases.failed_content(name)):
             action, sequence = AuditAction.EVIDENCE_FAILED, failed.sequence
@@ -305,11 +303,14 @@ class AuditTrail:
         record = await self._record(record_name(namespace, sealed.sequence))
         if record is None and self._archive is not None:
             called = record_path(namespace, sealed.sequence)
-            content = await self._limit.call(partial(self._archive.get, called))
             try:
-                return read_record(called, content) if content is not None else chain.stand_in(kind, namespace, name)
-            except ValueError as error:
-                raise UnreachableError(str(error)) from error
+                if (content := await self._limit.call(partial(self._archive.get, called))) is not None:
+                    return read_record(called, content)
+            except (PortError, ValueError) as error:
+                # Only a "no" is worth waiting for. A rule could be edited again before its version is on record.
+                if kind in (Release.__name__, RELEASE_DIGEST_KIND, IMAGE_DIGEST_KIND):
+                    raise UnreachableError(str(error)) from error
+            return chain.stand_in(kind, namespace, name)
         return record
 
     async def release_records(self, stack: str) -> ReleaseRecords:
@@ -354,19 +355,19 @@ class AuditTrail:
             following_ = await self._record(record_name(stack, chain.head.sequence + 1))
             if following_ is None:
                 msg = (
-                    f"the archive has records of {stack} up to number {sequence_of(later_records[-1])}, the cluster "
+                    f"the archive has records of {stack} up to number {later_records[-1]}, the cluster "
                     f"only up to {chain.head.sequence}: continue from the archive with lockflight audit restore {stack}"
                 )
                 raise UnreachableError(msg)
             chain.add(following_.spec)
         chain.compared = True
 
-    async def _archived_after(self, archive: Archive, stack: str, sequence: int) -> Sequence[str]:
-        """The paths of later records. A chain that has begun does not wait long for them. Raises PortError.
+    async def _archived_after(self, archive: Archive, stack: str, sequence: int) -> Sequence[int]:
+        """The numbers of later records. A chain that has begun does not wait long for them. Raises PortError.
 
         Listing a large folder can be slow without any fault. The next record alone then tells whether there are any.
         """
-        listing = partial(archive.names, stack_folder(stack), record_path(stack, sequence))
+        listing = partial(archived_numbers, archive, stack, sequence)
         if not sequence or await self._limit.call(partial(archive.get, record_path(stack, sequence + 1))) is not None:
             return await listing()
         try:
