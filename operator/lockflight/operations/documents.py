@@ -54,6 +54,8 @@ class Sources:
     def __init__(self, app: Session, root: str, archive: Archive | None) -> None:
         self._app, self._root, self._archive, self._stack = app, root, archive, app.namespace
         self._gaps: Sequence[Gap] = ()
+        self._since: datetime | None = None
+        """From when records were last asked for. Whoever may not read them in the cluster needs no earlier files."""
 
     def everything(self) -> Material:
         """All objects and records of the stack."""
@@ -251,7 +253,7 @@ class Sources:
         also: Collection[str] = (),
     ) -> Sequence[AuditRecord] | None:
         """The needed records of the stack and of the operator; None if the user may not read them."""
-        stack, root = self._stack, self._root
+        stack, root, self._since = self._stack, self._root, since
         try:
             trail = read_trail(self._app, root, self._archive, (stack, *also), choice, subjects=subjects, since=since)
         except UnreachableError:
@@ -270,7 +272,7 @@ class Sources:
 
     def _files(self, records: Sequence[AuditRecord] | None, stack: str | None = None) -> PrunedFiles:
         if records is None and self._archive is not None:
-            files = pruned_files(self._app, self._root, stack or self._stack, self._archive)
+            files = pruned_files(self._app, self._root, stack or self._stack, self._archive, self._since)
             self._gaps = self._gaps if stack else files.gaps
             return files
         files = PrunedFiles(stack or self._stack, records or (), self._archive)

@@ -19,7 +19,14 @@ from lockflight.insight.views.audit import Observed
 from lockflight.operations.errors import CliError, ForbiddenError
 from lockflight.operations.objects import list_all
 from lockflight.operations.session import Session
-from lockflight.operations.trail import archived_records, findings_about, from_archive, observe_lazily, read_trail
+from lockflight.operations.trail import (
+    archived_records,
+    findings_about,
+    from_archive,
+    last_before,
+    observe_lazily,
+    read_trail,
+)
 from lockflight.policy.audit.chain import Finding, Flaw, hash_of
 from lockflight.policy.audit.facts import UnreadableRecordError
 from lockflight.policy.audit.losses import (
@@ -139,14 +146,15 @@ def pruned_files(app: Session, root: str, stack: str, archive: Archive, since: d
     try:
         trail = read_trail(app, root, archive, (stack,), is_about_files, since=since)
     except ForbiddenError:
-        return _files_in_archive(app, stack, archive)
+        return _files_in_archive(app, stack, archive, since)
     _refuse(stack, findings_about(stack, trail.unreadable))
     return PrunedFiles(stack, trail.chains.get(stack, []), archive)
 
 
-def _files_in_archive(app: Session, stack: str, archive: Archive) -> PrunedFiles:
-    finder, unreadable, records, is_empty = GapFinder(), list[Finding](), list[AuditRecord](), True
-    for record in archived_records(archive, stack, unreadable):
+def _files_in_archive(app: Session, stack: str, archive: Archive, since: datetime | None) -> PrunedFiles:
+    after = from_archive(last_before(archive, stack, since)) if since else 0
+    finder, unreadable, records, is_empty = GapFinder(after), list[Finding](), list[AuditRecord](), True
+    for record in archived_records(archive, stack, unreadable, after):
         finder.add(record.spec.sequence, record.spec)
         records += [record] if is_pruned(record.spec) else []
         is_empty = False

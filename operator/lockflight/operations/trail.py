@@ -45,7 +45,7 @@ from lockflight.policy.audit.chain import Finding, Flaw, Head
 from lockflight.policy.audit.deliveries import DeliveryRecords
 from lockflight.policy.audit.losses import GapFinder, Loss, is_accepted, losses_in, unaccepted
 from lockflight.policy.record_comparison import ALL, HELM_FLAWS, ActualState, Deployed
-from lockflight.ports.audit import Archive, read_files, stacks_in_archive
+from lockflight.ports.audit import Archive, archived_numbers, read_files, stacks_in_archive
 from lockflight.ports.errors import PortError
 
 T = TypeVar("T")
@@ -82,13 +82,13 @@ def archived_records(archive: Archive, stack: str, unreadable: list[Finding], af
                 unreadable.append(Finding(Flaw.UNREADABLE, path, str(error)))
 
 
-async def _last_before(archive: Archive, stack: str, chain: Sequence[AuditRecord], since: datetime) -> int:
-    """The number of a record shortly before that time, or 0. ``chain`` are the records in the cluster."""
+async def last_before(archive: Archive, stack: str, since: datetime, chain: Sequence[AuditRecord] = ()) -> int:
+    """The number of a record shortly before that time, or 0. ``chain`` are those in the cluster, if they were read."""
     since -= _CLOCK_SKEW
     if earlier := bisect_left(chain, since, key=lambda record: record.spec.instant):
         return chain[earlier - 1].spec.sequence
-    low, high = 0, chain[0].spec.sequence if chain else 0
-    found = 0
+    high = chain[0].spec.sequence if chain else max(await archived_numbers(archive, stack), default=0)
+    found = low = 0
     while high - low > 1:
         path = record_path(stack, middle := (low + high) // 2)
         try:
@@ -230,7 +230,7 @@ def _stream(  # noqa: PLR0913
     chosen, end = app.chosen_namespace, until + _CLOCK_SKEW if until else None
     for stack in sorted(wanted or ({chosen, root, *only} if chosen else {*chains, *archived_stacks(archive)})):
         chain = chains.pop(stack, [])
-        after = from_archive(_last_before(archive, stack, chain, since)) if since else 0
+        after = from_archive(last_before(archive, stack, since, chain)) if since else 0
         own = _of_stack(stack, archived_records(archive, stack, unreadable, after), unreadable)
         finder, differences = GapFinder(after), list[Finding]()
         for record in map(whole, joined_records(stack, _up_to(end, own), chain, differences)):

@@ -302,10 +302,12 @@ def test_a_wrong_folder_is_refused(states: dict[str, State], line: str, is_audit
         "cab minutes --meeting 2027-03-01",
     ],
 )
-def test_a_report_skips_the_records_before_its_subject(states: dict[str, State], monkeypatch, line: str) -> None:
+@pytest.mark.parametrize("is_auditor", [True, False])
+def test_a_report_skips_the_records_before_its_subject(states, monkeypatch, line: str, is_auditor: bool) -> None:
     state, read, get = states["archived"], [], FolderArchive.get
     monkeypatch.setattr(FolderArchive, "get", lambda self, name: (read.append(name), get(self, name))[1])
-    assert state.document(line, archive=True) == states["whole"].document(line)
+    whole = states["whole"].document(line, is_auditor=is_auditor)
+    assert state.document(line, archive=True, is_auditor=is_auditor) == whole
     assert sum(name.startswith("records/") for name in read) < len(list(state.folder.glob("records/*/*"))) / 3
 
 
