@@ -12,11 +12,12 @@ from lockflight.policy.retention.copies import copies_folder, copy_name
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.retention import copying
 from lockflight.workflow.retention.copying import ChangeCopier
+from tests.workflow import test_bulk as bulk
 from tests.workflow.hubs import backed_up_hub
 from tests.workflow.retention import archive_records, as_folder, with_archive
 from tests.workflow.terminal import run_as
 from tests.workflow.test_break_glass import RECORD, broken
-from tests.workflow.world import PRODUCTION
+from tests.workflow.world import PRODUCTION, ROOT
 
 FIRST, SECOND = "chg-1.0.0", "chg-1.1.0"
 
@@ -83,6 +84,24 @@ async def test_the_record_of_a_change_outlives_its_stack(hub, tmp_path, is_rolle
             assert after[title] == expected[title]
     result = await run_as(hub, "audra", ["report", "change", FIRST], "payments")
     assert "--archive" in result.output
+
+
+async def test_the_record_of_a_bulk_change_outlives_its_deletion(fake, tmp_path):
+    with_archive(fake)
+    bulk.stack(fake, "cards")
+    bulk.raised(fake, "cards")
+    await fake.settle()
+    await bulk.approve(fake, "alice")
+    bulk.promote(fake, "cards")
+    await fake.advance(minutes=1)
+    await copier_of(fake).round()
+    await archive_records(fake)
+    await fake.cluster.remove(
+        "ChangeRequest", ROOT, "cve", fake.cluster.raw("ChangeRequest", ROOT, "cve")["metadata"]["uid"]
+    )
+    line = ["report", "change", "cve", "--archive", str(as_folder(fake, tmp_path))]
+    result = await run_as(fake, "audra", line, ROOT)
+    assert [each in result.stdout for each in ("was deleted", "alice", "cards-1.0.1", "not confirm")] == [1, 1, 1, 0]
 
 
 async def test_what_the_removal_itself_does_to_a_change_replaces_no_copy(hub):
