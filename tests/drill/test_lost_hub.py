@@ -12,10 +12,11 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
+from botocore.session import Session
 from minio.error import S3Error
 
 from tests.documents import ROOT, commands_in, examples_in
-from tests.drill.conftest import Store
+from tests.drill.conftest import OWNER, REGION, Store
 from tests.drill.hub import CI, Hub
 from tests.e2e.stack import EVIDENCE, advance_until, eventually
 
@@ -129,6 +130,16 @@ class Drill(Hub):
 
     def create_bucket(self) -> None:
         self.store.client().make_bucket(BUCKET)
+        (rule,) = examples_in("backup.md", "Turn on backups", "json")
+        # What ``aws s3api`` does.
+        owner = Session().create_client(
+            "s3",
+            REGION,
+            endpoint_url=self.store.url,
+            aws_access_key_id=OWNER,
+            aws_secret_access_key=self.store.secrets[OWNER],
+        )
+        owner.put_bucket_lifecycle_configuration(Bucket=BUCKET, LifecycleConfiguration=json.loads(rule))
         policies = examples_in("archive.md", "A bucket", "json") + examples_in("archive.md", "Read it", "json")
         for user, policy in zip(("operator", "audra-key", "jo-key"), policies, strict=True):
             self.store.add_user(user, policy)
@@ -160,6 +171,10 @@ class Drill(Hub):
         # Without a login, and without the right to read the records in the cluster, reports work as they do without it.
         assert "leaves out the archive" in self.run("alice", f"{LF} report release {FIRST_TRAIN[0]}")
         assert "leaves out the archive" in self.run("jo", f"{LF} report cadence")
+
+        for folder in ("backups/", "records/", "releases/"):
+            answer = self.store.client().stat_object(BUCKET, self.archived(folder)[0])
+            assert ("x-amz-expiration" in answer.metadata) == (folder == "backups/")
 
         others = ["backups/", "records/payments-eu/", "records/lockflight-system/"]
         for user, folder in (("audra-key", "backups/"), *(("jo-key", each) for each in others)):
