@@ -1,9 +1,11 @@
 """What people did with the released commit: one stack for each kind of unfinished or finished work."""
 
 import json
+import re
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
+from urllib.request import urlopen
 
 from lockflight.devcluster.operator import NAMESPACE
 from lockflight.devcluster.state import CommandFailedError
@@ -33,12 +35,12 @@ def spelled(site: Installation, word: str) -> str:
 
 
 def build_history(site: Installation) -> None:
-    """Returns when nothing moves any more, and the archive, a checkpoint, and a signed pack have all records."""
+    """Returns when nothing moves any more, the archive has caught up, and a checkpoint and a pack have all records."""
     stories = [_frozen, _standard, _governed, _by_hand, _routine, *([_remote] if TARGET in site.clusters else [])]
     with ThreadPoolExecutor(len(stories)) as pool:
         for story in [pool.submit(story, site) for story in stories]:
             story.result()
-    eventually(lambda: is_archived(site) and _is_in_checkpoint(site), "the archive and a checkpoint to be complete")
+    eventually(lambda: _is_archived(site) and _is_in_checkpoint(site), "the archive and a checkpoint to be complete")
     (site.folder / "checkpoint.json").write_bytes(site.checkpoints[-1])
     pack, key = str(site.folder / "pack.tar.gz"), str(site.folder / "private.pem")
     site.old_lockflight("admin", "audit", "export", "--to", pack, "--sign", key)
@@ -189,9 +191,11 @@ def _install(site: Installation, name: str, environments: list[Mapping[str, Any]
     return stack
 
 
-def is_archived(site: Installation) -> bool:
-    records = {record["metadata"]["name"] for record in site.api().listed("lfaudit", NAMESPACE)}
-    return records == {path.stem for path in site.archive.glob("records/*/*.jsonl")}
+def _is_archived(site: Installation) -> bool:
+    """As of the last round. Only the operator can read its volume."""
+    with urlopen(f"http://127.0.0.1:{site.process.port}/metrics", timeout=30) as answer:
+        done = re.findall(r'(?m)^lockflight_audit_archive_behind\{stack="(.+)"\} 0(?:\.0)?$', answer.read().decode())
+    return set(done) == {record["spec"]["stack"] for record in site.api().listed("lfaudit", NAMESPACE)}
 
 
 def _is_in_checkpoint(site: Installation) -> bool:

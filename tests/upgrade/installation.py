@@ -62,10 +62,6 @@ class Installation:
         return self.folder / "source"
 
     @property
-    def archive(self) -> Path:
-        return self.folder / "operator/volumes/archive"
-
-    @property
     def hub(self) -> Cluster:
         return self.clusters[HUB]
 
@@ -125,6 +121,8 @@ class Installation:
             operator.install(self.hub, {"archive": archive}, keep_values=True)
             self.start_operator()
             eventually(lambda: "the copy of the archive is complete" in self.process.tail(10_000), "the copy")
+            records = {record["metadata"]["name"] for record in self.api().listed("lfaudit", NAMESPACE)}
+            eventually(lambda: records <= {Path(each).stem for each in bucket.below("records/")}, "all audit records")
             (self.folder / "accessKey").write_text(bucket.access)
             (self.folder / "secretKey").write_text(bucket.secret)
             yield "--archive", "s3://trail", "--archive-endpoint", bucket.url, "--archive-keys", str(self.folder)

@@ -96,11 +96,9 @@ class Journey:
         for command in commands("4. Verify"):
             with self.checks.that(command):
                 follow(site, command)
-        with self.checks.that("the archive continues the old chains"):
-            eventually(lambda: history.is_archived(site), "the archive to have all audit records")
-            with site.copy_of_archive() as place:
-                checkpoint = ("--checkpoint", str(site.folder / "checkpoint.json"))
-                self._lockflight("audit", "verify", *place, *checkpoint, "--key", str(site.folder / "public.pem"))
+        with self.checks.that("the archive continues the old chains"), site.copy_of_archive() as place:
+            checkpoint = ("--checkpoint", str(site.folder / "checkpoint.json"))
+            self._lockflight("audit", "verify", *place, *checkpoint, "--key", str(site.folder / "public.pem"))
 
     def _upgrade_operator(self) -> None:
         site = self.site
