@@ -3,9 +3,12 @@
 import asyncio
 import itertools
 import json
+import subprocess
 import uuid
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import chdir, contextmanager, nullcontext
 from datetime import timedelta
+from tempfile import TemporaryDirectory
 
 from click.testing import Result
 
@@ -128,10 +131,21 @@ async def type_in(
     filled = [PLACEHOLDER.sub(lambda found: {**TYPED, **typed}[found[0]], word) for word in words]
     if filled[0] == "kubectl":
         return _objects_named_by(_Api(world, person), filled)
-    result = await run_as(world, person, filled[1:])
+    with _in_checkout(filled[filled.index("--version") + 1]) if "--from-git" in filled else nullcontext():
+        result = await run_as(world, person, filled[1:])
     assert result.exit_code == 0, f"{' '.join(filled)}: {result.output}"
     assert result.stdout.strip(), f"{' '.join(filled)}: {result.output}"
     return result.output if with_notes else result.stdout
+
+
+@contextmanager
+def _in_checkout(version: str) -> Iterator[None]:
+    """Whoever creates a release stands in the application's repository, at the commit with its tag."""
+    git = ["git", "-c", "user.name=dana", "-c", "user.email=dana@example.com"]
+    with TemporaryDirectory() as folder, chdir(folder):
+        for arguments in (["init", "-qb", "main"], ["commit", "-qm", "Fix", "--allow-empty"], ["tag", f"v{version}"]):
+            subprocess.run([*git, *arguments], check=True)
+        yield
 
 
 def _objects_named_by(api: _Api, words: list[str]) -> str:
