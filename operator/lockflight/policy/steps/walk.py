@@ -127,6 +127,8 @@ class _Walk:
     def __init__(self, objects: Objects, now: datetime) -> None:
         self._objects, self._now = objects, now
         self._steps: dict[str, tuple[NextStep, ...]] = {}
+        self._required: set[str] = set()
+        """The releases that another one waits for."""
         self._dates = DueDates(objects, now)
         self.debts = DebtSteps(objects, now, self._dates, self._pass)
 
@@ -263,6 +265,8 @@ class _Walk:
     def _may_be_wanted(self, follower: Follower) -> bool:
         """Without a change, nobody is asked for a build that has given way to others, or that the rules keep back."""
         release = follower.release
+        if release.metadata.name in self._required:
+            return True
         if release.status.refusals:
             return False
         # A fix takes no train, and may have lost its change before it got anywhere.
@@ -444,6 +448,7 @@ class _Walk:
         if isinstance(blocker, Release) and gate.name == reasons.HOLD:
             steps = [self._dates.dated(unhold_step(blocker), release)]
         elif isinstance(blocker, Release) and gate.name == reasons.REQUIRES:
+            self._required.add(blocker.metadata.name)
             steps = self.release(blocker)
         elif isinstance(blocker, Promotion):
             steps = self.promotion(blocker)
