@@ -24,7 +24,7 @@ The lists themselves, and what each binds its entries to, are in ``decisions``.
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
-from itertools import combinations
+from itertools import combinations, takewhile
 from typing import Final, Generic, TypeVar
 
 from lockflight.api.approval_conditions import ApprovalCondition
@@ -186,11 +186,16 @@ class Ballot(Generic[E]):
         if count.complete:
             change_times = sorted({end for end in ends if end is not None})
             return replace(count, until=next((end for end in change_times if not at(end).complete), None))
-        # If the approvals were never all valid at the same time, there were too few, and nothing expired.
-        was_complete = self._tally(self.entries, objections, rights.persons).complete
+
+        def would_suffice(length: int) -> bool:
+            return self._tally(self.entries[:length], objections, rights.persons).complete
+
+        # If the approvals were never all valid at the same time, there were too few, and nothing expired. Only the
+        # time since the last withdrawal counts for that, or the next approval would make the others expire.
+        since_withdrawal = takewhile(would_suffice, range(len(starts), 0, -1))
         return replace(
             count,
-            expired=was_complete and any(at(start, n).complete for n, start in enumerate(starts, 1)),
+            expired=any(at(starts[length - 1], length).complete for length in since_withdrawal),
             next_expiry=min((end for end in ends if end is not None and end > now), default=None),
         )
 

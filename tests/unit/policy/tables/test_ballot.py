@@ -217,6 +217,13 @@ def test_approvals_that_were_withdrawn_have_not_expired_and_do_not_come_back():
     assert (count.complete, count.expired) == (False, False)
 
 
+def test_a_new_approval_after_a_withdrawal_does_not_make_the_change_expire():
+    entries = says(ANN), says(BOB), says(ANN, "Withdrawn"), says(ANN)
+    first_seen = dict(enumerate(map(ago, (30, 30, 29, 0))))
+    count = cast(*entries, cab=2, valid_for=hours(10), first_seen=first_seen).count(EVERYBODY, NOW)
+    assert (count.complete, count.expired) == (False, False)
+
+
 def test_the_next_expiry_is_the_earliest():
     short = cast(says(ANN), says(BOB), cab=3, valid_for=hours(10), first_seen={0: ago(1), 1: ago(2)})
     assert short.count(EVERYBODY, NOW).next_expiry == NOW + hours(8)
