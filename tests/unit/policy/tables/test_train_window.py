@@ -348,7 +348,7 @@ ACTIVITY = {"kind": "Other", "description": "a drill", "duration": "1h"}
         (NOW, FRESH | {"changes": ()}, reasons.PASSED, FIRST.until),
         (NOW, FRESH | {"environment": target("uat", "UAT", changeControl=None)}, reasons.PASSED, FIRST.until),
         (NOW, FRESH | {"release": FIX}, reasons.TRAIN_NOT_DUE, NEXT.production),
-        (EARLY, FRESH, reasons.TRAIN_NOT_DUE, ago(-71)),
+        (EARLY, FRESH, reasons.LEAD_TIME_NOT_MET, ago(-71)),
     ],
 )
 def test_gate_cadence_opens_with_the_train_and_after_the_lead_time(now, given, reason, retry_at):
