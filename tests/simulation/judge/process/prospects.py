@@ -197,6 +197,12 @@ class _Way:
                 yield f"{other.name} is on the same train"
             elif any(each.spec.get("replaces", {}).get("release") == release.name for each in changes):
                 yield f"{other.name} may take its place"
+            elif other.order > release.order and changes and self._opens_meanwhile(self._train(other)):
+                yield f"the train of {other.name} opens first, after which this one is a downgrade"
+
+    def _opens_meanwhile(self, train: int) -> bool:
+        """Whether that train opens while a release without a train still waits for its lead time or its soak."""
+        return self._is_free() and self.now < self.calendar.train(train).production <= max(self.slots()).start
 
     def _is_free(self) -> bool:
         return not self.routes() & {"Train", "Replacement"}
