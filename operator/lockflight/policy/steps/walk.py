@@ -144,7 +144,7 @@ class _Walk:
 
     def dead_ends(self, promotion: Promotion) -> list[NextStep]:
         """A promotion that only waits because of a change is in vain if production will not take its release."""
-        is_following = promotion.spec.follows is not None and promotion.status.phase is Phase.WAITING
+        is_following = promotion.spec.follows is not None and promotion.status.phase in (Phase.WAITING, Phase.ON_HOLD)
         if not is_following or (release := self.release_of(promotion)) is None:
             return []
         follower = self._objects.follower(release)
