@@ -209,7 +209,7 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
         else:
             _explain(app, each, root, everything=everything)
     explained = {each.spec.environment_ref.name for each in shown}
-    if not is_brief or route_warnings(stored):
+    if not (is_brief and open_promotions) or route_warnings(stored):
         _show_section("Health elsewhere", _health_elsewhere(app, release, explained))
     _show_section("Where it stops", (end.message for end in ends if end.environment not in explained))
     if not _cannot_go_on(steps):
