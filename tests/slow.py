@@ -88,6 +88,10 @@ SLOW = (
     "tests/workflow/test_train_steps.py",
     "tests/workflow/test_waves.py",
     "tests/workflow/test_whole_way.py",
+    # Long stories that only check what people are told.
+    "tests/accounts/test_histories.py",
+    "tests/simulation/test_obedient_user.py",
+    "tests/workflow/histories/test_next_steps_after_setbacks.py",
 )
 """Patterns for the paths of modules."""
 
