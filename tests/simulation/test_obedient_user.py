@@ -7,7 +7,7 @@ from unittest.mock import patch
 import pytest
 
 from lockflight.api.next_steps import StepAction
-from lockflight.policy.steps import stops, walk
+from lockflight.policy.steps import due_dates, stops
 from lockflight.policy.steps.changes import rule_steps
 from lockflight.policy.steps.deadlines import deadlines_of
 from tests.simulation.history import Outcome, Step, play
@@ -82,7 +82,7 @@ def test_a_deadline_that_loses_the_train_is_noticed():
         deadlines = deadlines_of(*arguments)
         return replace(deadlines, change=deadlines.start and deadlines.start - timedelta(hours=1))
 
-    with patch.object(walk, "deadlines_of", too_late):
+    with patch.object(due_dates, "deadlines_of", too_late):
         outcome = followed(*on_next("build"), *on_next("follow", manner="late"))
     assert [each.kind for each in outcome.findings] == ["steps at their deadlines"], outcome.story
 

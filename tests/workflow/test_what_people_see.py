@@ -84,11 +84,9 @@ async def test_commands_calendar_and_change_record_tell_a_rollback():
 
     api = FakeApi(*manifests(world))
     assert "payments 1.1.0 in production: Rolled back by jo " in run(api, "board").stdout
-    title, first, *_ = run(api, "why", "payments-1.1.0-production").stdout.splitlines()
-    assert (title.partition(": ")[2], first.split()[:4]) == (
-        "Rolled back after it had succeeded",
-        ["Rolled", "back", "by", "jo"],
-    )
+    answer = run(api, "why", "payments-1.1.0-production").stdout
+    assert answer.partition(": ")[2].startswith("Rolled back after it had succeeded; payments-1.1.0 waits for CAB to")
+    assert "\n  Rolled back by jo " in answer
     assert "1.1.0: Rolled back by jo " in run(api, "why", "under-chg-1.1.0-rollback").stdout
     assert "in production: Rolled back by jo " in run(api, "plan", "payments-1.1.0", "--env", "production").stdout
     assert data(run(api, "why", "payments-1.1.0-production", "-o", "json"))["fate"]["by"] == "jo"

@@ -76,7 +76,8 @@ def test_every_kind_has_short_names_and_columns(cluster: ClusterLike, server: Se
     columns = [column.name.upper() for column in kind.columns]
     assert " ".join(head.split()) == " ".join(["NAME", *columns])
     listed = cluster.kubectl("-n", NAMESPACE, "get", "lockflight", "-o", "name")
-    assert f"{kind.name.lower()}.lockflight.dev/" in listed
+    # Few people may list audit records, and kubectl fails for a category of which it cannot list every kind.
+    assert (f"{kind.name.lower()}.lockflight.dev/" in listed) is (kind.name != "AuditRecord")
 
 
 def test_columns_show_the_next_step_of_a_change(cluster: ClusterLike, server: Server) -> None:

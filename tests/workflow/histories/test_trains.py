@@ -194,11 +194,11 @@ async def test_the_last_moment_that_train_names_is_in_time(tmp_path: Path) -> No
     await company.until("2027-02-18", 16)
     row = passenger(company)
     assert row["standing"] == "At risk", "the CAB does not meet again"
-    assert row["actBy"] == "2027-02-22T06:59:00Z"
-    await company.until("2027-02-22", 7)
+    assert row["actBy"] == "2027-02-19T22:59:00Z"
+    await company.until("2027-02-19", 23)
     await company.advance(minutes=59)
     await company.approved("chg-2", release, "HelmRollback")
-    await company.advance(days=3)
+    await company.advance(days=5)
     assert await company.running("production") == NEW
 
 

@@ -128,7 +128,7 @@ async def test_long_verdicts_and_plans_fit_into_the_status():
     lengths = [
         len(each) for each in (gate.message, gate.freezes, gate.evidence, component.images, component.values_from)
     ]
-    assert (lengths, gate.polled, status.plan.secrets_digest) == ([4096, 64, 64, 64, 32], True, DIGEST)
+    assert (lengths, gate.polled, status.plan.secrets_digest) == ([4096, 64, 64, 64, 40], True, DIGEST)
 
 
 @pytest.mark.parametrize("clusters", [(), BETWEEN])
