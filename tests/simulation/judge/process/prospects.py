@@ -156,7 +156,9 @@ class _Way:
             if is_candidate_live or self.now >= self.calendar.train(change.replaced_train).until:
                 asked = ordinary
         if self.change is not None:
-            return {"Standard" if spec["type"] == "Standard" and fits else asked}
+            # The pattern allows none of production's own values to change, and these may not have been deployed yet.
+            may_exceed = self.facts.in_force(PRODUCTION).get("values") is not None
+            return {"Standard", *[asked] * may_exceed} if spec["type"] == "Standard" and fits else {asked}
         return {asked, ordinary, *["Standard"] * fits}
 
     # Whether
