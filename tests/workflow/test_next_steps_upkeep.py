@@ -158,3 +158,12 @@ async def test_steps_that_an_upgrade_adds_are_followed_from_then_on(waiting: Fak
     await waiting.restart()
     assert await actions(waiting, "Release", RELEASE) == ["Approve"]
     assert Key(NEXT_STEPS, waiting.stack, RELEASE) in waiting.process.worked
+
+
+async def test_a_pass_that_changes_nothing_leaves_the_steps_to_a_refresh_that_is_due(waiting: FakeWorld) -> None:
+    await lose_steps(waiting, "Promotion", PROMOTION)
+    await waiting.watch()
+    await waiting.process.process_key(Key("Promotion", waiting.stack, PROMOTION))
+    assert await actions(waiting, "Promotion", PROMOTION) == []
+    await waiting.settle()
+    assert await actions(waiting, "Promotion", PROMOTION) == ["Approve"]

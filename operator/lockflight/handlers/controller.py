@@ -264,9 +264,8 @@ def _waits_for_event(obj: AnyObject) -> bool:
 
 def _steps_key(obj: AnyObject | None) -> set[Key]:
     """The key that updates the next steps of the object, and of those that belong to the same release."""
-    if isinstance(obj, Subject) and (name := steps.release_name_of(obj)):
-        return {Key(NEXT_STEPS, obj.metadata.namespace, name)}
-    return set()
+    key = steps.steps_key(obj) if isinstance(obj, Subject) else None
+    return {key} if key is not None else set()
 
 
 def _has_only_other_steps(old: AnyObject | None, new: AnyObject | None) -> bool:

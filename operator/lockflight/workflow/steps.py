@@ -22,7 +22,7 @@ from lockflight.policy.steps.order import for_status
 from lockflight.policy.steps.walk import Subject
 from lockflight.workflow.gather.steps import next_steps_of
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.keys import Index, Key, key_of
+from lockflight.workflow.runtime.keys import NEXT_STEPS, Index, Key, key_of
 from lockflight.workflow.runtime.status import write_status
 from lockflight.workflow.runtime.store import is_open
 
@@ -40,8 +40,11 @@ _Status = TypeVar("_Status", ReleaseStatus, PromotionStatus, ChangeRequestStatus
 def with_next_steps(deps: Deps, obj: Subject, status: _Status) -> _Status:
     """The status that is about to be written, with its steps, unless these are better left to ``refresh``."""
     kept = status.with_fields(next_steps=obj.status.next_steps)
+    is_unchanged = kept == obj.status
+    if is_unchanged and steps_key(obj) in deps.backlog.queued:
+        return kept
     # A release only repeats the steps of the others. A change has its own, but these do not change without its status.
-    can_wait = isinstance(obj, Release) or (isinstance(obj, ChangeRequest) and kept == obj.status)
+    can_wait = isinstance(obj, Release) or (isinstance(obj, ChangeRequest) and is_unchanged)
     # What they depend on is tracked by ``refresh``, which follows each write.
     with deps.store.without_tracking():
         if can_wait and _are_others_outdated(deps, obj):
@@ -50,17 +53,17 @@ def with_next_steps(deps: Deps, obj: Subject, status: _Status) -> _Status:
 
 
 def _are_others_outdated(deps: Deps, obj: Subject) -> bool:
-    if (release := release_name_of(obj)) is None:
+    if (key := steps_key(obj)) is None:
         return False
-    promotions, changes = _open_objects(deps, obj.metadata.namespace, release)
+    promotions, changes = _open_objects(deps, key.namespace, key.name)
     others = {*map(key_of, promotions), *map(key_of, changes)} - {key_of(obj)}
     return _postponed_until(deps, others) is not None
 
 
-def release_name_of(obj: Subject) -> str | None:
-    """The release under whose name ``refresh`` updates the object; None for a change without one of its own."""
+def steps_key(obj: Subject) -> Key | None:
+    """The key under which ``refresh`` updates the object; None for a change without a release of its own."""
     release = obj.metadata if isinstance(obj, Release) else obj.spec.release_ref
-    return release.name if release is not None else None
+    return Key(NEXT_STEPS, obj.metadata.namespace, release.name) if release is not None else None
 
 
 def _steps_or_none(deps: Deps, obj: Subject) -> tuple[NextStep, ...] | None:
@@ -84,6 +87,7 @@ async def refresh(deps: Deps, stack: str, name: str) -> datetime | None:
     for key in keys:
         # Each write gives other reconciliations time to begin.
         if (later := _postponed_until(deps, keys)) is not None:
+            deps.backlog.queued[Key(NEXT_STEPS, stack, name)] = now
             return later
         obj = store.find(key)
         if not isinstance(obj, Subject) or _writes_its_own_steps(obj):
