@@ -26,6 +26,7 @@ from lockflight.cli.objects import first_problem, get, signed_entry, wait_for
 from lockflight.cli.options import DURATION, RoleType, attested_argument, comment_option
 from lockflight.cli.readers import LEVELS, Format, ReportError, read_source
 from lockflight.cli.readers.files import Stamp, stamps_of
+from lockflight.operations.permissions import append_result
 from lockflight.policy.terms.placeholders import placeholder_error
 
 
@@ -62,7 +63,7 @@ def on_release(app: App, name: str, options: EvidenceOptions, timeout: timedelta
     # A failure comes first, so that it is not lost if the other entry is refused.
     for fields, _ in sorted(entries, key=lambda each: each[0]["result"] != "Failed"):
         evidence = signed_entry(app, release.metadata.generation, **fields, releaseDigest=release.status.digest)
-        written = app.api.append(RELEASE, app.namespace, name, "evidence", evidence)
+        written = append_result(app, RELEASE, name, "evidence", evidence)
         results.append(f"{evidence['type']}: {evidence['result']}")
     output.show_object(app, written, RELEASE.plural, f"{', '.join(results)}, attested by {evidence['by']}")
 
@@ -476,7 +477,7 @@ def _step(app: App, current: Promotion, step: str, role: str | None, result: str
     role = role or next(row.role for row in rows if row.name == step)
     attestation = {subject: step, "role": role, "result": result, "comment": comment, "planDigest": plan.digest}
     signed = signed_entry(app, current.metadata.generation, **attestation)
-    written = app.api.append(PROMOTION, app.namespace, promotion, "attestations", signed)
+    written = append_result(app, PROMOTION, promotion, "attestations", signed)
     output.show_object(app, written, PROMOTION.plural, f"{subject} {step}: {result}, reported by {signed['by']}")
 
 

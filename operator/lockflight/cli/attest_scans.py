@@ -20,6 +20,7 @@ from lockflight.cli.commands import CliError
 from lockflight.cli.objects import first_problem, get, signed_entry, wait_for
 from lockflight.cli.readers import ReportError
 from lockflight.cli.readers.scans import read_scan
+from lockflight.operations.permissions import append_result
 from lockflight.policy.calendar.times import read_day
 from lockflight.policy.scans.findings import Tally, describe_findings
 from lockflight.policy.terms.verdicts import format_utc
@@ -61,7 +62,7 @@ def _append(app: App, name: str, report: dict[str, Any]) -> Manifest | None:
     if len(before) >= MAX_SCAN_REPORTS // 2:
         return None
     try:
-        return app.api.append(RELEASE, app.namespace, name, "scanReports", report)
+        return append_result(app, RELEASE, name, "scanReports", report)
     except CliError:
         if (get(app, Release, name).status.scan_reports or ()) == before:
             raise
@@ -128,7 +129,7 @@ def send_waiver(app: App, release: Release, entry: dict[str, Any], *, for_all_re
     """Append the waiver, or its withdrawal, to the release. Then raises CliError if that misses other releases."""
     _note_unknown_findings(release, entry)
     signed = signed_entry(app, release.metadata.generation, **entry, releaseDigest=release.status.digest)
-    written = app.api.append(RELEASE, app.namespace, release.metadata.name, "evidence", signed)
+    written = append_result(app, RELEASE, release.metadata.name, "evidence", signed)
     what = f"waived until {entry['until']}" if "until" in entry else "waiver withdrawn"
     output.show_object(app, written, RELEASE.plural, f"{', '.join(entry['findings'])}: {what} by {signed['by']}")
     own = (each for each in release.status.evidence if each.all_releases and each.by == signed["by"])

@@ -8,6 +8,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.operations.errors import CliError
 from lockflight.operations.manifests import Manifest
 from lockflight.operations.objects import signed_entry
+from lockflight.operations.permissions import append_result
 from lockflight.operations.session import Session
 from lockflight.policy.promotion.canaries.requests import paused_canaries, running_canaries
 
@@ -57,4 +58,4 @@ def _decide(app: Session, promotion: Promotion, canary: CanaryStatus, **fields: 
     meta, plan = promotion.metadata, promotion.status.plan
     about = {"canary": canary.name, "role": canary.role, "planDigest": plan.digest if plan else None}
     entry = signed_entry(app, meta.generation, result="Passed", **about, **fields)
-    return app.api.append(PROMOTION, app.namespace, meta.name, "attestations", entry)
+    return append_result(app, PROMOTION, meta.name, "attestations", entry)

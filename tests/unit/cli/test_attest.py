@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from lockflight.cli.commands import ForbiddenError
 from tests.unit.cli.fakes import DIGEST, STACK, FakeApi, obj, run
 
 NAME = "payments-2.4.0-production"
@@ -37,6 +38,15 @@ def test_an_attestation_refers_to_the_digest_of_the_plan() -> None:
             "planDigest": DIGEST,
         }
     ]
+
+
+def test_a_refused_result_names_the_role_of_the_step() -> None:
+    api = FakeApi(promotion())
+    api.holds["alice"] = {("get", "releases", "*")}
+    api.refuse = ForbiddenError('User "alice" cannot patch resource "promotions/status"')
+    assert "people.attesters.ops " in run(api, "attest", NAME, "--step", "load", "--result", "Passed").stderr
+    api.holds["alice"] = {("attest", "evidencetypes", "ops")}
+    assert "cannot patch" in run(api, "attest", NAME, "--step", "load", "--result", "Passed").stderr, "another cause"
 
 
 def test_an_unknown_step_is_reported() -> None:

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from lockflight.cli import evidence
+from lockflight.cli.commands import ForbiddenError
 from lockflight.cli.evidence import ReportError, parse_sarif
 from tests.signing import envelope, p256, statement
 from tests.unit.cli.fakes import DIGEST, STACK, FakeApi, obj, run
@@ -41,6 +42,23 @@ def test_evidence_has_the_digest_of_the_release_and_its_author() -> None:
             "releaseDigest": DIGEST,
         }
     ]
+
+
+@pytest.mark.parametrize(
+    ("options", "lacks", "people"),
+    [
+        (("--result", "Passed"), "attest on evidencetypes/pen-test", "attesters.pen-test"),
+        (("--result", "NotApplicable", "--role", "qa", "--reason", "x"), "waive on approvalroles/qa", "waivers.qa"),
+    ],
+)
+def test_a_refusal_says_what_is_lacking_and_who_grants_it(options: tuple[str, ...], lacks: str, people: str) -> None:
+    api = FakeApi(release())
+    api.holds["alice"] = {("get", "releases", "*")}
+    api.refuse = ForbiddenError('User "alice" cannot patch resource "releases/status"')
+    result = run(api, "attest", NAME, "--type", "pen-test", *options)
+    assert (result.exit_code, "cannot patch" in result.stderr) == (1, False)
+    assert lacks in result.stderr
+    assert f"ask the platform team to add you to people.{people} " in result.stderr
 
 
 @pytest.mark.parametrize(("inside", "outcome"), [("", "Passed"), ("<failure/>", "Failed")])
