@@ -2,9 +2,11 @@
 
 from typing import Any
 
+from lockflight.cli.rights import RoleHolders
 from lockflight.insight.stack_objects import StackObjects
 from lockflight.insight.views.train import find_train, train_view
 from lockflight.insight.views.train_rows import application_rows
+from tests.unit.cli.test_holders import BINDINGS, ROLES
 from tests.workflow.bank import BOARD, Bank, rows
 
 TRAIN = "2027-01-07"
@@ -26,7 +28,8 @@ def next_steps(bank: Bank, application: str = "payments") -> dict[str, Any]:
     return {row["who"]: row["by"] for row in found["missing"] if row["now"]}
 
 
-async def test_each_task_has_the_deadline_with_which_the_release_makes_its_train() -> None:
+async def test_each_task_has_the_deadline_with_which_the_release_makes_its_train(monkeypatch) -> None:
+    monkeypatch.setattr(RoleHolders, "_rbac", lambda _: (BINDINGS, ROLES))
     bank = await opened("2026-12-21")
     release = await bank.build("payments", "2.4.0")
     # The result is due after three days. Changes for the last meeting before the train have to be raised by noon.
@@ -41,10 +44,12 @@ async def test_each_task_has_the_deadline_with_which_the_release_makes_its_train
     steps = next_steps(bank)
     last_meeting = "2027-01-05T13:00:00Z"
     assert steps == {"business": last_meeting, "client": last_meeting}, "the board wants to see the sign-offs"
+    assert "business (Group sign-off) " in bank.read("train", TRAIN).stdout, "not those who approve in that role"
     await bank.accept(release, "business", "client")
     assert next_steps(bank) == {"cab": last_meeting}
     text = bank.read("train", TRAIN).stdout
     assert "On track  production: approve change chg-1 (2 missing)" in text
+    assert "cab (Group approve) " in text
     assert "Tue 2027-01-05 14:00 CET" in text
 
 

@@ -7,7 +7,8 @@ import click
 
 from lockflight.api.common import CANARY, GROUP, Manifest
 from lockflight.api.kinds import ENVIRONMENT, FREEZE_WINDOW
-from lockflight.api.promotion import WaitingFor
+from lockflight.api.next_steps import StepAction
+from lockflight.api.promotion import WaitingFor, WaitingForAction
 from lockflight.api.scans import IMAGE_SCAN
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
@@ -108,12 +109,13 @@ def rights(
 
 
 def required_evidence(rules: Iterable[Manifest]) -> Iterator[str]:
-    """All evidence types that the environments require, and the roles that attest external verifications."""
+    """All evidence types that the environments require, and the roles that attest verifications and canaries."""
     for rule in rules:
         entry, exit_rules = rule.get("spec", {}).get("entry") or {}, rule.get("spec", {}).get("exit") or {}
         yield from (*(entry.get("evidence") or ()), *(entry.get("signed") or ()))
         yield from [IMAGE_SCAN] if entry.get("scan") else []
         yield from (row["external"]["role"] for row in exit_rules.get("verification") or () if row.get("external"))
+        yield from filter(None, [(rule.get("spec", {}).get("canary") or {}).get("role")])
 
 
 def subjects(bindings: Iterable[Manifest], roles: Mapping[tuple[str, str], Manifest]) -> tuple[Subject, ...]:
@@ -213,7 +215,8 @@ def _subject(binding: Manifest, subject: Manifest) -> Subject:
 
 
 RBAC = "/apis/rbac.authorization.k8s.io/v1"
-_VERBS = ("approve", "sign-off", "attest")
+_VERBS = {StepAction.SIGN_OFF: "sign-off", StepAction.REPORT: "attest"}
+"""All other decisions take the verb approve."""
 
 
 @dataclass(slots=True)
@@ -225,12 +228,9 @@ class RoleHolders:
 
     def holders(self, row: WaitingFor) -> tuple[str, ...]:
         """Subjects with the role in ``row``, such as ``Group cab``. Empty if it is not a role, or unknown."""
-        bindings, roles = self._rbac()
-        verbs = _VERBS[1:] if "once it runs" in row.what or "sign-off" in row.what else _VERBS
-        return tuple(
-            f"{subject.kind} {subject.name}"
-            for subject in subjects_with_right(bindings, roles, verbs, row.who.rpartition("/")[2])
-        )
+        verb = _VERBS.get(row.action, "approve") if isinstance(row, WaitingForAction) else "approve"
+        # In place of a role, gate Evidence names the whole permission.
+        return self.may(row.who if " on " in row.who else f"{verb} on {row.who}")
 
     def may(self, right: str) -> tuple[str, ...]:
         """Subjects with a permission such as ``sign-off on approvalroles/qa``. Empty if RBAC cannot be read."""
@@ -247,22 +247,23 @@ class RoleHolders:
         return self._read
 
     def _asked(self) -> tuple[list[Manifest], dict[tuple[str, str], Manifest]]:
-        api, own = self.app.api, f"{RBAC}/namespaces/{self.app.namespace}"
         try:
-            roles: dict[tuple[str, str], Manifest] = {
-                **{("ClusterRole", r["metadata"]["name"]): r for r in api.items(f"{RBAC}/clusterroles")},
-                **{("Role", r["metadata"]["name"]): r for r in api.items(f"{own}/roles")},
-            }
-            bindings: list[Manifest] = [*api.items(f"{RBAC}/clusterrolebindings"), *api.items(f"{own}/rolebindings")]
+            return _read_rbac(self.app)
         except UnreachableError:
             raise
         except CliError:
             # Without permission to read RBAC, only the role is shown.
             return [], {}
-        return bindings, roles
 
 
-_RBAC = "/apis/rbac.authorization.k8s.io/v1"
+def _read_rbac(app: App) -> tuple[list[Manifest], dict[tuple[str, str], Manifest]]:
+    """The bindings that apply in the stack, and the roles by kind and name. Raises CliError."""
+    api, own = app.api, f"{RBAC}/namespaces/{app.namespace}"
+    roles: dict[tuple[str, str], Manifest] = {
+        **{("ClusterRole", role["metadata"]["name"]): role for role in api.items(f"{RBAC}/clusterroles")},
+        **{("Role", role["metadata"]["name"]): role for role in api.items(f"{own}/roles")},
+    }
+    return [*api.items(f"{RBAC}/clusterrolebindings"), *api.items(f"{own}/rolebindings")], roles
 
 
 @click.command("rights", cls=Command)
@@ -283,14 +284,7 @@ def show_rights(app: App, *, groups: tuple[str, ...], root: str) -> None:
         msg = "--as-group also needs --as USER"
         raise click.UsageError(msg)
     stack = app.namespace
-    roles = {
-        **{("ClusterRole", role["metadata"]["name"]): role for role in app.api.items(f"{_RBAC}/clusterroles")},
-        **{("Role", role["metadata"]["name"]): role for role in app.api.items(f"{_RBAC}/namespaces/{stack}/roles")},
-    }
-    bindings = [
-        *app.api.items(f"{_RBAC}/clusterrolebindings"),
-        *app.api.items(f"{_RBAC}/namespaces/{stack}/rolebindings"),
-    ]
+    bindings, roles = _read_rbac(app)
     held_there = _in_root(app, root) if root != stack else ()
     rules = [*app.api.list(ENVIRONMENT, stack), *app.api.list(FREEZE_WINDOW, stack)]
     bound_subjects = {
@@ -318,7 +312,7 @@ def _in_root(app: App, root: str) -> tuple[Subject, ...]:
     """Subjects in the operator's namespace, where permissions on audit records are granted."""
     try:
         root_roles, bindings = (
-            app.api.items(f"{_RBAC}/namespaces/{root}/{plural}") for plural in ("roles", "rolebindings")
+            app.api.items(f"{RBAC}/namespaces/{root}/{plural}") for plural in ("roles", "rolebindings")
         )
     except CliError as error:
         output.note(f"! cannot check who may put audit records on legal hold: {error}")

@@ -10,8 +10,8 @@ def required_roles(spec: Any) -> Iterator[str]:
         if isinstance(spec.get("role"), str):
             yield spec["role"]
         for key, value in spec.items():
-            # Whoever verifies elsewhere attests the result, which needs another right.
-            yield from required_roles(value) if key != "external" else ()
+            # Whoever verifies elsewhere or resumes a canary attests that, which needs another right.
+            yield from required_roles(value) if key not in ("external", "canary") else ()
     elif isinstance(spec, Sequence) and not isinstance(spec, str):
         for value in spec:
             yield from required_roles(value)

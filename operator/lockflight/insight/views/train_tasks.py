@@ -11,7 +11,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.api.next_steps import MAX_STEPS, NextStep, StepAction
 from lockflight.api.next_steps import REQUESTER as REQUESTER
-from lockflight.api.promotion import Promotion, WaitingFor
+from lockflight.api.promotion import Promotion, WaitingFor, WaitingForAction
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar, TrainStatus
 from lockflight.insight.views.next_steps import is_due
@@ -116,7 +116,7 @@ class Way:
         can_be_done = is_due(step, self.now)
         return Task(
             environment,
-            WaitingFor(who=step.who or "", what=step.what[:1024]),
+            WaitingForAction(who=step.who or "", what=step.what[:1024], action=step.action),
             now=can_be_done,
             by=max(step.by, self.now) if can_be_done and step.by is not None else None,
             late=can_be_done and self._is_late(step, environment),

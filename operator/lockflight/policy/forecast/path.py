@@ -9,7 +9,17 @@ from lockflight.api import reasons
 from lockflight.api.common import MAX_DURATION, Tier, parse_duration
 from lockflight.api.environment import Require
 from lockflight.api.freezewindow import versions_in_force
-from lockflight.api.promotion import Action, ChangeRef, Outcome, Phase, Promotion, PromotionStatus, WaitingFor
+from lockflight.api.next_steps import StepAction
+from lockflight.api.promotion import (
+    Action,
+    ChangeRef,
+    Outcome,
+    Phase,
+    Promotion,
+    PromotionStatus,
+    WaitingFor,
+    WaitingForAction,
+)
 from lockflight.api.release import Passage, Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.routes import RouteKind
@@ -374,7 +384,9 @@ def _running_stage(  # noqa: PLR0913
     started_at = current.status.execution.started_at if current.status.execution else now
     end = max(now, started_at + takes.duration) if status.phase and status.phase.executing else now
     end += min(len(clusters_after(promotion)) * (time_between_clusters(s) + takes.duration), MAX_DURATION)
-    waits = (WaitingFor(who=_people_to_finish(s, status), what=status.waits_for or f"{name} to be passed"),)
+    action = StepAction.SIGN_OFF if status.phase is Phase.AWAITING_SIGN_OFF else StepAction.REPORT
+    what = status.waits_for or f"{name} to be passed"
+    waits = (WaitingForAction(who=_people_to_finish(s, status), what=what, action=action),)
     stage = PathStage(name, tier, started_at, started_at, end, takes, promotion=promotion, people=waits)
     row = find_passage(s, name)
     passage = _passage(s, name, end)
@@ -441,11 +453,15 @@ def after_deployment(effective: EffectiveEnvironment) -> tuple[WaitingFor, ...]:
     """Return who has to verify or sign off after the deployment."""
     exit_rules = effective.spec.exit
     signs = [
-        WaitingFor(who=n.role, what=f"{n.count} sign-offs, once it runs")
+        WaitingForAction(who=n.role, what=f"{n.count} sign-offs, once it runs", action=StepAction.SIGN_OFF)
         for n in (exit_rules.sign_offs if exit_rules else ())
     ]
     checks = [
-        WaitingFor(who=v.external.role, what=f"verification {v.name}, within {v.external.timeout} once it runs")
+        WaitingForAction(
+            who=v.external.role,
+            what=f"verification {v.name}, within {v.external.timeout} once it runs",
+            action=StepAction.REPORT,
+        )
         for v in (exit_rules.verification if exit_rules else ())
         if v.external is not None
     ]
