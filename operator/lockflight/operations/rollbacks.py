@@ -42,7 +42,7 @@ from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.waves import environment_targets
 from lockflight.policy.environments.way_back import changed_only_values, release_before, way_back
 from lockflight.policy.snapshot import ApplicationReleases, TargetPromotions
-from lockflight.policy.terms.commands import emergency_rollback_command
+from lockflight.policy.terms.commands import emergency_rollback_command, promote_command
 from lockflight.policy.terms.progress import execution_start, promoted_application
 from lockflight.policy.terms.versions import version_order
 
@@ -479,7 +479,7 @@ def plan_to_undo(app: Session, request: RollbackRequest) -> dict[str, object]:
     # The version of an old copy may be lower than the one that runs.
     rows = request.target.targets_of(request.release.spec.application)
     running = max(rows, key=lambda row: row.deployed_at).release if rows else request.release.metadata.name
-    command = f"lockflight -n {app.namespace} promote {running} --env {request.target.metadata.name}"
+    command = promote_command(app.namespace, running, request.target.metadata.name)
     return {"strategy": Strategy.ROLL_FORWARD, "steps": list(request.steps) or [*_before_return(request), command]}
 
 

@@ -101,7 +101,7 @@ async def last_before(archive: Archive, stack: str, since: datetime, chain: Sequ
     return found
 
 
-def missing_records(stack: str, finder: GapFinder, losses: Sequence[Loss] = ()) -> list[Finding]:
+def _missing_records(stack: str, finder: GapFinder, losses: Sequence[Loss] = ()) -> list[Finding]:
     """A finding for each gap that nobody has accepted."""
     advice = "name the complete archive, or ask the platform team to repair it (docs/backup.md)"
     found = (gap for gap in finder.found if not is_accepted(gap, losses))
@@ -238,7 +238,7 @@ def _stream(  # noqa: PLR0913
             yield record
         finder.found = [gap for gap in finder.found if gap.overlaps(None, end)]
         if finds_gaps and finder.found:
-            unreadable += missing_records(stack, finder, losses_in(chain, stack))
+            unreadable += _missing_records(stack, finder, losses_in(chain, stack))
         unreadable += (each for each in differences if not _was_sealed_meanwhile(app, root, each))
     yield from (whole(record) for chain in chains.values() for record in chain)
 

@@ -42,7 +42,7 @@ from lockflight.policy.scans.judgment import relied_on, started_at
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.source.judgment import recorded_reviews
 from lockflight.policy.terms.progress import clusters_with_release, has_left_changes
-from lockflight.policy.terms.status_text import describe_analysis
+from lockflight.policy.terms.status_text import describe_analysis, is_in_stack
 
 _DECISIONS: Final = {
     ("approvals", "Approved"): AuditAction.APPROVED,
@@ -483,7 +483,7 @@ def _change_facts(change: ChangeRequest) -> dict[str, Any]:
 
 def _without_other_stacks(change: ChangeRequest, stack: str) -> ChangeRequest:
     """The trail of a stack does not tell what a bulk change brings to other stacks."""
-    covers = tuple(each for each in change.status.covers if each.environment.rpartition("/")[0] in ("", stack))
+    covers = tuple(each for each in change.status.covers if is_in_stack(each.environment, stack))
     return change.with_fields(status=change.status.with_fields(covers=covers))
 
 

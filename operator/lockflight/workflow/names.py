@@ -15,6 +15,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.kinds import Living
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
+from lockflight.policy.changes.past import releases_of
 from lockflight.policy.changes.rest import is_moving
 from lockflight.policy.terms.references import ROLES, Named, applications_in, describe_unknown, references_of, roles_in
 from lockflight.ports.errors import PortError
@@ -66,16 +67,11 @@ async def _confirmed_warning(deps: Deps, obj: Living, previous: str) -> str:
 async def _warning(deps: Deps, obj: Living, max_age: timedelta) -> str:
     """A change also warns of the names in its releases, so that its approvers see them."""
     texts = [await _describe(deps, obj, max_age)]
-    for release in _releases_of(deps, obj) if isinstance(obj, ChangeRequest) else ():
+    names = releases_of(obj) if isinstance(obj, ChangeRequest) else ()
+    for release in filter(None, (deps.store.get(Release, *each) for each in names)):
         if text := await _describe(deps, release, max_age):
             texts += [f"release {release.metadata.name}: {text}"]
     return truncate("; ".join(filter(None, texts)))
-
-
-def _releases_of(deps: Deps, change: ChangeRequest) -> Iterator[Release]:
-    names = [(each.stack, each.name) for each in change.spec.releases or ()]
-    found = (deps.store.get(Release, *each) for each in names or [(change.metadata.namespace, change.spec.release)])
-    return filter(None, found)
 
 
 async def _describe(deps: Deps, obj: Living, max_age: timedelta) -> str:

@@ -24,6 +24,7 @@ from lockflight.cli.app import App
 from lockflight.cli.commands import CliError, ForbiddenError
 from lockflight.cli.local_chart import LocalChart
 from lockflight.cli.release import default_name
+from lockflight.policy.terms.commands import promote_command
 from lockflight.policy.terms.plan import PROMOTION_LABEL
 
 
@@ -124,4 +125,4 @@ def _notes(stack: Stack, release: str, options: SingleOptions) -> Iterator[str]:
         yield f"namespace {options.namespace} needs its labels and its deployer: lockflight stack init STACK shows both"
     if stack.needs_change(options.environment, options.tier):
         yield f"for its change: lockflight -n {stack.name} change new --release {release} --env {options.environment}"
-    yield f"then: lockflight -n {stack.name} promote {release} --env {options.environment}"
+    yield f"then: {promote_command(stack.name, release, options.environment)}"

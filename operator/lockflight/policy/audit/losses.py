@@ -16,7 +16,7 @@ from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.policy.terms.digests import canonical_digest
 
 LISTING_ACTIONS: Final = (AuditAction.LOSS_ACCEPTED, AuditAction.ARCHIVED, AuditAction.IMPORTED, AuditAction.RESTORED)
-MAX_GAPS: Final = 500
+_MAX_GAPS: Final = 500
 """How many separate gaps of a chain can be accepted. Their list has to fit into a record."""
 _FILES_PER_RECORD: Final = 1_000
 """More than a record Pruned names."""
@@ -123,8 +123,8 @@ def loss_code(gaps: Mapping[str, Sequence[Gap]]) -> str:
 
 def with_loss(losses: Sequence[Loss], new: Loss) -> tuple[Loss, ...]:
     """All losses of a chain after one more. Raises ValueError if no record could list them."""
-    if (count := sum(len(each.gaps) for each in (*losses, new))) > MAX_GAPS:
-        msg = f"a chain has {count} separate gaps, but at most {MAX_GAPS} can be accepted: bring back what is missing"
+    if (count := sum(len(each.gaps) for each in (*losses, new))) > _MAX_GAPS:
+        msg = f"a chain has {count} separate gaps, but at most {_MAX_GAPS} can be accepted: bring back what is missing"
         raise ValueError(msg)
     # An open end would concern every later report.
     return *losses, replace(new, gaps=tuple(replace(each, until=each.until or new.at) for each in new.gaps))

@@ -7,6 +7,7 @@ from lockflight.api import reasons
 from lockflight.api.common import Condition, Tier, condition, find
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.removals import RemovalOptions
+from lockflight.policy.terms.commands import promote_command
 
 
 def copies_of(environment: Environment, application: str | None = None) -> list[TargetStatus]:
@@ -56,7 +57,7 @@ def describe_left_behind(environment: Environment, application: str | None = Non
             release = "RELEASE" if row.adopted else row.release
             yield (
                 f"{row.release} still runs in {row.namespace}, from which the target of {name} has moved: the next "
-                f"deployment goes to the new one, such as lockflight -n {stack} promote {release} --env {name}"
+                f"deployment goes to the new one, such as {promote_command(stack, release, name)}"
             )
     needs_change = environment.spec.tier is Tier.PRODUCTION or any(
         each.gate == reasons.CHANGE_CONTROL for each in environment.status.inputs

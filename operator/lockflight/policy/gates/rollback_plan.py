@@ -11,6 +11,7 @@ from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.gates.fixes import unaccepted_losses
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
+from lockflight.policy.terms.commands import promote_command
 from lockflight.policy.terms.plan import Plan
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, not_applicable, passed, waiting
 
@@ -64,7 +65,7 @@ def _blocked_rollback(inputs: GateInput, now: datetime) -> Verdict | None:
         advice = "create it again as it was, or deploy a new version instead"
         return waiting(reasons.CANNOT_EVALUATE, f"{way.obstacle}: {advice}")
     if way.higher_than is not None:
-        command = f"lockflight -n {inputs.snapshot.stack} promote {name} --env {inputs.effective.name}"
+        command = promote_command(inputs.snapshot.stack, name, inputs.effective.name)
         return denied(reasons.NOT_A_ROLLBACK, f"{name}: {way.obstacle}; to deploy it again, run {command}")
     if inputs.snapshot.promotion.spec.current_values and inputs.release.spec.adopts is not None:
         message = f"{name} was adopted, so it only returns with its own values: roll back without currentValues"

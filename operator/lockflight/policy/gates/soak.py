@@ -19,6 +19,7 @@ from lockflight.policy.analysis.measuring import expected_end, time_to_measure, 
 from lockflight.policy.analysis.soak import deciding_analyses, result_of, soak_checks
 from lockflight.policy.environments.soak_time import current_interruption, soak_ends_at, soaked_time
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
+from lockflight.policy.terms.commands import promote_command
 from lockflight.policy.terms.progress import start_order
 from lockflight.policy.terms.status_text import describe_analysis
 from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
@@ -107,7 +108,7 @@ def _soaked_and_healthy(
         return soaked
     deployments = _deployments(inputs, passage)
     analyses = {check: deciding_analyses(check, deployments) for check in checks}
-    again = f"lockflight -n {inputs.snapshot.stack} promote {inputs.release.metadata.name} --env {name}"
+    again = promote_command(inputs.snapshot.stack, inputs.release.metadata.name, name)
     if failed := [each for each in chain(*analyses.values()) if each.state is AnalysisState.FAILED]:
         return waiting(
             reasons.UNHEALTHY_UPSTREAM,

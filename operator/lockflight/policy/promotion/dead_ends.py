@@ -20,7 +20,7 @@ from lockflight.policy.environments.settings import emergency_terms, hold_in_for
 from lockflight.policy.gates.bypass import may_skip_environment
 from lockflight.policy.promotion.refusals import content_refusal
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.commands import plan_command
+from lockflight.policy.terms.commands import plan_command, promote_command
 from lockflight.policy.terms.debts import open_debts
 from lockflight.policy.terms.versions import runs_higher_version
 
@@ -113,7 +113,7 @@ def _dead_end(way: Way, name: str, now: datetime, visited: frozenset[str]) -> De
         needs_upstream = all(map(_waits_for_upstream, open_)) and not _may_skip_environments(way)
         return _upstream(way, name, now, visited) if needs_upstream else None
     passage = _passage_through(way, name)
-    promote = f"lockflight -n {way.stack} promote {release.metadata.name} --env {name}"
+    promote = promote_command(way.stack, release.metadata.name, name)
     again = f"run {promote}"
     if runs_higher_version(way.environments[name], release):
         again = f"see {plan_command(way.stack, release.metadata.name, name)} (a higher version runs there now)"
@@ -195,7 +195,7 @@ def _advice_for_lower_version(way: Way, higher: Release, environment: str) -> st
     """Which environments a fix needs depends on calendars and approvals, which ``plan`` reads."""
     release, another = way.release, "create a release with a higher version"
     if rolled_back_at(higher, environment) and not runs_higher_version(way.environments[environment], release):
-        promote = f"lockflight -n {way.stack} promote {release.metadata.name} --env {environment}"
+        promote = promote_command(way.stack, release.metadata.name, environment)
         return f"only builds from after its rollback are, so run {promote}"
     if release.spec.version.startswith(f"{higher.spec.version.partition('+')[0]}-"):
         return f"{another} (a version with a hyphen comes before the one without it)"

@@ -30,6 +30,7 @@ from lockflight.policy.changes.override import aborting_freeze
 from lockflight.policy.environments.urgency import goes_ahead_of_verification
 from lockflight.policy.environments.waves import describe_waves, end_waves
 from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.commands import promote_command
 from lockflight.policy.terms.status_text import describe_analysis
 from lockflight.policy.terms.verdicts import format_utc
 from lockflight.ports.operator import Severity
@@ -201,9 +202,7 @@ async def _leave_deployed(
         servers = ", ".join(sorted({each.analysis.server for each in status.verification if each.analysis}))
         failure = truncate(f"It could not be verified, because metrics server {servers} gave no usable value", 512)
         status = status.with_fields(execution=status.execution.with_fields(remediation="Hold", failure=failure))
-        again = (
-            f"to verify it, run lockflight -n {stack} promote {spec.release_ref.name} --env {spec.environment_ref.name}"
-        )
+        again = f"to verify it, run {promote_command(stack, spec.release_ref.name, spec.environment_ref.name)}"
         reason = reasons.METRICS_UNAVAILABLE
         message += f": {describe_waves(promotion, end_waves(status.waves, taken_back=False)) or again}"
     await deps.fence()
