@@ -220,7 +220,10 @@ async def test_a_rejection_and_failed_evidence_outlive_their_records():
 async def test_a_backup_is_not_done_if_the_archive_could_not_be_checked(monkeypatch):
     hub = await backed_up_hub()
     hub.archive.contents[f"records/{STACK}/notes.txt"] = b"moved"
-    assert "notes.txt is not the name of a record" in (await hub.back_up()).message
+    await hub.advance(minutes=1)
+    message = (await hub.back_up()).message
+    assert "was written, but cannot be relied on" in message
+    assert "notes.txt is not the name of a record: move the file" in message
 
     monkeypatch.setattr(continuity.ContinuityCheck, "_list", AsyncMock(side_effect=UnreachableError("too slow")))
     await hub.advance(minutes=1)

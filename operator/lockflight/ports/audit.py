@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Final, Protocol, TypeVar
@@ -13,6 +12,7 @@ from lockflight.policy.audit.archive import (
     RECORDS_FOLDER,
     ArchiveLink,
     LegalHold,
+    is_record_path,
     record_path,
     sequence_of,
     stack_folder,
@@ -57,11 +57,8 @@ async def stacks_in_archive(archive: Archive) -> list[str]:
 
 async def archived_numbers(archive: Archive, stack: str, after: int = 0) -> list[int]:
     """Those of a stack's records, in order. Other files in its folder do not count. Raises PortError."""
-    numbers = []
-    for path in await archive.names(stack_folder(stack), record_path(stack, after)):
-        with suppress(ValueError):
-            numbers += [number] if path == record_path(stack, number := sequence_of(path)) else []
-    return numbers
+    paths = await archive.names(stack_folder(stack), record_path(stack, after))
+    return [sequence_of(path) for path in paths if is_record_path(path)]
 
 
 async def read_archive(archive: Archive, stack: str) -> AsyncIterator[tuple[str, bytes]]:

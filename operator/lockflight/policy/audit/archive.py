@@ -156,9 +156,17 @@ def sequence_of(name: str) -> int:
     """The sequence number in a record's path. Raises ValueError if it is not a record."""
     number = name.removesuffix(_END)[-10:]
     if not name.endswith(_END) or not number.isdigit():
-        msg = f"{name} is not the name of a record"
+        msg = f"{name} is not the name of a record: move the file out of that folder"
         raise ValueError(msg)
     return int(number)
+
+
+def is_record_path(path: str) -> bool:
+    """Whether a record is archived under this path. People and tools may have put other files beside the records."""
+    try:
+        return path == record_path(stack_of_path(path), sequence_of(path))
+    except ValueError:
+        return False
 
 
 def record_line(record: AuditRecord) -> bytes:

@@ -14,6 +14,7 @@ from lockflight.api.kinds import AUDIT_RECORD, LIVING
 from lockflight.api.unreadable import stack_of_record
 from lockflight.policy.audit.archive import (
     RECORDS_FOLDER,
+    is_record_path,
     read_record,
     record_path,
     sequence_of,
@@ -94,7 +95,7 @@ class BackupStore:
             ]
         else:
             paths = await self.archive.names(RECORDS_FOLDER)
-        ends = {stack: path for path in paths if (stack := stack_of_path(path))}
+        ends = {stack_of_path(path): path for path in paths if is_record_path(path)}
         # Read last, because records are added and archived meanwhile.
         heads = {stack: span.head.sequence for stack, span in (await trail.spans()).items()}
         if ahead := sorted(stack for stack, path in ends.items() if sequence_of(path) > heads.get(stack, 0)):
