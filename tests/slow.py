@@ -59,6 +59,7 @@ SLOW = (
     "tests/workflow/histories/test_breaches.py",
     "tests/workflow/histories/test_fix_commands.py",
     "tests/workflow/histories/test_paperwork.py",
+    "tests/simulation/test_further_seeds.py",
     "tests/simulation/test_long_twins.py",
     "tests/workflow/histories/test_year.py",
     "tests/workflow/histories/test_year_twins.py",

@@ -60,9 +60,14 @@ def seeds_in(text: str) -> list[Seed]:
     return seeds
 
 
-FIXED = seeds_in(
-    "process:1511,3047,166,9654,group:0,adoption:21,261408732475,past:0-11,obedient:8002,9041,11054,11211,11250,12003,"
-    "12024,12189,21009,22003,25062,41032,42060,42154,43163,43213,44125,mistakes:0-4,mixed:4,476462006319,849637828473,"
-    "story:1-4,6,7,9-13,17,19-23,25-30,32-38,44,45,47,48,60,68,70,71,129,849637828480"
+COVERING = seeds_in(
+    "process:1511,3047,166,9654,group:0,adoption:21,past:0,2,5,7-11,obedient:12189,43163,mistakes:0-4,mixed:4,"
+    "story:1,7,9-13,21,22,25,29,30,32,34-38,45,48,68,70,71,849637828480"
 )
-"""What ``make test-core`` plays."""
+"""What ``make test-core`` plays. Each reaches a situation, or a reason of a gate, that none of the others does."""
+FURTHER = seeds_in(
+    "adoption:261408732475,past:1,3,4,6,obedient:8002,9041,11054,11211,11250,12003,12024,21009,22003,25062,41032,42060,"
+    "42154,43213,44125,mixed:476462006319,849637828473,story:2-4,6,17,19,20,23,26-28,33,44,47,60,129"
+)
+"""What ``make test-slow`` plays: other ways into the same situations, some of which have found a fault."""
+FIXED = [*COVERING, *FURTHER]

@@ -16,7 +16,7 @@ from tests.simulation.recovery import Actions
 from tests.simulation.sabotage import FAULTS, PROJECT, switched_off
 from tests.simulation.search import Played, Summary, play_seed, play_seeds
 from tests.simulation.shrinking import shrink
-from tests.simulation.sorts import FIXED, SHARES, SORTS, Seed
+from tests.simulation.sorts import COVERING, SHARES, SORTS, Seed
 
 FROZEN = History(
     Rules(smoke_test=True),
@@ -35,7 +35,7 @@ FROZEN = History(
 @pytest.fixture(scope="module")
 def summary():
     summary = Summary()
-    for played in play_seeds(FIXED, jobs=1):
+    for played in play_seeds(COVERING, jobs=1):
         summary.add(played)
     return summary
 
