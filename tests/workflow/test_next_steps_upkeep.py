@@ -10,6 +10,7 @@ import pytest
 
 from lockflight.handlers.controller import RESYNC_TURNS
 from lockflight.workflow.runtime.keys import NEXT_STEPS, Key
+from lockflight.workflow.runtime.slots import DeploymentSlots
 from tests.workflow.company import live
 from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld
 
@@ -61,7 +62,11 @@ async def test_no_step_is_written_from_statuses_that_contradict_each_other(
     assert await actions(waiting, "Release", RELEASE) == ["Review"]
 
 
-async def test_a_long_deployment_is_shown_on_its_release_and_not_disturbed(waiting: FakeWorld) -> None:
+@pytest.mark.parametrize(("in_burst", "patience"), [(False, 10), (True, 30)])
+async def test_a_long_deployment_is_shown_on_its_release_and_not_disturbed(
+    waiting: FakeWorld, monkeypatch: pytest.MonkeyPatch, in_burst: bool, patience: int
+) -> None:
+    monkeypatch.setattr(DeploymentSlots, "in_burst", in_burst)
     await waiting.approve("chg-1")
     await waiting.until_hanging()
     waiting.faults.calls.clear()
@@ -72,8 +77,8 @@ async def test_a_long_deployment_is_shown_on_its_release_and_not_disturbed(waiti
             await waiting.process.process_key(Key(kind, waiting.stack, name))
         await refresh(waiting)
 
-    await after(3)
-    assert waiting.faults.calls == []
+    await after(patience - 7)
+    assert set(waiting.faults.calls) <= ({"patch ChangeRequest chg-1"} if in_burst else set())
 
     await after(10)
     assert await actions(waiting, "Release", RELEASE) == ["UnderWay"]

@@ -31,6 +31,8 @@ log = structlog.get_logger()
 _SOON: Final = timedelta(milliseconds=300)
 _MAX_RUN_TIME: Final = timedelta(seconds=10)
 """How long steps wait for a running reconciliation. If a deployment has ended by then, they are written only once."""
+_MAX_RUN_TIME_IN_BURST: Final = timedelta(seconds=30)
+"""The same while many promotions wait for a slot, which is part of their reconciliation."""
 _MAX_QUEUE_TIME: Final = timedelta(minutes=1)
 """How long they wait for one that has not begun."""
 
@@ -125,17 +127,19 @@ def _postponed_until(deps: Deps, keys: Iterable[Key]) -> datetime | None:
     Until then, their statuses contradict each other: a promotion has ended, but its change still lacks approvals.
     Steps that were worked out from that would be wrong, and would have to be written again a moment later.
     """
-    now, backlog = deps.clock.now(), deps.backlog
+    now, backlog, in_burst = deps.clock.now(), deps.backlog, deps.deployment_slots.in_burst
+    max_run_time = _MAX_RUN_TIME_IN_BURST if in_burst else _MAX_RUN_TIME
     for key in keys:
         began, queued = backlog.running.get(key), backlog.queued.get(key)
         if began is None:
             is_imminent = queued is not None and now < queued + _MAX_QUEUE_TIME
         else:
-            is_imminent = now < began + _MAX_RUN_TIME
+            is_imminent = now < began + max_run_time
         if is_imminent:
-            # The end of a deployment cuts the longer pause short.
-            is_slow = deps.deployment_slots.in_burst or (began is not None and _is_executing(deps.store.find(key)))
-            return (began or now) + _MAX_RUN_TIME if is_slow else now + _SOON
+            # The end of a deployment cuts the longer pauses short.
+            if began is not None and (in_burst or _is_executing(deps.store.find(key))):
+                return began + max_run_time
+            return now + (_MAX_RUN_TIME if in_burst else _SOON)
     return None
 
 
