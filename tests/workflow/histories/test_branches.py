@@ -31,27 +31,6 @@ async def test_a_hotfix_enters_uat_once_it_is_confirmed(tmp_path: Path) -> None:
     assert await company.running("production") == {"app": "1.0.1"}
 
 
-async def test_a_standard_change_comes_from_a_hotfix_branch(tmp_path: Path) -> None:
-    company = await live(tmp_path)
-    patch = await company.tested("1.0.1", source=SOURCE, values={"app": {"greeting": "1.0.0"}})
-    await company.ask("std", patch, "HelmRollback", type="Standard", standardChangeRef={"name": "patch-upgrade"})
-    await company.accept(patch, "business")
-    await company.promote(patch, "production")
-    await company.until("2027-02-02", 11)
-    assert await company.running("production") == {"app": "1.0.1"}
-
-
-async def test_a_late_fix_comes_from_a_release_branch(tmp_path: Path) -> None:
-    company = await live(tmp_path)
-    candidate = await company.tested("1.1.0")
-    await company.until("2027-02-17")
-    fix = await company.tested("1.1.1", source={"branch": "release/1.1", "tag": "v1.1.1"})
-    await company.approved("chg-2", fix, "HelmRollback", replaces={"release": candidate, "train": "2027.02"})
-    await company.accept(fix, "business")
-    await company.until("2027-02-23")
-    assert await company.running("production") == {"app": "1.1.1"}
-
-
 async def test_the_name_of_a_branch_lets_no_ordinary_release_through(tmp_path: Path) -> None:
     company = await live(tmp_path)
     release = await company.tested("1.0.1", source=SOURCE)

@@ -7,7 +7,8 @@ import pytest
 
 from tests.fakes.git_server import FakeGitServer
 from tests.workflow.bank import BOARD
-from tests.workflow.company import Company, beginning, live
+from tests.workflow.company import Company, live
+from tests.workflow.fixes import candidate_accepted, candidate_in_uat
 from tests.workflow.histories.test_routes import HOTFIX, PATCH, STANDARD
 from tests.workflow.reviews import URL, GitWorld
 
@@ -31,13 +32,6 @@ async def stopped_by(company: Company, release: str, environment: str = "product
     return {each["reason"] for each in gates if each["outcome"] in ("Waiting", "Denied")}
 
 
-@beginning
-async def in_uat(company: Company) -> None:
-    """The candidate of the train of February 23 has entered UAT on the 16th."""
-    await company.tested("1.1.0")
-    await company.until("2027-02-16")
-
-
 async def raised(company: Company, *approvers: str, **spec: Any) -> None:
     await company.change("chg-2", RELEASE, "HelmRollback", **spec)
     await company.settle()
@@ -46,8 +40,7 @@ async def raised(company: Company, *approvers: str, **spec: Any) -> None:
 
 
 async def test_a_release_that_breaches_nothing_waits_only_for_its_train(company: Company) -> None:
-    await in_uat(company)
-    await company.accept(RELEASE, "business")
+    await candidate_accepted(company)
     await raised(company, *BOARD)
     await company.until("2027-02-22")
     assert await stopped_by(company, RELEASE) == {"TrainNotDue"}
@@ -67,22 +60,20 @@ async def test_a_release_that_breaches_nothing_waits_only_for_its_train(company:
 async def test_a_deficient_change_misses_the_train(
     company: Company, approvers: tuple[str, ...], spec: dict[str, Any], reason: str
 ) -> None:
-    await in_uat(company)
-    await company.accept(RELEASE, "business")
+    await candidate_accepted(company)
     await raised(company, *approvers, **spec)
     await company.until(TRAIN_DAY)
     assert reason in await stopped_by(company, RELEASE)
 
 
 async def test_a_release_without_a_change_misses_the_train(company: Company) -> None:
-    await in_uat(company)
-    await company.accept(RELEASE, "business")
+    await candidate_accepted(company)
     await company.until(TRAIN_DAY)
     assert "NoMatchingChange" in await stopped_by(company, RELEASE)
 
 
 async def test_an_approved_release_without_the_sign_off_of_uat_misses_the_train(company: Company) -> None:
-    await in_uat(company)
+    await candidate_in_uat(company)
     await raised(company, *BOARD)
     await company.until(TRAIN_DAY)
     assert await stopped_by(company, RELEASE) == {"UpstreamNotPassed", "NotRunningUpstream"}
@@ -90,8 +81,7 @@ async def test_an_approved_release_without_the_sign_off_of_uat_misses_the_train(
 
 
 async def test_an_image_that_was_not_tested_does_not_enter_production(company: Company) -> None:
-    await in_uat(company)
-    await company.accept(RELEASE, "business")
+    await candidate_accepted(company)
     await company.edit_rule("Environment", "production", values={"image": PATCH["app"]["image"]})
     await company.approve_rules()
     assert "ImageNotTestedUpstream" in await stopped_by(company, RELEASE)
@@ -145,8 +135,7 @@ async def test_a_release_does_not_enter_uat_ahead_of_its_train(
 
 
 async def test_a_standard_change_that_exceeds_its_pattern_is_not_deployed(company: Company) -> None:
-    await in_uat(company)
-    await company.accept(RELEASE, "business")
+    await candidate_accepted(company)
     await raised(company, **STANDARD)
     await company.until(TRAIN_DAY)
     assert "PatternExceeded" in await stopped_by(company, RELEASE)
@@ -161,8 +150,7 @@ async def test_a_standard_change_waits_for_its_window(company: Company) -> None:
 
 
 async def test_an_edit_that_lowers_the_quorum_does_not_count_until_it_is_approved(company: Company) -> None:
-    await in_uat(company)
-    await company.accept(RELEASE, "business")
+    await candidate_accepted(company)
     control = company.cluster.raw("Environment", "lockflight-system", "production")["spec"]["changeControl"]
     one = {"approvals": [{"role": "cab", "count": 1}], "validForTrain": True}
     await company.edit_rule("Environment", "production", changeControl=control | {"normal": one})

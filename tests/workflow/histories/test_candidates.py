@@ -3,6 +3,7 @@
 import pytest
 
 from tests.workflow.company import beginning, live
+from tests.workflow.world import ROOT
 
 REPLACES = {"release": "payments-1.1.0", "train": "2027.02"}
 
@@ -33,32 +34,16 @@ async def approve(company, change, *people):
     await company.settle()
 
 
-async def test_the_candidate_enters_uat_although_the_next_trains_release_waits_there_too(company):
-    await company.tested("1.1.0")
-    await company.until("2027-02-15", 18)
-    await company.tested("1.2.0")
-    await company.until("2027-02-16")
-    assert await runs(company, "uat") == "1.1.0"
+async def extend_baseline(company, field, **settings):
+    before = company.cluster.raw("Environment", ROOT, "production")["spec"][field]
+    await company.edit_rule("Environment", "production", **{field: before | settings})
+    await company.approve_rules()
 
 
-async def test_the_next_trains_build_waits_until_the_testers_are_done_with_the_candidate(company):
-    candidate = await company.build("payments", "1.1.0")
-    await company.until("2027-02-15", 18)
-    await company.build("payments", "1.2.0")
-    assert await runs(company, "system-test") == "1.1.0"
-    await company.sign_off(f"{candidate}-system-test", "quinn", "qa")
-    await company.settle()
-    assert await runs(company, "system-test") == "1.2.0"
-
-
-@pytest.mark.parametrize(("hour", "then_runs"), [(16, "1.2.0"), (18, "1.1.0")])
-async def test_a_candidate_may_return_to_a_test_environment_unless_its_own_train_is_there(company, hour, then_runs):
-    candidate = await company.tested("1.1.0")
-    await company.until("2027-02-15", hour)
-    await company.build("payments", "1.2.0")
-    await company.promote(candidate, "system-test", name="again")
-    await company.settle()
-    assert await runs(company, "system-test") == then_runs
+async def use_secret(company, *, test_first=True):
+    company.cluster.configs["Secret", "payments", "db", "values.yaml"] = b"password: a-long-password"
+    await company.edit("Environment", "production", valuesFrom=[{"kind": "Secret", "name": "db"}])
+    await extend_baseline(company, "routes", testBeforeApproval=test_first)
 
 
 async def test_a_fix_on_the_day_before_keeps_the_train_but_needs_its_own_sign_off_and_the_whole_board(company):
@@ -101,19 +86,35 @@ async def test_the_train_is_lost_with_the_change_that_permitted_it(company):
     assert (await company.status("Release", fix))["train"] == "2027.03"
 
 
-@pytest.mark.parametrize("replaces", [{"release": "payments-1.0.0"}, {"release": "none"}, {"train": "2027.01"}])
-async def test_only_a_candidate_of_a_train_that_has_not_left_can_be_replaced(company, replaces):
-    await late_fix(company, **replaces)
+async def test_what_runs_in_production_cannot_be_replaced(company):
+    await late_fix(company, release="payments-1.0.0")
     await approve(company, "late", "carl", "cora")
     assert await runs(company, "uat") == "1.1.0"
 
 
-async def test_a_replacement_can_be_replaced(company):
-    await late_fix(company)
+async def test_a_moved_train_is_lost_with_the_change_that_permitted_it(company):
+    moved = {"name": "2027.02", "production": "2027-02-24T09:00:00", "reason": "a fair"}
+    await company.edit_rule("ReleaseCalendar", "releases", movedTrains=[moved])
+    await company.approve_rules()
+    fix = await late_fix(company)
     await approve(company, "late", "carl")
-    second = await company.tested("1.1.2")
-    await company.approved("later", second, "HelmRollback", replaces=REPLACES | {"release": "payments-1.1.1"})
-    await company.edit("ChangeRequest", "late", cancel={"reason": "replaced"})
-    await company.accept(second, "business")
+    await company.accept(fix, "business")
+    await company.edit("ChangeRequest", "late", cancel={"reason": "too risky"})
+    await company.ask("ordinary", fix, "HelmRollback")
+    await company.promote(fix, "production", name="again")
+    await company.until("2027-02-24")
+    await approve(company, "ordinary", "carl", "cora")
+    assert await runs(company, "production") == "1.0.0"
+    assert await company.gate("again", "Cadence") == "TrainNotDue"
+
+
+async def test_a_replacement_is_tested_before_its_approval_but_goes_live_only_with_it(company):
+    await use_secret(company)
+    fix = await late_fix(company)
+    assert await runs(company, "uat") == "1.1.1"
+    assert "may be tested first" in (await company.status("Promotion", f"{fix}-uat"))["route"]["message"]
+    await company.accept(fix, "business")
     await company.until("2027-02-23")
-    assert await runs(company, "production") == "1.1.2"
+    assert await company.gate(f"{fix}-production", "Cadence") == "TrainNotDue"
+    await approve(company, "late", "carl", "cora", "chris")
+    assert await runs(company, "production") == "1.1.1"

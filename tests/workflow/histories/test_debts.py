@@ -70,13 +70,25 @@ async def follow_why(company: Company, change: str = "inc") -> None:
     assert (await company.status("ChangeRequest", change))["phase"] == "Closed"
 
 
-@pytest.mark.parametrize("is_late", [False, True])
-async def test_the_commands_of_why_close_an_emergency(tmp_path: Path, *, is_late: bool) -> None:
-    company = await live(tmp_path)
+@beginning
+async def only_tests_are_overdue(company: Company) -> None:
     await emergency(company)
-    if is_late:
-        await ratify_and_review(company)
-        await company.until("2027-02-12")
+    await ratify_and_review(company)
+    await company.until("2027-02-12")
+
+
+@beginning
+async def two_emergencies(company: Company) -> list[str]:
+    """Returns when the tests of the first were due before the second came."""
+    await emergency(company)
+    due = [each["dueBy"] for each in await debts_of_tests(company)]
+    await emergency(company, "inc-2", "1.0.2", "1.0.1")
+    return due
+
+
+async def test_the_commands_of_why_close_an_overdue_emergency(tmp_path: Path) -> None:
+    company = await live(tmp_path)
+    await only_tests_are_overdue(company)
     await follow_why(company)
     for debt in await debts_of_tests(company):
         assert debt["settledBy"].startswith(f"{debt['gate']}: ")
@@ -85,9 +97,7 @@ async def test_the_commands_of_why_close_an_emergency(tmp_path: Path, *, is_late
 
 async def test_a_second_emergency_neither_ends_nor_puts_off_tests_but_its_own_tests_settle_both(tmp_path: Path) -> None:
     company = await live(tmp_path)
-    await emergency(company)
-    due = [each["dueBy"] for each in await debts_of_tests(company)]
-    await emergency(company, "inc-2", "1.0.2", "1.0.1")
+    due = await two_emergencies(company)
     assert [each["dueBy"] for each in await debts_of_tests(company) if "settledBy" not in each] == due
     await follow_why(company)
     assert "replaced by payments-1.0.2, whose own debt is settled: Order: passed uat" in await endings(company)
@@ -124,9 +134,7 @@ async def test_a_rollback_ends_the_tests_but_neither_ratification_nor_review(tmp
 
 async def test_overdue_tests_do_not_stop_a_removal_which_ends_them(tmp_path: Path) -> None:
     company = await live(tmp_path)
-    await emergency(company)
-    await ratify_and_review(company)
-    await company.until("2027-02-12")
+    await only_tests_are_overdue(company)
     await company.run("jo", "remove payments --env production --reason Retired --assessment 'Nobody calls it.'")
     await approve(company, "payments-1.0.1-production-remove")
     await company.until("2027-02-18", 11)
@@ -136,8 +144,7 @@ async def test_overdue_tests_do_not_stop_a_removal_which_ends_them(tmp_path: Pat
 @pytest.mark.parametrize("under", ["inc-2", "inc-3"])
 async def test_an_emergency_that_returns_to_an_untested_release_owes_its_tests(tmp_path: Path, under: str) -> None:
     company = await live(tmp_path)
-    await emergency(company)
-    await emergency(company, "inc-2", "1.0.2", "1.0.1")
+    await two_emergencies(company)
     await company.run("ci", "attest payments-1.0.2 --type performance --result Passed")
     assert await owed(company) & TESTS == TESTS - {"Evidence"}
     if under == "inc-2":
@@ -159,3 +166,10 @@ async def test_a_ratification_takes_no_condition_because_it_would_hold_nothing_b
     said = await company.run("carl", "approve inc --role cab --condition 'a load test'", exit_code=1)
     assert "ratify it without --condition, or defer it" in said
     assert [each["by"] for each in (await company.status("ChangeRequest", "inc"))["approvals"]] == ["erin"]
+
+
+async def test_the_record_of_an_emergency_says_that_it_was_approved(tmp_path: Path) -> None:
+    company = await live(tmp_path)
+    await emergency(company)
+    for kind, name in (("Promotion", "payments-1.0.1-production"), ("ChangeRequest", "inc")):
+        assert (await company.status(kind, name))["route"]["kind"] == "Emergency"

@@ -3,6 +3,8 @@
 import pytest
 
 from tests.workflow.company import live
+from tests.workflow.fixes import NEW
+from tests.workflow.histories.test_precedence import TRAIN, WAITS, emergency
 from tests.workflow.world import ROOT
 
 PATCH = {"app": {"greeting": "1.0.0", "image": "registry.example/app@sha256:" + "b" * 64}}
@@ -104,3 +106,33 @@ async def test_a_hotfix_rolls_forward_from_a_release_that_failed_in_production(c
     await company.promote(fix, "system-test")
     await company.advance(minutes=5)
     assert await runs(company, "production") == "1.1.1"
+
+
+async def test_what_the_next_train_requires_does_not_stop_an_emergency_in_system_test(company):
+    await company.create_target_namespace("integration", "Integration", "web")
+    await company.create_target_namespace("system-test", "SystemTest", "web")
+    await company.build("payments", "1.1.0")
+    await company.build("web", "1.0.0", requires=[{"application": "payments", "version": ">=1.1"}])
+    fix = await company.build("payments", "1.0.1", **HOTFIX)
+    await approved_emergency(company, fix)
+    await company.promote(fix, "system-test")
+    await company.advance(minutes=5)
+    assert await runs(company, "production") == "1.0.1"
+    passages = {each["name"]: each for each in (await company.status("Release", fix))["environments"]}
+    assert passages["system-test"]["warnings"] == [
+        "web-1.0.0 requires payments >=1.1, but runs beside 1.0.1 in system-test"
+    ]
+
+
+async def test_an_emergency_that_can_be_approved_only_after_its_tests_gets_them(company):
+    company.cluster.configs["Secret", "payments", "db", "values.yaml"] = b"password: a-long-password"
+    await company.edit("Environment", "production", valuesFrom=[{"kind": "Secret", "name": "db"}])
+    await company.settle()
+    await company.approve_rules()
+    await company.run("jo", f"{NEW} {await company.build('payments', '1.1.0')}")
+    await company.build("payments", "1.2.0")
+    assert "payments-1.1.0 has a change, and is still being tested in system-test" in await emergency(company)
+    assert await company.gate(TRAIN, "Concurrency") == WAITS
+    await company.run("erin", "approve inc --role ecab")
+    await company.advance(minutes=5)
+    assert await runs(company, "production") == "1.0.1"

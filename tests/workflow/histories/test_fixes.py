@@ -79,27 +79,6 @@ async def test_new_values_keep_the_source_of_their_base(tmp_path, source):
     assert await company.running("system-test") == {"app": "1.0.0_cfg.1"}
 
 
-async def test_it_goes_on_once_a_test_environment_is_handed_back_to_the_old_name(tmp_path):
-    company = await live(tmp_path)
-    company.images.push(IMAGE)
-    await company.edit("Environment", "system-test", target={"namespaces": {"billing": "payments-system-test"}})
-    await company.edit("Environment", "integration", target={"namespaces": {"billing": "payments-integration"}})
-    part = {"name": "app", "releaseName": "payments-app", "chart": company.chart()}
-    await company.build("billing", "1.1.0", components=[part])
-    for place in PLACES[:2]:
-        await company.run("jo", f"remove payments --env {place} --keep-running")
-        await company.advance(minutes=1)
-    await company.run("jo", f"{DEPLOY} {CONTENT}")
-    await company.run("erin", "approve inc --role ecab --yes")
-
-    for place in PLACES[:2]:
-        await company.advance(minutes=1)
-        await company.run("jo", f"remove billing --env {place} --keep-running")
-    await company.advance(minutes=1)
-
-    assert await company.running("production") == {"app": "1.4.1"}
-
-
 async def test_a_mistake_uses_up_no_version(adopted):
     for line, words in {
         f"{CREATE} --hotfix-of payments-1.4.0 {CONTENT}": f"give --hotfix-of {BASE}",

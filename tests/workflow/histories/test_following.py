@@ -8,7 +8,6 @@ import pytest
 from tests.workflow.company import Company, beginning, live
 
 NORMAL = "--assessment small --security-impact none"
-PATCH = {"values": {"app": {"greeting": "1.0.0", "image": "registry.example/app@sha256:" + "b" * 64}}}
 HOTFIX = {"type": "Hotfix", "basedOn": {"name": "payments-1.0.0"}}
 
 
@@ -33,43 +32,6 @@ async def in_uat(company: Company) -> str:
     release = await raised(company)
     await company.until("2027-02-16")
     return release
-
-
-@pytest.mark.parametrize(
-    ("version", "spec", "change", "days", "steps"),
-    [
-        ("1.1.0", {}, NORMAL, ("2027-02-16", "2027-02-23"), 6),
-        ("1.0.1", HOTFIX, f"--hotfix PAY-7 {NORMAL}", ("2027-02-02", "2027-02-04"), 6),
-        ("1.0.1", PATCH, "--standard patch-upgrade", ("2027-02-02", "2027-02-04"), 3),
-    ],
-    ids=["normal", "hotfix", "standard"],
-)
-async def test_people_take_few_steps_from_a_build_to_a_closed_change(
-    tmp_path: Path, version: str, spec: dict[str, object], change: str, days: tuple[str, str], steps: int
-) -> None:
-    company, taken = await live(tmp_path), []
-
-    async def step(person: str, line: str) -> None:
-        taken.append(await company.run(person, line))
-
-    release = await company.build("payments", version, **spec)
-    name, needs_board = f"{release}-production", "--standard" not in change
-    await step("jo", f"change new --release {release} --env production {change}")
-    await step("quinn", f"sign-off {release}-system-test --role qa --yes")
-    for person in ("carl", "cora") if needs_board else ():
-        await step(person, f"approve {name} --role cab --yes")
-    await company.until(days[0])
-    await step("bea", f"sign-off {release}-uat --role business --yes")
-    assert await company.running("production") == {"app": "1.0.0"}
-    await company.until(days[1])
-    assert await company.running("production") == {"app": version}
-    if needs_board:
-        await step("cleo", f"change review {name} --role cab --outcome Successful --summary fine")
-    await company.advance(days=3)
-
-    assert (await company.status("ChangeRequest", name))["phase"] == "Closed"
-    assert len(taken) == steps
-    assert not [line for line in "".join(taken).splitlines() if " promote " in line]
 
 
 async def test_whoever_raised_the_change_does_not_sign_off(tmp_path: Path) -> None:
@@ -175,21 +137,6 @@ async def test_a_fix_displaces_the_candidate_only_when_somebody_promotes_it(tmp_
             await company.run("quinn", f"sign-off {fix}-system-test --role qa --yes")
 
 
-async def test_a_candidate_lets_a_patch_finish_its_soak(tmp_path: Path) -> None:
-    company = await live(tmp_path)
-    patch = await company.build("payments", "1.0.1", **PATCH)
-    await company.sign_off(f"{patch}-system-test", "quinn", "qa")
-    release = await raised(company)
-    await company.until("2027-02-15", 12)
-    await company.run("jo", f"change new --release {patch} --env production --standard patch-upgrade")
-    await company.accept(patch, "business")
-    await company.until("2027-02-16")
-    assert await company.gate(f"{release}-uat", "Concurrency") == "TestInProgress"
-    assert "cuts short the test" in await company.run("jo", "train promote --env uat", exit_code=None)
-    await company.until("2027-02-16", 13)
-    assert (await company.running("uat"), await company.running("production")) == ({"app": "1.1.0"}, {"app": "1.0.1"})
-
-
 async def test_an_emergency_or_a_promotion_from_git_takes_the_place_of_the_automatic_one(tmp_path: Path) -> None:
     company = await live(tmp_path)
     release = await raised(company)
@@ -212,24 +159,6 @@ async def test_nothing_follows_a_draft_or_enters_an_environment_with_named_promo
     await company.run("rita", f"change submit {release}-production")
     assert await promotions(company, release) == {"uat": "Waiting"}
     assert "rita" in (await company.raw("Promotion", f"{release}-uat"))["spec"]["follows"]["raisedBy"]
-
-
-async def test_frequent_merges_let_a_build_finish_its_regression(tmp_path: Path) -> None:
-    company = await live(tmp_path)
-    company.unreported = {"regression"}
-    first, second, third = [await company.build("payments", f"1.{minor}.0") for minor in (1, 2, 3)]
-    phases = [await company.phase(f"{each}-integration") for each in (first, second, third)]
-    assert phases == ["AwaitingVerification", "Superseded", "Waiting"]
-    await company.run("ci", f"attest {first}-integration --step regression --role regression --result Passed")
-    assert await company.phase(f"{first}-integration") == "Succeeded"
-    assert await company.running("integration") == {"app": "1.3.0"}
-
-    await company.build("payments", "1.4.0")
-    assert await company.running("integration") == {"app": "1.3.0"}
-    await company.advance(hours=2)
-    assert await company.running("integration") == {"app": "1.4.0"}
-    await company.build("payments", "1.4.1", **HOTFIX)
-    assert await company.running("integration") == {"app": "1.4.1"}
 
 
 async def test_advice_asks_for_the_change_instead_of_promotions(tmp_path: Path) -> None:

@@ -4,7 +4,6 @@ from pathlib import Path
 
 import pytest
 
-from lockflight.policy.records import rollback_releases
 from tests.workflow.company import Company, beginning, live
 
 PATCH = {"app": {"greeting": "1.0.0", "image": "registry.example/app@sha256:" + "b" * 64}}
@@ -13,19 +12,6 @@ PATCH = {"app": {"greeting": "1.0.0", "image": "registry.example/app@sha256:" + 
 @pytest.fixture
 async def company(tmp_path: Path) -> Company:
     return await live(tmp_path)
-
-
-async def _prune(company: Company, release: str) -> None:
-    """Delete a release and all its promotions, as Argo CD does once Lockflight allows it."""
-    objects = await company.objects()
-    assert not (await company.status("Release", release)).get("inUse")
-    assert release not in rollback_releases(each for each in objects if each.kind == "Release")
-    for each in objects:
-        if each.kind == "Promotion" and each.spec.release_ref.name == release:
-            await company.delete("Promotion", each.metadata.name)
-    await company.delete("Release", release)
-    await company.restart()
-    await company.advance(minutes=5)
 
 
 async def _roll_back(company: Company, change: str, to: str = "payments-1.0.0") -> str:
@@ -61,14 +47,20 @@ async def _reason_of_change(company: Company, name: str) -> str:
     return next(each["message"] for each in conditions if each["type"] == "Approved")
 
 
-@pytest.mark.parametrize("is_pruned", [False, True])
-async def test_a_release_that_was_backed_out_does_not_return_under_a_standard_change(company, is_pruned):
+@beginning
+async def _backed_out_patch(company: Company) -> str:
     release = await _accepted_patch(company)
     await company.approved("chg-2", release, "HelmRollback")
     await company.until("2027-02-23")
     await _roll_back(company, "chg-2")
     await company.review("chg-2", outcome="BackedOut")
     await company.settle()
+    return release
+
+
+@pytest.mark.parametrize("is_pruned", [False, True])
+async def test_a_release_that_was_backed_out_does_not_return_under_a_standard_change(company, is_pruned):
+    release = await _backed_out_patch(company)
     for kind, name in [("Promotion", "back"), ("Promotion", f"{release}-production"), ("ChangeRequest", "chg-2")]:
         if is_pruned:
             await company.delete(kind, name)
@@ -82,9 +74,8 @@ async def test_a_release_that_was_backed_out_does_not_return_under_a_standard_ch
     assert "does not cover a release that was rolled back in production" in await _reason_of_change(company, "std")
 
 
-@pytest.mark.parametrize("end", ["stays", "canceled", "deleted", "taken back"])
-@pytest.mark.parametrize("objection", ["hold", "condition"])
-async def test_a_standard_change_passes_no_hold_or_condition_of_another_change(company, objection, end):
+@beginning
+async def _patch_with_two_changes(company: Company, objection: str) -> None:
     release = await _accepted_patch(company)
     await company.ask("chg-2", release, "HelmRollback")
     if objection == "hold":
@@ -94,6 +85,11 @@ async def test_a_standard_change_passes_no_hold_or_condition_of_another_change(c
     await company.settle()
     await _as_standard_change(company, release)
 
+
+@pytest.mark.parametrize("end", ["stays", "canceled", "deleted", "taken back"])
+@pytest.mark.parametrize("objection", ["hold", "condition"])
+async def test_a_standard_change_passes_no_hold_or_condition_of_another_change(company, objection, end):
+    await _patch_with_two_changes(company, objection)
     if end == "canceled":
         await company.edit("ChangeRequest", "chg-2", cancel={"reason": "it is only a patch"})
     elif end == "deleted":
@@ -141,29 +137,3 @@ async def test_the_board_sees_a_rejection_whose_promotion_was_pruned_before_the_
     await company.ask("chg-2", release, "HelmRollback")
 
     assert "Sign-off rejected by bea" in company.read("cab", "agenda").stdout
-
-
-async def test_the_approved_rollback_plan_works_across_a_pruned_release(company):
-    release = await company.tested("1.1.0")
-    await company.until("2027-02-17")
-    await company.accept(release, "business")
-    await company.approved("chg-2", release, "HelmRollback")
-    company.helm.fail("payments-app")
-    await company.until("2027-02-23")
-    assert await company.phase(f"{release}-production") == "RolledBack"
-    await company.until("2027-02-26")
-    await company.review("chg-2", outcome="Failed")
-    await company.tested("1.2.0")
-    await company.until("2027-03-16")
-    await company.sign_off("payments-1.2.0-uat", "bea", decision="Rejected")
-    later = await company.tested("1.3.0")
-    await company.until("2027-04-14")
-    await company.accept(later, "business")
-    await _prune(company, release)
-    await company.approved("chg-3", later, "HelmRollback")
-    await company.until("2027-04-20")
-    assert await company.running("production") == {"app": "1.3.0"}
-
-    await _roll_back(company, "chg-3")
-
-    assert await company.running("production") == {"app": "1.0.0"}

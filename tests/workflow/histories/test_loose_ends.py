@@ -97,3 +97,18 @@ async def test_nobody_is_told_to_raise_a_change_that_exists(company, has_change)
     told = company.read("why", promotion).output
     assert options not in told
     assert f"approve change {release}-production" in told
+
+
+async def test_a_hotfix_that_is_tested_on_a_migrated_schema_says_so(company):
+    await company.tested("1.1.0", irreversible=["app"])
+    await company.until("2027-02-16")
+    fix = await company.build("payments", "1.0.1", **HOTFIX)
+    await company.approved("hotfix", fix, "HelmRollback", hotfix={"defect": "PAY-1"})
+    await company.promote(fix, "system-test")
+    await company.settle()
+    await company.sign_off(f"{fix}-system-test", "quinn", "qa")
+    await company.promote(fix, "uat")
+    await company.settle()
+    assert await company.running("uat") == {"app": "1.0.1"}
+    (warning,) = (await company.status("Promotion", f"{fix}-uat"))["route"]["warnings"]
+    assert "uat has had 1.1.0, which cannot be rolled back" in warning

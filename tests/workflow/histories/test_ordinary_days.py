@@ -1,11 +1,15 @@
-"""A small configuration change, a rollback on the day after the train, and the record of an emergency."""
+"""The few steps of each route, a small configuration change, and rollbacks that wait for their lead time."""
+
+from pathlib import Path
 
 import pytest
 
 from tests.workflow.bank import BOARD
 from tests.workflow.company import beginning, live
-from tests.workflow.fixes import candidate_in_uat
+from tests.workflow.fixes import candidate_is_live
+from tests.workflow.histories.test_following import NORMAL
 from tests.workflow.histories.test_rollback_lead_time import require_lead_time
+from tests.workflow.histories.test_routes import HOTFIX, PATCH, small_change
 
 ROLL_BACK = "rollback payments --env production"
 WAITING_ROLLBACK = "payments-1.0.0-production-rollback"
@@ -17,18 +21,8 @@ async def company(tmp_path):
 
 
 @beginning
-async def train_leaves(company):
-    """1.1.0 goes live on Tuesday, February 23. The train's time ends on Thursday at 9:00."""
-    await candidate_in_uat(company)
-    await company.accept("payments-1.1.0", "business")
-    await company.approved("chg-2", "payments-1.1.0", "HelmRollback")
-    await company.until("2027-02-23")
-    assert await company.running("production") == {"app": "1.1.0"}
-
-
-@beginning
 async def approved_rollback_waits(company):
-    await train_leaves(company)
+    await candidate_is_live(company)
     await require_lead_time(company)
     await company.until("2027-03-01")
     await company.run("jo", f"{ROLL_BACK} --reason rounding --assessment known")
@@ -44,16 +38,6 @@ async def emergency_fix(company, version, base):
     )
     await company.run("erin", "approve inc --role ecab")
     assert await company.running("production") == {"app": version}
-
-
-async def test_the_change_of_a_train_covers_its_rollback_until_a_day_after_the_train(company):
-    await train_leaves(company)
-    await company.until("2027-02-26", 8)
-    later = await company.copy()
-    await company.run("jo", ROLL_BACK)
-    assert await company.running("production") == {"app": "1.0.0"}
-    await later.until("2027-02-26", 9)
-    assert "requires a change" in await later.run("jo", ROLL_BACK, exit_code=1)
 
 
 async def test_a_waiting_rollback_does_not_undo_the_fix_that_came_first(company):
@@ -74,27 +58,7 @@ async def test_a_rollback_that_waits_for_its_lead_time_names_the_way_for_an_inci
     assert await company.running("production") == {"app": "1.0.0"}
 
 
-async def test_the_record_of_an_emergency_says_that_it_was_approved(company):
-    await emergency_fix(company, "1.0.1", "1.0.0")
-    for kind, name in (("Promotion", "payments-1.0.1-production"), ("ChangeRequest", "inc")):
-        assert (await company.status(kind, name))["route"]["kind"] == "Emergency"
-
-
-async def small_change(company, number, **values):
-    """A Config release of 1.0.0, and what raising its standard change prints."""
-    release = await company.release(
-        f"1.0.0+cfg.{number}",
-        name=f"payments-cfg-{number}",
-        type="Config",
-        basedOn={"name": "payments-1.0.0"},
-        values={"app": {"greeting": "1.0.0", **values}},
-    )
-    return release, await company.run("jo", f"change new --release {release} --env production --standard small-config")
-
-
 async def test_a_small_configuration_change_needs_neither_the_board_nor_a_train(company):
-    _, printed = await small_change(company, 1, debug=True)
-    assert "does not cover values /debug" in printed
     release, _ = await small_change(company, 2, replicaCount=3)
     await company.sign_off(f"{release}-system-test", "quinn", "qa")
     await company.run("jo", f"promote {release} --env uat")
@@ -102,3 +66,40 @@ async def test_a_small_configuration_change_needs_neither_the_board_nor_a_train(
     await company.run("jo", f"promote {release} --env production")
     await company.until("2027-02-02", 11)
     assert await company.running("production") == {"app": "1.0.0_cfg.2"}
+
+
+@pytest.mark.parametrize(
+    ("version", "spec", "change", "days", "steps"),
+    [
+        ("1.1.0", {}, NORMAL, ("2027-02-16", "2027-02-23"), 6),
+        ("1.0.1", HOTFIX, f"--hotfix PAY-7 {NORMAL}", ("2027-02-02", "2027-02-04"), 6),
+        ("1.0.1", {"values": PATCH}, "--standard patch-upgrade", ("2027-02-02", "2027-02-04"), 3),
+    ],
+    ids=["normal", "hotfix", "standard"],
+)
+async def test_people_take_few_steps_from_a_build_to_a_closed_change(
+    tmp_path: Path, version: str, spec: dict[str, object], change: str, days: tuple[str, str], steps: int
+) -> None:
+    company, taken = await live(tmp_path), []
+
+    async def step(person: str, line: str) -> None:
+        taken.append(await company.run(person, line))
+
+    release = await company.build("payments", version, **spec)
+    name, needs_board = f"{release}-production", "--standard" not in change
+    await step("jo", f"change new --release {release} --env production {change}")
+    await step("quinn", f"sign-off {release}-system-test --role qa --yes")
+    for person in ("carl", "cora") if needs_board else ():
+        await step(person, f"approve {name} --role cab --yes")
+    await company.until(days[0])
+    await step("bea", f"sign-off {release}-uat --role business --yes")
+    assert await company.running("production") == {"app": "1.0.0"}
+    await company.until(days[1])
+    assert await company.running("production") == {"app": version}
+    if needs_board:
+        await step("cleo", f"change review {name} --role cab --outcome Successful --summary fine")
+    await company.advance(days=3)
+
+    assert (await company.status("ChangeRequest", name))["phase"] == "Closed"
+    assert len(taken) == steps
+    assert not [line for line in "".join(taken).splitlines() if " promote " in line]

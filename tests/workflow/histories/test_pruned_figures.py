@@ -12,27 +12,27 @@ from lockflight.operations.errors import ForbiddenError
 from lockflight.workflow.audit.archive import Archiver, Retention
 from lockflight.workflow.figures import Figures
 from tests.unit.cli.fakes import FakeApi
-from tests.workflow.company import live
+from tests.workflow.company import beginning, live
+from tests.workflow.fixes import candidate_is_live
 
 GAUGES = ("deployments", "change_failure_ratio", "rework_ratio", "lead_time_seconds", "recovery_time_seconds")
 
 
-@pytest.fixture
-async def bank(tmp_path):
-    """1.1.0 went live with its train, and was rolled back."""
-    bank = await live(tmp_path)
-    release = await bank.tested("1.1.0")
-    await bank.until("2027-02-17")
-    await bank.accept(release, "business")
-    await bank.approved("chg-2", release, "HelmRollback")
-    await bank.until("2027-02-23")
-    assert await bank.running("production") == {"app": "1.1.0"}
+@beginning
+async def train_rolled_back(bank):
+    await candidate_is_live(bank)
     await bank.promote(
         "payments-1.0.0", "production", name="back", action="Rollback", changeRequestRef={"name": "chg-2"}
     )
     await bank.advance(minutes=5)
     await bank.review("chg-2", outcome="BackedOut")
     await bank.until("2027-03-01")
+
+
+@pytest.fixture
+async def bank(tmp_path):
+    bank = await live(tmp_path)
+    await train_rolled_back(bank)
     return bank
 
 

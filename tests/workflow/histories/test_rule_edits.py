@@ -8,6 +8,7 @@ import pytest
 from lockflight.api.auditrecord import AuditAction
 from tests.unit.cli.fakes import data
 from tests.workflow.company import Company, live
+from tests.workflow.fixes import candidate_approved
 from tests.workflow.test_governance import _upgrade_chart
 from tests.workflow.world import ROOT
 
@@ -106,10 +107,7 @@ async def test_an_edit_of_who_approves_emergencies_lets_nobody_else_approve(comp
 
 
 async def test_a_train_leaves_on_its_day_with_its_approvals_while_edits_wait(company: Company) -> None:
-    release = await company.tested("1.1.0")
-    await company.until("2027-02-17")
-    await company.accept(release, "business")
-    await company.approved("chg-2", release, "HelmRollback")
+    await candidate_approved(company)
     earlier = {"name": "2027.02", "production": "2027-02-22T09:00:00", "reason": "sooner"}
     await company.edit_rule("ReleaseCalendar", "releases", movedTrains=[earlier])
     await company.edit_rule("Environment", "production", soak="400h", values={"debug": True})

@@ -2,16 +2,16 @@
 
 import pytest
 
+from lockflight.policy.records import rollback_releases
 from tests.workflow.company import live
-from tests.workflow.fixes import NEW, candidate_in_uat
+from tests.workflow.fixes import NEW, candidate_accepted
 from tests.workflow.reader import Reader
 
 
 @pytest.fixture
 async def company(tmp_path):
     company = await live(tmp_path)
-    await candidate_in_uat(company)
-    await company.accept("payments-1.1.0", "business")
+    await candidate_accepted(company)
     return company
 
 
@@ -52,3 +52,43 @@ async def test_a_change_that_was_canceled_after_a_failure_does_not_stand_in_the_
         reader = Reader(company, release)
         await reader.follow(until="promote")
         assert [line.split()[3] for line in reader.ran] == ["change", "promote"]
+
+
+async def _prune(company, release):
+    """Delete a release and all its promotions, as Argo CD does once Lockflight allows it."""
+    objects = await company.objects()
+    assert not (await company.status("Release", release)).get("inUse")
+    assert release not in rollback_releases(each for each in objects if each.kind == "Release")
+    for each in objects:
+        if each.kind == "Promotion" and each.spec.release_ref.name == release:
+            await company.delete("Promotion", each.metadata.name)
+    await company.delete("Release", release)
+    await company.restart()
+    await company.advance(minutes=5)
+
+
+async def test_the_approved_rollback_plan_works_across_a_pruned_release(company):
+    release = "payments-1.1.0"
+    await company.approved("chg-2", release, "HelmRollback")
+    company.helm.fail("payments-app")
+    await company.until("2027-02-23")
+    assert await company.phase(f"{release}-production") == "RolledBack"
+    await company.until("2027-02-26")
+    await company.review("chg-2", outcome="Failed")
+    await company.tested("1.2.0")
+    await company.until("2027-03-16")
+    await company.sign_off("payments-1.2.0-uat", "bea", decision="Rejected")
+    later = await company.tested("1.3.0")
+    await company.until("2027-04-14")
+    await company.accept(later, "business")
+    await _prune(company, release)
+    await company.approved("chg-3", later, "HelmRollback")
+    await company.until("2027-04-20")
+    assert await company.running("production") == {"app": "1.3.0"}
+
+    await company.promote(
+        "payments-1.0.0", "production", name="back", action="Rollback", changeRequestRef={"name": "chg-3"}
+    )
+    await company.advance(minutes=5)
+
+    assert await company.running("production") == {"app": "1.0.0"}

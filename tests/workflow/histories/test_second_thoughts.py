@@ -2,13 +2,19 @@
 
 import re
 
+import pytest
+
 from tests.workflow.company import Company, beginning, live
 from tests.workflow.fixes import NEW
+from tests.workflow.histories.test_precedence import approved
+from tests.workflow.histories.test_stopped_trains import authorized, late_fix, runs_on, set_cadence
 from tests.workflow.histories.test_undoing import (
     CANDIDATE,
+    PATCHED,
     approve_for_production,
     approved_candidate,
     emergency,
+    overtaken_by_a_hotfix,
     pass_tests,
     patched,
     runs,
@@ -44,16 +50,6 @@ async def test_the_approvers_of_a_late_fix_are_shown_the_conditions_of_its_candi
         assert "after the backup" in await company.run(person, f"approve {FIX}-production --role cab")
 
 
-async def test_a_late_fix_that_is_held_stays_held_on_the_next_train(tmp_path):
-    company = await live(tmp_path)
-    await late_fix_in_uat(company)
-    await company.run("bea", f"sign-off {FIX}-uat --role business")
-    await company.run("rita", "train hold --reason Legal")
-    await company.until("2027-02-23")
-    await company.until("2027-03-17")
-    assert await company.gate(f"{FIX}-production", "Hold") == "TrainHeld"
-
-
 async def test_the_candidate_goes_after_all_if_its_late_fix_is_rejected(tmp_path):
     company = await live(tmp_path)
     await late_fix_in_uat(company)
@@ -85,18 +81,6 @@ async def test_the_train_asks_for_the_approvals_that_a_late_fix_has_lost(tmp_pat
         await company.run(person, f"approve {FIX}-production --role cab")
     await company.until("2027-02-23", 12)
     assert await runs(company) == "1.1.1"
-
-
-async def test_a_release_does_not_claim_to_bring_a_patch_that_was_built_after_it(tmp_path):
-    company = await live(tmp_path)
-    await patched(company)
-    await company.run("jo", f"rollback payments --env production --reason Slow {RISK}")
-    assert await runs(company) == "1.0.0"
-    covers = (await company.status("ChangeRequest", f"{CANDIDATE}-production"))["covers"]
-    assert [(each["since"], each["versions"]) for each in covers] == [(["1.0.0"], ["1.1.0"])]
-    await company.run("jo", "bring-back payments")
-    await company.advance(minutes=10)
-    assert (await company.status("Promotion", f"{CANDIDATE}-uat-2"))["covers"]["versions"] == ["1.1.0"]
 
 
 async def test_the_train_leaves_out_a_service_that_was_retired_after_its_release_was_built(tmp_path):
@@ -185,3 +169,64 @@ async def test_a_handover_waits_for_its_schedule_and_is_raised_again_as_why_says
     assert await company.phase(f"{handover}-2") == "Waiting"
     await company.until("2027-02-23", 10)
     assert await company.phase(f"{handover}-2") == "Succeeded"
+
+
+async def test_a_replacement_that_was_built_later_takes_the_train_without_a_further_step(tmp_path):
+    company = await live(tmp_path)
+    await patched(company)
+    late = await company.build("payments", "1.1.1", values={"app": PATCHED})
+    await approve_for_production(company, late, f"--replaces {CANDIDATE}")
+    await pass_tests(company, late)
+    await company.until("2027-02-23")
+    assert await runs(company) == "1.1.1"
+
+
+async def test_a_superseded_candidate_is_told_that_instead_of_just_to_promote(tmp_path):
+    company = await live(tmp_path)
+    await company.run("quinn", f"sign-off {await approved(company)}-system-test --role qa")
+    await company.run("jo", f"{NEW} {await company.build('payments', '1.1.1')}")
+    await company.run("quinn", "sign-off payments-1.1.1-system-test --role qa")
+    await company.until("2027-02-16")
+    said = " ".join((await company.run("jo", "why payments-1.1.0", exit_code=None)).split())
+    assert "it was superseded there, see lockflight -n payments why payments-1.1.0-uat; only if no higher" in said
+
+
+@pytest.mark.parametrize("is_fixed_first", [True, False])
+async def test_a_late_fix_keeps_or_finds_its_train_under_a_new_name(tmp_path, is_fixed_first):
+    company = await live(tmp_path)
+    await approved_candidate(company)
+    if is_fixed_first:
+        await late_fix(company)
+    await set_cadence(company, 1)
+    if not is_fixed_first:
+        await late_fix(company)
+    assert await runs_on(company, "2027-02-23") == "1.1.1"
+
+
+async def test_the_change_of_a_replaced_candidate_ends_and_wait_agrees_with_the_gates(tmp_path):
+    company = await live(tmp_path)
+    await approved_candidate(company)
+    assert await authorized(company, CANDIDATE) == ("False", "TrainNotDue")
+    await company.build("payments", "1.1.1")
+    await approve_for_production(company, FIX, f"--replaces {CANDIDATE}")
+
+    said = await company.run("ci", f"wait {CANDIDATE}-production --timeout 2s", exit_code=1)
+    assert f"is Canceled: canceled: {FIX} replaces {CANDIDATE}" in " ".join(
+        said.replace("the change is Canceled: ", "").split()
+    )
+    # Its train has come, but the fix was never tested.
+    assert await runs_on(company, "2027-02-23") == "1.0.0"
+    assert f"waits for QA to sign off {FIX} in system-test" in await company.run(
+        "ci", f"wait {FIX}-production --timeout 2s", exit_code=None
+    )
+
+
+async def test_a_candidate_that_lacks_a_hotfix_makes_way_on_the_next_train(tmp_path):
+    company = await live(tmp_path)
+    await overtaken_by_a_hotfix(company)
+    await company.until("2027-02-26")
+    assert await runs(company) == "1.0.1"
+    await company.build("payments", "1.2.0", includes=["payments-1.0.1"])
+    listed = company.read("train").output
+    assert "1.2.0" in listed
+    assert "1.1.0" not in listed

@@ -6,7 +6,7 @@ import pytest
 
 from lockflight.workflow.notifications import requests
 from tests.workflow.company import beginning, live
-from tests.workflow.fixes import NEW
+from tests.workflow.fixes import NEW, candidate_approved, candidate_is_live
 
 SUCCESSOR = "payments-1.2.0-production"
 ACCEPT = f"approve {SUCCESSOR} --accept-loss rollback-of-payments-1.1.0"
@@ -16,23 +16,18 @@ def runs(bank):
     return bank.cluster.raw("Environment", bank.stack, "production")["status"]["targets"][0]["version"]
 
 
-async def patch(bank, version):
-    """It changes only the image, has a standard change, and is signed off."""
+async def raise_patch(bank, version):
+    """It changes only the image, and has a standard change."""
     await bank.advance(minutes=5)
     values = {"greeting": "1.0.0", "image": "registry.example/app@sha256:" + version[-1] * 64}
     release = await bank.build("payments", version, values={"app": values})
     await bank.run("jo", f"change new --release {release} --env production --standard patch-upgrade", exit_code=None)
-    await bank.run("quinn", f"sign-off {release}-system-test --role qa")
-    await bank.run("bea", f"sign-off {release}-uat --role business")
+    return release
 
 
-async def candidate(bank, version, uat_day):
-    await bank.advance(minutes=5)
-    release = await bank.build("payments", version)
-    await bank.run("jo", f"{NEW} {release}")
-    await board(bank, f"{release}-production")
+async def patch(bank, version):
+    release = await raise_patch(bank, version)
     await bank.run("quinn", f"sign-off {release}-system-test --role qa")
-    await bank.until(uat_day)
     await bank.run("bea", f"sign-off {release}-uat --role business")
 
 
@@ -59,13 +54,18 @@ async def roll_back_at_night(bank):
 @beginning
 async def successor_approved(bank):
     """1.1.0 runs, and 1.2.0 waits only for the train of March 23."""
-    await candidate(bank, "1.1.0", "2027-02-16")
-    await bank.until("2027-02-23")
-    await candidate(bank, "1.2.0", "2027-03-16")
+    await candidate_is_live(bank)
+    await bank.advance(minutes=5)
+    release = await bank.tested("1.2.0")
+    await bank.until("2027-03-16")
+    await bank.accept(release, "business")
+    await bank.approved(SUCCESSOR, release, "HelmRollback")
     await bank.until("2027-03-18")
 
 
-async def roll_back_the_train(bank):
+@beginning
+async def train_rolled_back(bank):
+    await successor_approved(bank)
     printed = await bank.run("jo", "rollback payments --env production --reason 'Wrong fees' --assessment 'It ran'")
     await board(bank, "payments-1.0.0-production-back")
     assert runs(bank) == "1.0.0"
@@ -102,14 +102,13 @@ async def test_later_standard_changes_wait_until_an_accepted_release_has_gone_li
     await bank.run("carl", "approve payments-1.0.2-production --accept-loss rollback-of-payments-1.0.1")
     assert runs(bank) == "1.0.2"
     await delete_finished_promotions(bank)
-    await patch(bank, "1.0.3")
+    await raise_patch(bank, "1.0.3")
     assert await bank.gate("payments-1.0.3-production", "Version") == "Passed"
 
 
 async def test_everybody_learns_that_the_successor_waits_and_nobody_reads_of_a_fix(tmp_path):
     bank = await live(tmp_path)
-    await successor_approved(bank)
-    assert "after this rollback, payments-1.2.0 waits" in await roll_back_the_train(bank)
+    assert "after this rollback, payments-1.2.0 waits" in await train_rolled_back(bank)
     assert "0 of 1 release is ready" in await bank.run("rita", "train")
     assert "payments-1.2.0 may bring back payments-1.1.0" in await bank.run("carl", "cab agenda")
     assert ACCEPT in await bank.run("jo", f"why {SUCCESSOR}", exit_code=None)
@@ -137,8 +136,7 @@ async def test_whoever_rolls_back_a_train_learns_what_that_stops(tmp_path):
 
 async def test_an_emergency_names_what_it_brings_back_and_does_not_wait(tmp_path):
     bank = await live(tmp_path)
-    await successor_approved(bank)
-    await roll_back_the_train(bank)
+    await train_rolled_back(bank)
     await bank.run("jo", f"change cancel {SUCCESSOR} --reason 'It cannot wait.'")
     await bank.run("jo", f"abort {SUCCESSOR}", exit_code=None)
     options = "--env production --incident INC-2 --security-impact none --name inc"
@@ -150,8 +148,7 @@ async def test_an_emergency_names_what_it_brings_back_and_does_not_wait(tmp_path
 @pytest.mark.parametrize("has_promotions", [True, False])
 async def test_an_upgrade_lists_what_will_wait_for_an_earlier_rollback(tmp_path, has_promotions):
     bank = await live(tmp_path)
-    await successor_approved(bank)
-    await roll_back_the_train(bank)
+    await train_rolled_back(bank)
     if not has_promotions:
         await delete_finished_promotions(bank)
     environment, change = await bank.raw("Environment", "production"), await bank.raw("ChangeRequest", SUCCESSOR)
@@ -168,7 +165,7 @@ async def test_an_upgrade_lists_what_will_wait_for_an_earlier_rollback(tmp_path,
 
 async def test_a_back_out_stops_the_successor_until_the_retry_has_succeeded(tmp_path):
     bank = await live(tmp_path)
-    await candidate(bank, "1.1.0", "2027-02-16")
+    await candidate_approved(bank)
     await bank.until("2027-02-18")
     await bank.run("jo", f"{NEW} {await bank.build('payments', '1.2.0')}")
     await board(bank, SUCCESSOR)

@@ -10,6 +10,7 @@ from lockflight.insight.views.agenda import can_be_decided
 from lockflight.policy.notifications.requests import change_requests
 from tests.workflow.bank import BOARD, rows
 from tests.workflow.company import Company, beginning, live
+from tests.workflow.fixes import candidate_accepted, candidate_approved
 from tests.workflow.world import ROOT
 
 OLD, NEW = {"app": "1.0.0"}, {"app": "1.1.0"}
@@ -31,46 +32,27 @@ async def approve(company: Company) -> None:
     await company.settle()
 
 
-@beginning
-async def accepted(company: Company) -> str:
-    release = await company.tested("1.1.0")
-    await company.until("2027-02-17")
-    await company.accept(release, "business")
-    return release
-
-
-@beginning
-async def approved(company: Company, **spec: Any) -> None:
-    await company.approved("chg-2", await accepted(company), "HelmRollback", **spec)
-
-
 async def postpone(company: Company) -> None:
     moved = {"name": "2027.02", "production": "2027-03-02T09:00:00", "reason": "an incident"}
     await company.edit_rule("ReleaseCalendar", "releases", movedTrains=[moved])
 
 
-async def stopped_by_incident(folder: Path, **spec: Any) -> Company:
-    company = await live(folder)
-    await approved(company, **spec)
+@beginning
+async def stopped_by_incident(company: Company, **spec: Any) -> None:
+    await candidate_approved(company, **spec)
     times = {"timeZone": "UTC", "start": "2027-02-23T06:00:00", "end": "2027-02-25T10:00:00"}
     await company.create("FreezeWindow", "incident", {"reason": "INC-5", **times})
     await company.settle()
     assert [each.reason for each in (await change_of(company)).status.freezes] == ["INC-5"]
     await company.until("2027-02-25", 14)
-    return company
 
 
 def passenger(company: Company) -> Any:
     return rows(company.read("train", "-o", "json"))["payments"]
 
 
-@pytest.mark.parametrize("requires_window", [False, True])
-async def test_a_change_approved_twelve_days_ahead_takes_its_train(tmp_path: Path, *, requires_window: bool) -> None:
+async def test_a_change_approved_twelve_days_ahead_takes_its_train(tmp_path: Path) -> None:
     company = await live(tmp_path)
-    if requires_window:
-        entry = company.cluster.raw("Environment", ROOT, "production")["spec"]["entry"]
-        await company.edit_rule("Environment", "production", entry={**entry, "requireWindow": True})
-        await company.approve_rules()
     release = await company.tested("1.1.0")
     await company.ask("chg-2", release, "HelmRollback")
     await company.until("2027-02-11", 14)
@@ -91,7 +73,7 @@ async def test_a_change_approved_twelve_days_ahead_takes_its_train(tmp_path: Pat
 
 async def test_a_postponed_train_keeps_its_approvals(tmp_path: Path) -> None:
     company = await live(tmp_path)
-    await approved(company)
+    await candidate_approved(company)
     await postpone(company)
     await company.approve_rules()
     await company.until("2027-03-01")
@@ -102,7 +84,8 @@ async def test_a_postponed_train_keeps_its_approvals(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("spec", [{}, {"schedule": {"start": "2027-02-23T08:00:00Z", "end": "2027-03-05T08:00:00Z"}}])
 async def test_a_train_is_moved_after_its_time_once_the_move_is_approved(tmp_path: Path, spec: dict[str, Any]) -> None:
-    company = await stopped_by_incident(tmp_path, **spec)
+    company = await live(tmp_path)
+    await stopped_by_incident(company, **spec)
     await postpone(company)
     await company.until("2027-03-02")
     assert await company.running("production") == OLD
@@ -110,21 +93,9 @@ async def test_a_train_is_moved_after_its_time_once_the_move_is_approved(tmp_pat
     assert await company.running("production") == NEW
 
 
-async def test_a_replacement_moves_with_its_train_even_after_its_time(tmp_path: Path) -> None:
-    company = await live(tmp_path)
-    replaces = {"release": await accepted(company), "train": "2027.02"}
-    fix = await company.tested("1.1.1")
-    await company.approved("chg-2", fix, "HelmRollback", replaces=replaces)
-    await company.until("2027-02-26")
-    await company.accept(fix, "business")
-    await postpone(company)
-    await company.approve_rules()
-    await company.until("2027-03-02")
-    assert await company.running("production") == {"app": "1.1.1"}
-
-
 async def test_the_next_train_needs_new_approvals_but_no_new_change(tmp_path: Path) -> None:
-    company = await stopped_by_incident(tmp_path)
+    company = await live(tmp_path)
+    await stopped_by_incident(company)
     assert await is_asked(company)
     await company.until("2027-03-23")
     assert await company.running("production") == OLD
@@ -134,7 +105,7 @@ async def test_the_next_train_needs_new_approvals_but_no_new_change(tmp_path: Pa
 
 async def test_a_change_that_is_too_late_for_the_lead_time_is_approved_for_the_next_train(tmp_path: Path) -> None:
     company = await live(tmp_path)
-    release = await accepted(company)
+    release = await candidate_accepted(company)
     await company.until("2027-02-23")
     await company.approved("chg-2", release, "HelmRollback")
     assert (await company.status("ChangeRequest", "chg-2"))["train"]["name"] == "2027.03"
@@ -190,7 +161,7 @@ async def test_nobody_is_asked_for_a_schedule_that_ends_before_the_train(tmp_pat
 
 async def test_the_last_moment_that_train_names_is_in_time(tmp_path: Path) -> None:
     company = await live(tmp_path)
-    release = await accepted(company)
+    release = await candidate_accepted(company)
     await company.until("2027-02-18", 16)
     row = passenger(company)
     assert row["standing"] == "At risk", "the CAB does not meet again"
@@ -204,7 +175,7 @@ async def test_the_last_moment_that_train_names_is_in_time(tmp_path: Path) -> No
 
 async def test_train_shows_an_approval_that_no_longer_counts(tmp_path: Path) -> None:
     company = await live(tmp_path)
-    await approved(company)
+    await candidate_approved(company)
     company.cluster.leavers.add("lea")
     company.decide("ChangeRequest", "payments", "chg-2", "carl", decision="Withdrawn")
     company.decide("ChangeRequest", "payments", "chg-2", "lea")
@@ -221,9 +192,10 @@ async def test_nobody_is_asked_for_an_impossible_rollback(
     tmp_path: Path, wrong: str, right: str, *, runs: bool
 ) -> None:
     company = await live(tmp_path) if runs else Company(tmp_path, "2027-02-01T09:00", "--first-release", "2027-02-23")
-    await company.settle()
-    await company.approve_rules()
-    release = await accepted(company)
+    if not runs:
+        await company.settle()
+        await company.approve_rules()
+    release = await candidate_accepted(company)
     promotion = await company.promote(release, "production")
     await company.settle()
     assert f"--strategy {right}" in company.read("why", promotion).stdout

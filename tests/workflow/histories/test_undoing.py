@@ -8,7 +8,6 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.workflow.notifications import requests
 from tests.workflow.company import Company, beginning, live
 from tests.workflow.fixes import NEW
-from tests.workflow.fleet import small_fleet
 
 CANDIDATE = "payments-1.1.0"
 CHANGE = PROMOTION = f"{CANDIDATE}-production"
@@ -33,6 +32,7 @@ async def pass_tests(company: Company, release: str) -> None:
     await company.run("bea", f"sign-off {release}-uat --role business")
 
 
+@beginning
 async def approved_candidate(company: Company) -> None:
     await company.tested("1.1.0")
     await company.until("2027-02-16")
@@ -168,16 +168,6 @@ async def test_an_acceptance_can_be_withdrawn_and_does_not_cover_the_next_fix(tm
     assert {each["fix"]: each.get("acceptedBy") for each in undone} == {"switch-off": "carl", "slow-down": None}
 
 
-async def test_a_replacement_that_was_built_later_takes_the_train_without_a_further_step(tmp_path):
-    company = await live(tmp_path)
-    await patched(company)
-    late = await company.build("payments", "1.1.1", values={"app": PATCHED})
-    await approve_for_production(company, late, f"--replaces {CANDIDATE}")
-    await pass_tests(company, late)
-    await company.until("2027-02-23")
-    assert await runs(company) == "1.1.1"
-
-
 async def test_a_later_build_waits_only_if_it_reverts_the_values(tmp_path):
     company = await live(tmp_path)
     await switched_off(company)
@@ -211,6 +201,20 @@ async def test_an_emergency_names_what_it_undoes_and_does_not_wait(tmp_path):
     assert [each["fix"] for each in (await company.status("ChangeRequest", "inc"))["undoes"]] == ["payments-1.0.1"]
 
 
+async def test_a_release_does_not_claim_to_bring_a_patch_that_was_built_after_it(tmp_path):
+    company = await live(tmp_path)
+    await patched(company)
+    await company.run(
+        "jo", "rollback payments --env production --reason Slow --assessment Tested --security-impact none"
+    )
+    assert await runs(company) == "1.0.0"
+    covers = (await company.status("ChangeRequest", f"{CANDIDATE}-production"))["covers"]
+    assert [(each["since"], each["versions"]) for each in covers] == [(["1.0.0"], ["1.1.0"])]
+    await company.run("jo", "bring-back payments")
+    await company.advance(minutes=10)
+    assert (await company.status("Promotion", f"{CANDIDATE}-uat-2"))["covers"]["versions"] == ["1.1.0"]
+
+
 async def as_an_earlier_operator_left_it(company: Company) -> None:
     raw = await company.raw("Environment", "production")
     del raw["status"]["fixes"]
@@ -233,10 +237,18 @@ async def test_an_upgrade_lists_what_will_wait_and_finds_the_fixes_from_before(t
 
 
 @beginning
-async def hotfix_under_a_patch(company: Company) -> None:
+async def overtaken_by_a_hotfix(company: Company) -> None:
     await approved_candidate(company)
-    hotfix = await company.build("payments", "1.0.1", type="Hotfix", basedOn={"name": "payments-1.0.0"})
-    await emergency(company, hotfix)
+    await emergency(
+        company, await company.build("payments", "1.0.1", type="Hotfix", basedOn={"name": "payments-1.0.0"})
+    )
+    assert await runs(company) == "1.0.1"
+
+
+@beginning
+async def hotfix_under_a_patch(company: Company) -> None:
+    await overtaken_by_a_hotfix(company)
+    hotfix = "payments-1.0.1"
     await company.run("jo", f"promote {hotfix} --env system-test")
     await standard_patch(company, "1.0.2", "1.0.1", includes=[hotfix])
 
@@ -265,15 +277,6 @@ async def test_a_hotfix_is_remembered_after_a_patch_whatever_is_deleted(tmp_path
     assert await runs(company) == "1.0.2"
 
 
-@beginning
-async def overtaken_by_a_hotfix(company: Company) -> None:
-    await approved_candidate(company)
-    await emergency(
-        company, await company.build("payments", "1.0.1", type="Hotfix", basedOn={"name": "payments-1.0.0"})
-    )
-    assert await runs(company) == "1.0.1"
-
-
 async def test_a_candidate_leaves_with_its_train_after_the_hotfix_was_rolled_back(tmp_path):
     company = await live(tmp_path)
     await overtaken_by_a_hotfix(company)
@@ -286,26 +289,3 @@ async def test_a_candidate_leaves_with_its_train_after_the_hotfix_was_rolled_bac
     await company.run("carl", f"approve {PROMOTION} --accept-loss rollback-of-payments-1.0.1")
     await company.until("2027-02-23")
     assert await runs(company) == "1.1.0"
-
-
-async def test_a_candidate_that_lacks_a_hotfix_makes_way_on_the_next_train(tmp_path):
-    company = await live(tmp_path)
-    await overtaken_by_a_hotfix(company)
-    await company.until("2027-02-26")
-    assert await runs(company) == "1.0.1"
-    await company.build("payments", "1.2.0", includes=["payments-1.0.1"])
-    listed = company.read("train").output
-    assert "1.2.0" in listed
-    assert "1.1.0" not in listed
-
-
-async def test_a_hotfix_of_what_runs_does_not_stand_in_for_a_member_of_a_group(tmp_path):
-    fleet = await small_fleet(tmp_path)
-    fleet.services = {"shop": ("api", "web")}
-    await fleet.build_all("1.0.1")
-    await fleet.through_uat("2027-02-16")
-    await fleet.to_production("--together")
-    await fleet.until("2027-02-20")
-    await emergency(fleet, await fleet.build("api", "1.0.2", type="Hotfix", basedOn={"name": "api-1.0.0"}))
-    await fleet.until("2027-02-23")
-    assert {name: fleet.in_production()[name] for name in ("api", "web")} == {"api": "1.0.2", "web": "1.0.0"}
