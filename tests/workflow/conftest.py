@@ -1,6 +1,6 @@
 """Fixtures for scenarios. Tests with the fixture ``world`` run on fakes and on a real API server."""
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -9,9 +9,23 @@ import pytest
 from lockflight.adapters.api_client import KubeClient
 from lockflight.devcluster.external import ClusterLike
 from tests.real import SAMPLE, apply, install_crds, push
+from tests.workflow.played_once import OUTCOMES
 from tests.workflow.world import ROOT, FakeWorld, RealWorld, World, operator_kubeconfig, rendered
 
 _RIGHTS = ("ServiceAccount", "ClusterRole", "ClusterRoleBinding", "Role", "RoleBinding")
+
+
+@pytest.fixture(autouse=True, scope="module")
+def _outcomes_stay_in_their_module() -> Iterator[None]:
+    yield
+    OUTCOMES.saved.clear()
+
+
+@pytest.fixture(autouse=True)
+def _patched_code_plays_its_own_steps(request: pytest.FixtureRequest) -> Iterator[None]:
+    OUTCOMES.apply = lambda: "monkeypatch" not in request.fixturenames
+    yield
+    OUTCOMES.apply = bool
 
 
 @pytest.fixture

@@ -22,6 +22,7 @@ from lockflight.workflow.backup.orders import BackupOrders
 from lockflight.workflow.live.compare import compare_targets
 from tests.fakes.archive import FakeArchive
 from tests.fakes.manifests import FakeKey, FakeManifests
+from tests.workflow.played_once import played_once
 from tests.workflow.test_clusters import IN_PROD, THERE, connect
 from tests.workflow.world import PRODUCTION, ROOT, FakeWorld
 
@@ -158,6 +159,7 @@ class Hub(FakeWorld):
 _prepared: list[Hub] = []
 
 
+@played_once
 async def backed_up_hub() -> Hub:
     """A running hub as ``set_up`` leaves it. That is done once, and copied."""
     if not _prepared:

@@ -6,6 +6,7 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.policy.analysis.servers import MetricsServer
 from lockflight.policy.notifications.news import news_item
 from tests.fakes.metrics_servers import FakeMetricsServers
+from tests.workflow.played_once import played_once
 from tests.workflow.world import INTEGRATION, PRODUCTION, SMOKE, FakeWorld
 
 RULE = {"server": "main", "query": 'errors{namespace="{namespace}",version=~"{version}"}', "threshold": {"max": 0.01}}
@@ -48,14 +49,19 @@ class MeasuredWorld(FakeWorld):
         await self.settle()
         return promotion
 
+    @played_once
     async def upgrade(self, environment, rules, **given):
         """Deploy 1.0.0 without the rules, and 1.1.0 with them."""
         spec = PRODUCTION | EMERGENCIES if environment == "production" else INTEGRATION
+        await self.run_for_an_hour(environment, spec)
+        await self.environment(environment, spec | rules)
+        return await self.deploy("1.1.0", environment, **given)
+
+    @played_once
+    async def run_for_an_hour(self, environment, spec):
         await self.environment(environment, spec)
         await self.deploy("1.0.0", environment)
         await self.advance(hours=1)
-        await self.environment(environment, spec | rules)
-        return await self.deploy("1.1.0", environment, **given)
 
     async def analysis(self, promotion):
         checks = (await self.status("Promotion", promotion))["verification"]

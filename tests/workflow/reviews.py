@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from datetime import timedelta
+from functools import cached_property
 from typing import Any
 
 from lockflight.api.git_servers import GitServerEntry
@@ -23,17 +24,23 @@ class GitWorld:
         self.server = server or FakeGitServer()
         self.repository = self.server.create()
         self.secrets_read: list[str] = []
-        self.sources = self.start()
+
+    @cached_property
+    def sources(self) -> Sources:
+        """The connector's process. It starts late, because a step that is played once replaces the cluster."""
+        return self.start()
 
     def start(self) -> Sources:
         """A new process of the connector."""
-
-        async def read_secret(name: str) -> Mapping[str, bytes]:
-            self.secrets_read.append(name)
-            return {"token": b"secret"}
-
-        logins = GitLogins([SERVER], read_secret, lambda *_: self.server, self.world.clock)
+        logins = GitLogins([SERVER], self._read_secret, self._connect, self.world.clock)
         return Sources(self.world.cluster, logins, self.world.clock, lambda: None)
+
+    async def _read_secret(self, name: str) -> Mapping[str, bytes]:
+        self.secrets_read.append(name)
+        return {"token": b"secret"}
+
+    def _connect(self, *_: object) -> FakeGitServer:
+        return self.server
 
     def entry(self, **fields: Any) -> dict[str, Any]:
         """The rules of an environment."""

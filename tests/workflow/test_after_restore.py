@@ -8,6 +8,7 @@ from tests.fakes.archive import FakeArchive
 from tests.fakes.manifests import FakeKey, FakeManifests
 from tests.workflow.company import Company, live
 from tests.workflow.hubs import Hub, backed_up_hub
+from tests.workflow.played_once import played_once
 from tests.workflow.terminal import run_as
 from tests.workflow.test_clusters import THERE
 from tests.workflow.world import EVIDENCE, PRODUCTION
@@ -28,6 +29,7 @@ async def allow_emergencies(hub: Hub) -> None:
     await hub.edit("Environment", "integration", autoPromote=False)
 
 
+@played_once
 async def restored_after_a_fix() -> Hub:
     """1.2.0 is approved. 1.1.1, which was built later, has gone live in an emergency after the last backup."""
     hub = await backed_up_hub()
@@ -151,7 +153,7 @@ class CompanyHub(Company, Hub):
     async def lost_and_restored(self) -> tuple["CompanyHub", list[str]]:
         """The new hub, and what its restore says about the environments."""
         await self.archiver().round()
-        new = CompanyHub(self.folder / "new", "2027-01-11T09:00", "--first-release", "2027-01-26")
+        new = await installed_again(self.folder / "new")
         new.with_archive(self.archive).clock.move_to(self.clock.now())
         await new.restart()
         answer = await new.restore()
@@ -167,6 +169,12 @@ class CompanyHub(Company, Hub):
         await self.advance(minutes=15)
 
 
+@played_once
+async def installed_again(folder) -> CompanyHub:
+    return CompanyHub(folder, "2027-01-11T09:00", "--first-release", "2027-01-26")
+
+
+@played_once
 async def company_hub(folder) -> CompanyHub:
     company = await live(folder)
     company.__class__ = CompanyHub
@@ -216,38 +224,49 @@ async def test_a_restore_names_what_went_live_after_the_backup_instead_of_what_i
 BASE = {"name": "payments-1.0.0"}
 
 
+async def create_fix(hub: CompanyHub, kind: str, version: str) -> None:
+    base = "--hotfix-of" if kind == "Hotfix" else "--based-on"
+    evidence = " ".join(f"--evidence {each['type']}=Passed" for each in EVIDENCE)
+    content = f"--version {version} {base} payments-1.0.0 --set replicas=4 --branch main --tag v{version}"
+    await hub.run("jo", f"release create --name fix --application payments {content} {evidence}")
+
+
+@played_once
+async def with_fix_after_backup(folder, kind: str, version: str) -> CompanyHub:
+    hub = await company_hub(folder)
+    await hub.back_up()
+    await create_fix(hub, kind, version)
+    await hub.deploy_in_emergency(emergency_for("fix"))
+    return hub
+
+
 @pytest.mark.parametrize("is_in_backup", [True, False])
 @pytest.mark.parametrize(("kind", "version"), [("Hotfix", "1.0.1"), ("Config", "1.0.0+cfg.1")])
 async def test_a_fix_that_was_lost_returns_although_its_base_does_not_run(tmp_path, kind, version, is_in_backup):
-    async def create(hub: CompanyHub) -> None:
-        base = "--hotfix-of" if kind == "Hotfix" else "--based-on"
-        evidence = " ".join(f"--evidence {each['type']}=Passed" for each in EVIDENCE)
-        content = f"--version {version} {base} payments-1.0.0 --set replicas=4 --branch main --tag v{version}"
-        await hub.run("jo", f"release create --name fix --application payments {content} {evidence}")
-
-    hub = await company_hub(tmp_path)
-    await hub.back_up()
-    await create(hub)
-    await hub.deploy_in_emergency(emergency_for("fix"))
+    hub = await with_fix_after_backup(tmp_path, kind, version)
     if is_in_backup:
         await hub.back_up()
 
     hub, (note, *_) = await hub.lost_and_restored()
     if not is_in_backup:
-        await create(hub)
+        await create_fix(hub, kind, version)
     for command in re.findall(r"lockflight -n payments unhold [^,]+", note):
         await hub.run("jo", command)
     await hub.deploy_in_emergency(note.rpartition(" run ")[2].replace("INCIDENT", "INC-1-again"))
     assert [row["version"] for row in (await hub.status("Environment", "production"))["targets"]] == [version]
 
 
-@pytest.mark.parametrize("version", ["1.0.1", "1.0.2"])
-async def test_no_other_hotfix_of_its_base_takes_the_place_of_a_lost_one(tmp_path, version):
-    hub = await company_hub(tmp_path)
+@played_once
+async def restored_without_a_hotfix(folder) -> CompanyHub:
+    hub = await company_hub(folder)
     await hub.back_up()
     await hub.deploy_in_emergency(emergency_for(await hub.build("payments", "1.0.1", type="Hotfix", basedOn=BASE)))
+    return (await hub.lost_and_restored())[0]
 
-    hub, _ = await hub.lost_and_restored()
+
+@pytest.mark.parametrize("version", ["1.0.1", "1.0.2"])
+async def test_no_other_hotfix_of_its_base_takes_the_place_of_a_lost_one(tmp_path, version):
+    hub = await restored_without_a_hotfix(tmp_path)
     other = await hub.build("payments", version, type="Hotfix", basedOn=BASE, values={"app": {"replicas": 9}})
     promotion = await hub.promote(other, "production")
     await hub.settle()

@@ -6,6 +6,7 @@ import pytest
 
 from lockflight.ports.errors import RefusedError
 from lockflight.workflow.runtime.keys import Key
+from tests.workflow.played_once import played_once
 from tests.workflow.test_metrics import WATCH, MeasuredWorld, verified
 from tests.workflow.test_standard import CONTROLLED, entry, standard
 from tests.workflow.test_standard import stack as catalog
@@ -16,6 +17,7 @@ def world():
     return MeasuredWorld()
 
 
+@played_once
 async def patched(world, **rules):
     """1.0.1 is deployed over 1.0.0 under the standard change std-1.0.1."""
     await catalog(world)

@@ -24,6 +24,7 @@ from tests.unit.cli.fakes import FakeApi, run
 from tests.workflow import test_bulk as bulk
 from tests.workflow.histories.test_pruned_reports import State
 from tests.workflow.hubs import Hub, backed_up_hub
+from tests.workflow.played_once import played_once
 from tests.workflow.retention import archive_records, prune
 from tests.workflow.world import EVIDENCE, ROOT
 
@@ -31,11 +32,14 @@ STACK, REASON = "payments", "INC-9: the volume is gone"
 ACCEPTED = "which petra accepted on"
 
 
-@pytest.fixture(autouse=True)
-def _short_history(monkeypatch):
-    monkeypatch.setattr(finished, "KEPT_PROMOTIONS", 2)
+@pytest.fixture(autouse=True, scope="module")
+def _short_history():
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(finished, "KEPT_PROMOTIONS", 2)
+        yield
 
 
+@played_once
 async def aged(hub: Hub | None = None, version: str = "1.2.0") -> Hub:
     """100 days and one release later, all earlier records have left the cluster."""
     hub = hub or await backed_up_hub()
@@ -329,17 +333,17 @@ def test_a_reason_cannot_change_who_has_given_the_order():
     assert parse_order(str(order)) == order
 
 
-@pytest.mark.parametrize("period", ["", "--quarter 2026-Q4"], ids=["whole", "period"])
 @pytest.mark.parametrize("lost", [(1, 2), (7, 8)], ids=["first", "middle"])
-async def test_a_pack_across_an_accepted_gap_verifies_and_names_it(lost, period, tmp_path):
+async def test_a_pack_across_an_accepted_gap_verifies_and_names_it(lost, tmp_path):
     hub = await aged()
     lose(hub, *lost)
     await accept(hub)
-    state, folder = State.of(hub, tmp_path / "hub"), tmp_path / "pack"
-    exported = state.run(f"audit export {period} --to {folder}", archive=True)
-    assert (exported.exit_code, "--archive" in exported.output) == (0, False), exported.output
-    verified = state.run(f"audit verify-pack {folder}")
-    assert (verified.exit_code, ACCEPTED in verified.stdout) == (0, True), verified.output
+    state = State.of(hub, tmp_path / "hub")
+    for folder, period in ((tmp_path / "whole", ""), (tmp_path / "quarter", "--quarter 2026-Q4")):
+        exported = state.run(f"audit export {period} --to {folder}", archive=True)
+        assert (exported.exit_code, "--archive" in exported.output) == (0, False), exported.output
+        verified = state.run(f"audit verify-pack {folder}")
+        assert (verified.exit_code, ACCEPTED in verified.stdout) == (0, True), verified.output
     assert "lockflight restore" in state.run(f"audit restore {STACK} --dry-run", archive=True).stderr
 
 

@@ -20,6 +20,7 @@ from tests.workflow import test_bulk as bulk
 from tests.workflow import test_provenance as provenance
 from tests.workflow import test_scans as scans
 from tests.workflow.custody import QUARTER, Audited, brought, exceptions, with_own
+from tests.workflow.played_once import played_once
 from tests.workflow.reviews import URL
 from tests.workflow.test_clusters import IN_PROD, connect
 from tests.workflow.test_emergency import RULE
@@ -28,6 +29,7 @@ from tests.workflow.world import IMAGE, PRODUCTION, ROOT, UAT, FakeWorld
 
 
 @pytest.fixture
+@played_once
 async def bank(fake: FakeWorld) -> Audited:
     """Production runs 1.0.0, with one pull request after the starting commit."""
     made = Audited(fake)

@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from tests.workflow.played_once import played_once
 from tests.workflow.world import SMOKE, UAT, FakeWorld
 
 RULE = {
@@ -22,6 +23,7 @@ RELEASE, TO_UAT, TO_PRODUCTION = "payments-1.0.0", "payments-1.0.0-uat", "paymen
 
 
 @pytest.fixture
+@played_once
 async def world() -> FakeWorld:
     """A release without evidence that is in UAT, verified and not signed off, and an emergency that needs it."""
     made = FakeWorld()
@@ -36,6 +38,7 @@ async def world() -> FakeWorld:
     return made
 
 
+@played_once
 async def let_through(world: FakeWorld) -> None:
     await world.approve("chg-77", "erin", role="ecab")
     await world.settle()
@@ -190,6 +193,7 @@ async def test_editing_the_change_removes_no_debts(world: FakeWorld) -> None:
     assert await owed(world) == {"SignOffs", "Soak", "Evidence", "Ratification", "Review"}
 
 
+@played_once
 async def _next_release(world: FakeWorld) -> str:
     """A normal release that went through UAT and whose change is approved."""
     release = await world.release("1.1.0", evidence=[{"type": "unit-tests", "result": "Passed"}])

@@ -8,6 +8,7 @@ from lockflight.api.environment import Environment
 from lockflight.insight.process.conflicts import find_conflicts
 from lockflight.insight.process.rules import Process
 from lockflight.insight.upgrade import Installation, findings
+from tests.workflow.played_once import played_once
 from tests.workflow.world import PRODUCTION, ROOT, SMOKE, UAT, FakeWorld
 
 RELEASE = "payments-1.0.0"
@@ -29,6 +30,7 @@ async def stack(uat: dict[str, Any] | None = None, production: dict[str, Any] | 
     return world
 
 
+@played_once
 async def raised(world: FakeWorld | None = None, **spec: Any) -> FakeWorld:
     """The release is verified in system-test, and its emergency waits for approval."""
     world = world or await stack()
@@ -41,6 +43,7 @@ async def raised(world: FakeWorld | None = None, **spec: Any) -> FakeWorld:
     return world
 
 
+@played_once
 async def approve(world: FakeWorld, decision: str = "Approved") -> None:
     await world.approve("inc", "erin", decision, role="ecab")
     await world.settle()

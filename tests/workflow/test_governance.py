@@ -20,6 +20,7 @@ from lockflight.policy.terms.persons import Persons
 from lockflight.workflow.audit.trail import queue_unsealed
 from lockflight.workflow.runtime.deps import Options
 from lockflight.workflow.runtime.keys import Key
+from tests.workflow.played_once import played_once
 from tests.workflow.test_waves import approved, regions, versions
 from tests.workflow.world import PRODUCTION, FakeWorld
 
@@ -66,6 +67,7 @@ def _in_force(world: FakeWorld, place: Place = HERE) -> Environment:
     return Environment.model_validate(world.cluster.raw(*place))
 
 
+@played_once
 async def _stack(world: FakeWorld, spec: Mapping[str, Any] = PRODUCTION) -> str:
     """A promotion into production that lacks nothing but approved rules."""
     _put(world, BASE, {"tier": "Production", "governance": BOARD})
@@ -245,6 +247,7 @@ A_DAY_EARLIER = {**FOUR_WEEKLY, "train": {"production": "+0bd 10:00"}}
 MOVED = {"name": "2026.13", "production": "2026-12-28T10:00:00", "reason": "holidays"}
 
 
+@played_once
 async def _follow_approved_calendar(world: FakeWorld) -> None:
     """Production follows a calendar, and all rules are approved."""
     _put(world, BASE, {"tier": "Production", "governance": BOARD})
@@ -402,6 +405,7 @@ FREEZE = ("FreezeWindow", ROOT, "audit")
 OPEN_ENDED = {"reason": "audit", "timeZone": "UTC", "start": "2020-01-01T00:00:00"}
 
 
+@played_once
 async def _approved_stack(world: FakeWorld, spec: Mapping[str, Any] = PRODUCTION) -> str:
     """All rules are approved. Returns a promotion that lacks a change."""
     _put(world, BASE, {"tier": "Production", "governance": BOARD})

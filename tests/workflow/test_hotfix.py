@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from tests.workflow.played_once import played_once
 from tests.workflow.world import PRODUCTION, SMOKE, FakeWorld
 
 CALENDAR = {
@@ -13,6 +14,7 @@ FOLLOWS = {"calendarRef": {"name": "four-weekly"}}
 ANY_TIME = {"start": "2026-11-01T00:00:00Z", "end": "2027-12-01T00:00:00Z"}
 
 
+@played_once
 async def stack(fake: FakeWorld, **calendar: Any) -> str:
     """Integration, system test, UAT and production, which runs 1.0.0; hotfixes may skip the first two."""
     await fake.create("ReleaseCalendar", "four-weekly", {**CALENDAR, **calendar})
@@ -109,6 +111,7 @@ async def test_a_withdrawn_approval_is_seen_right_before_helm(fake: FakeWorld) -
     assert await fake.history("uat") == [("1.0.0", "deployed")]
 
 
+@played_once
 async def lived(fake: FakeWorld) -> str:
     """Production runs the hotfix."""
     await stack(fake)

@@ -7,6 +7,7 @@ import pytest
 from lockflight.api.auditrecord import AuditAction
 from lockflight.policy.audit.release_records import MAX_PROMOTIONS, ReleaseRecords
 from tests.workflow.hubs import Hub, backed_up_hub
+from tests.workflow.played_once import played_once
 from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld
 
 AFTER_INTEGRATION = PRODUCTION | {"promotesFrom": ["integration"]}
@@ -38,6 +39,7 @@ async def _roll_back(world: FakeWorld, release: str) -> str:
     return promotion
 
 
+@played_once
 async def _approved(world: FakeWorld) -> str:
     """1.0.0 has passed integration, and its change for production is approved."""
     await world.environment("integration", INTEGRATION)

@@ -10,6 +10,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.policy.record_comparison import ActualState, Deployed, compare
 from tests.workflow.bank import BOARD
 from tests.workflow.company import Company, live
+from tests.workflow.played_once import played_once
 from tests.workflow.test_deployers import ARGO_CD, ToolWorld
 from tests.workflow.test_drift import look, scaled
 from tests.workflow.test_guard_changes import SUPER, seen
@@ -30,6 +31,7 @@ async def promoted(world: FakeWorld, release: str, name: str, environment: str =
     return await world.phase(name)
 
 
+@played_once
 async def hand_over(world: FakeWorld, release: str = "payments-1.0.0") -> None:
     assert await promoted(world, release, f"{release}-leaves", action="Remove", removal=KEEP) == "Succeeded"
 
@@ -55,6 +57,7 @@ async def alarms(world: FakeWorld, environment: str = "integration") -> list[Any
 
 
 @pytest.fixture
+@played_once
 async def fake() -> FakeWorld:
     made = FakeWorld()
     await made.environment("integration", {**INTEGRATION, "target": {"namespace": TARGET}, "drift": {"mode": "Detect"}})

@@ -16,6 +16,7 @@ from lockflight.policy.environments.queue import expected_duration
 from lockflight.ports.metrics_servers import InvalidQueryError
 from lockflight.workflow.gather.snapshot import build_snapshot, cached_objects
 from tests.workflow.measured import EMERGENCIES, ERRORS, WATCH, MeasuredWorld, verified
+from tests.workflow.played_once import played_once
 from tests.workflow.test_standard import stack as catalog
 from tests.workflow.test_standard import standard
 from tests.workflow.test_waves import approved, regions, versions
@@ -186,6 +187,7 @@ async def test_an_invalid_query_is_reported_on_the_environment_and_nothing_is_de
 # The soak
 
 
+@played_once
 async def soaking(world, **check):
     """1.0.0 is signed off in uat, and approved for production."""
     await world.environment("uat", UAT)
@@ -394,6 +396,7 @@ async def test_a_release_that_failed_its_watch_period_has_not_passed_that_enviro
     )  # fmt: skip
 
 
+@played_once
 async def unhealthy_in_integration(world):
     """1.1.0 has failed its watch period in integration, still runs there, and waits for uat."""
     upstream = await world.upgrade("integration", WATCH | {"onFailure": "Hold"})

@@ -112,6 +112,16 @@ async def test_failed_evidence_stays_with_its_version_and_with_its_images(
     assert (not await fake.running("integration")) is is_stopped
 
 
+@beginning
+async def rejected_and_deleted(company: Company) -> None:
+    company.images.push(IMAGE)
+    await company.run("jo", f"{NEW} {await company.build('payments', '1.1.0', values=SAME)} --name first")
+    await company.run("carl", "reject first --role cab --reason unsafe")
+    await company.delete("ChangeRequest", "first")
+    await company.delete("Release", "payments-1.1.0")
+    await company.settle()
+
+
 @pytest.mark.parametrize(
     ("version", "content", "is_told"), [("1.1.0", "moved", True), ("1.2.0", "", True), ("1.2.0", "moved", False)]
 )
@@ -119,12 +129,7 @@ async def test_a_rejected_change_stays_with_its_version_and_with_its_images(
     tmp_path: Path, version: str, content: str, is_told: bool
 ) -> None:
     company = await live(tmp_path)
-    company.images.push(IMAGE)
-    await company.run("jo", f"{NEW} {await company.build('payments', '1.1.0', values=SAME)} --name first")
-    await company.run("carl", "reject first --role cab --reason unsafe")
-    await company.delete("ChangeRequest", "first")
-    await company.delete("Release", "payments-1.1.0")
-    await company.settle()
+    await rejected_and_deleted(company)
 
     company.images.push(IMAGE, content)
     await company.run("jo", f"{NEW} {await company.build('payments', version, values=SAME)} --name second")

@@ -8,6 +8,7 @@ import pytest
 from lockflight.ports.errors import RefusedError
 from tests.workflow.bank import BOARD
 from tests.workflow.company import live
+from tests.workflow.played_once import played_once
 from tests.workflow.test_drift import scaled
 from tests.workflow.test_leaving import FOR_HIGH_RISK, KEEP, alarms, as_standard_change, promoted, targets
 from tests.workflow.test_waves import regions, versions
@@ -22,6 +23,7 @@ async def left_behind(world: FakeWorld, environment: str = "integration") -> dic
 
 
 @pytest.fixture
+@played_once
 async def fake() -> FakeWorld:
     """1.1.0 runs in the old namespace, and the environment names the new one."""
     made = FakeWorld()

@@ -5,6 +5,7 @@ from datetime import timedelta
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
+from tests.workflow.played_once import played_once
 from tests.workflow.test_metrics import EMERGENCIES, WATCH, MeasuredWorld
 from tests.workflow.test_waves import approved, regions, versions
 from tests.workflow.world import PRODUCTION
@@ -39,6 +40,7 @@ async def test_nothing_starts_if_the_schedule_ends_during_the_pause():
     assert versions(world) != {"eu": "1.0.0"}
 
 
+@played_once
 async def upgrading(**spec):
     """1.0.0 runs in both clusters, and 1.1.0 in eu, where it is watched. The pause lasts ten minutes."""
     world = MeasuredWorld()

@@ -15,6 +15,7 @@ from lockflight.policy.retention.needs import Need
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.runtime.keys import Key
 from tests.workflow.faults import Killed, Strike
+from tests.workflow.played_once import played_once
 from tests.workflow.retention import archive_records, as_folder, prune, with_archive
 from tests.workflow.terminal import run_as
 from tests.workflow.world import INTEGRATION, PRODUCTION, ROOT, UAT, FakeWorld
@@ -23,9 +24,11 @@ KEPT = 3
 AFTER_INTEGRATION = {**PRODUCTION, "promotesFrom": ["integration"]}
 
 
-@pytest.fixture(autouse=True)
-def _few_promotions_are_kept(monkeypatch):
-    monkeypatch.setattr(finished, "KEPT_PROMOTIONS", KEPT)
+@pytest.fixture(autouse=True, scope="module")
+def _few_promotions_are_kept():
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(finished, "KEPT_PROMOTIONS", KEPT)
+        yield
 
 
 async def deploy(world: FakeWorld, version: str, environment: str = "integration", **spec) -> str:
@@ -63,6 +66,7 @@ async def reasons(world: FakeWorld) -> dict[str, str]:
 
 
 @pytest.fixture
+@played_once
 async def builds(fake: FakeWorld) -> FakeWorld:
     """Six builds in integration, 15 days ago."""
     with_archive(fake)
@@ -73,6 +77,7 @@ async def builds(fake: FakeWorld) -> FakeWorld:
 
 
 @pytest.fixture
+@played_once
 async def tested(fake: FakeWorld) -> FakeWorld:
     """Six releases in UAT, 91 days ago."""
     with_archive(fake)

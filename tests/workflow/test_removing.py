@@ -6,11 +6,13 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.policy.terms.plan import HelmStatus, Revision
+from tests.workflow.played_once import played_once
 from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld, World
 
 TWO: dict[str, dict[str, Any]] = {"api": {}, "web": {}}
 
 
+@played_once
 async def runs(world: World, environment: str = "integration", **spec: Any) -> str:
     """A bundle of two that runs in integration."""
     await world.environment("integration", INTEGRATION)
@@ -132,6 +134,7 @@ async def test_a_waiting_promotion_that_requires_it_blocks_the_removal(fake: Fak
     assert await fake.gate(kept, "Requires") == "RequiredByDependent"
 
 
+@played_once
 async def controlled(fake: FakeWorld) -> str:
     """Production runs 1.0.0 under a change."""
     await fake.environment("production", PRODUCTION)

@@ -6,6 +6,7 @@ import pytest
 
 from lockflight.policy.analysis.servers import MetricsServer
 from lockflight.workflow.runtime.keys import Key
+from tests.workflow.played_once import played_once
 from tests.workflow.reviews import SERVER, GitWorld
 from tests.workflow.test_access import bindings
 from tests.workflow.test_access_ladder import EDIT, VIEW, role
@@ -28,8 +29,8 @@ async def _approve_rules(world):
     await world.advance(minutes=1)
 
 
-async def _production(world, *, is_governed=True, **spec):
-    """It has run 1.0.0, and runs 1.1.0."""
+@played_once
+async def _deploy_twice(world):
     await world.environment("production", SPEC)
     for version, strategy in (("1.0.0", "Uninstall"), ("1.1.0", "HelmRollback")):
         release = await world.release(version)
@@ -38,6 +39,12 @@ async def _production(world, *, is_governed=True, **spec):
         await world.settle()
         await world.approve(f"chg-{version}")
         await world.advance(minutes=1)
+
+
+@played_once
+async def _production(world, *, is_governed=True, **spec):
+    """It has run 1.0.0, and runs 1.1.0."""
+    await _deploy_twice(world)
     await world.edit("Environment", "production", **spec)
     if is_governed:
         await _approve_rules(world)

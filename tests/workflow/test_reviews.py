@@ -10,6 +10,7 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.reviews import ReviewedRange, SourceReading
 from lockflight.policy.source.chain import History
 from lockflight.ports.errors import UnreachableError
+from tests.workflow.played_once import played_once
 from tests.workflow.reviews import URL, GitWorld
 from tests.workflow.world import INTEGRATION, PRODUCTION, UAT, FakeWorld
 
@@ -17,6 +18,7 @@ DOWN = UnreachableError("git.example does not answer")
 
 
 @pytest.fixture
+@played_once
 async def git(fake: FakeWorld) -> GitWorld:
     """Integration requires reviews, and runs 1.0.0."""
     git = GitWorld(fake)
@@ -423,6 +425,7 @@ EMERGENCY = {"approvals": [{"role": "ecab"}], "bypass": ["Evidence"], "ratify": 
 
 
 @pytest.fixture
+@played_once
 async def production(fake: FakeWorld) -> GitWorld:
     """Production requires reviews, and runs 1.0.0."""
     git = GitWorld(fake)

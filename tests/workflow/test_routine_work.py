@@ -19,6 +19,7 @@ from lockflight.ports.errors import RefusedError
 from lockflight.workflow.gather import selftest
 from lockflight.workflow.live.compare import compare_namespace, compare_targets
 from lockflight.workflow.runtime.keys import Key
+from tests.workflow.played_once import played_once
 from tests.workflow.world import PRODUCTION, FakeWorld
 
 TARGET = "payments-production"
@@ -44,8 +45,10 @@ class Production:
     def __init__(self):
         self.world, self.edits, self.others = FakeWorld(), [], []
         self.world.helm.mutate = self._edited
-        deployed = self.world.cluster.lives
-        self.world.cluster.lives = lambda name: {**deployed(name), **{ref_of(obj): obj for obj in self.others}}
+        self.world.cluster.lives = self._live
+
+    def _live(self, namespace):
+        return {**self.world.helm.live(namespace), **{ref_of(obj): obj for obj in self.others}}
 
     def _edited(self, obj):
         obj = copy.deepcopy(dict(obj))
@@ -179,6 +182,7 @@ class Production:
 
 
 @pytest.fixture
+@played_once
 async def production():
     return await Production().start(ON_CALL)
 

@@ -1,6 +1,8 @@
 """Promotions that directly follow each other have the same consequences as with time between them."""
 
+from contextlib import AbstractContextManager, nullcontext
 from datetime import timedelta
+from unittest.mock import patch
 
 import pytest
 
@@ -8,6 +10,7 @@ from lockflight.policy.environments.fates import Fates
 from lockflight.workflow import environment as environment_workflow
 from lockflight.workflow.promotion import reconcile
 from lockflight.workflow.runtime.keys import Key
+from tests.workflow.played_once import played_once
 from tests.workflow.test_outdated_status import reconcile_only, shown_to_run
 from tests.workflow.test_services import prune_promotions
 from tests.workflow.test_waves import regions, versions
@@ -36,10 +39,15 @@ async def _promote(world: FakeWorld, version: str, environment: str = "integrati
     return promotion
 
 
+def _operator(age: str) -> AbstractContextManager[object]:
+    """An older one starts several promotions in one second."""
+    return patch.object(reconcile, "with_spacing", lambda decision, *_: decision) if age == "older" else nullcontext()
+
+
 @pytest.fixture
-def older_operator(monkeypatch):
-    """It starts several promotions in one second."""
-    monkeypatch.setattr(reconcile, "with_spacing", lambda decision, *_: decision)
+def older_operator():
+    with _operator("older"):
+        yield
 
 
 @pytest.fixture(params=["current", "older"])
@@ -48,18 +56,32 @@ def any_operator(request):
         request.getfixturevalue("older_operator")
 
 
-async def _records_after(steps: str, deleted: str, *, pause: int) -> dict[str, object]:
+@played_once
+async def _first_deployed() -> FakeWorld:
     world = FakeWorld()
     await world.environment("integration", INTEGRATION)
     await _releases(world, "1.0.0", "1.1.0")
     await _promote(world, "1.0.0", name="first")
     await world.advance(minutes=1)
-    # The names sort against the order of the steps.
-    for name, step in zip("dcba", steps.split(", "), strict=False):
-        action, version = step.split()
-        assert await world.phase(await _promote(world, version, name=name, action=action)) == "Succeeded"
-        world.clock.advance(timedelta(seconds=pause))
-    await world.advance(minutes=1)
+    return world
+
+
+@played_once
+async def _after(steps: str, pause: int, operator: str) -> FakeWorld:
+    world = await _first_deployed()
+    with _operator(operator):
+        # The names sort against the order of the steps.
+        for name, step in zip("dcba", steps.split(", "), strict=False):
+            action, version = step.split()
+            assert await world.phase(await _promote(world, version, name=name, action=action)) == "Succeeded"
+            world.clock.advance(timedelta(seconds=pause))
+        await world.advance(minutes=1)
+    return world
+
+
+@played_once
+async def _records_after(steps: str, deleted: str, *, pause: int, operator: str = "current") -> dict[str, object]:
+    world = await _after(steps, pause, operator)
     for name in deleted:
         await world.delete("Promotion", name)
     await world.advance(minutes=1)
@@ -77,23 +99,19 @@ async def _records_after(steps: str, deleted: str, *, pause: int) -> dict[str, o
         ("Remove 1.0.0, Deploy 1.0.0, Deploy 1.1.0", ["1.1.0"]),
     ],
 )
-@pytest.mark.usefixtures("any_operator")
-async def test_the_last_promotion_decides_what_runs(steps, running, deleted):
-    records = await _records_after(steps, deleted, pause=0)
+@pytest.mark.parametrize("operator", ["current", "older"])
+async def test_the_last_promotion_decides_what_runs(operator, steps, running, deleted):
+    records = await _records_after(steps, deleted, pause=0, operator=operator)
     assert records["running"] == (running, running)
     assert records == await _records_after(steps, deleted, pause=5)
 
 
-@pytest.mark.parametrize(
-    ("any_operator", "deleted"),
-    [("current", ""), ("current", "d"), ("current", "c"), ("older", "")],
-    indirect=["any_operator"],
-)
+@pytest.mark.parametrize(("operator", "deleted"), [("current", ""), ("current", "d"), ("current", "c"), ("older", "")])
 @pytest.mark.parametrize(
     "steps", ["Deploy 1.1.0, Remove 1.1.0, Deploy 1.1.0, Remove 1.1.0", "Deploy 1.1.0, Rollback 1.0.0, Remove 1.0.0"]
 )
-async def test_a_service_that_is_removed_after_several_promotions_is_gone(any_operator, steps, deleted):
-    records = await _records_after(steps, deleted, pause=0)
+async def test_a_service_that_is_removed_after_several_promotions_is_gone(operator, steps, deleted):
+    records = await _records_after(steps, deleted, pause=0, operator=operator)
     assert records["running"] == ([], [])
     assert records == await _records_after(steps, deleted, pause=5)
 
@@ -194,17 +212,23 @@ async def test_a_service_that_an_earlier_operator_removed_returns_with_no_lower_
     assert await fake.gate(await _promote(fake, "1.9.1"), "Version") == "Downgrade"
 
 
-@pytest.mark.parametrize("pruned", [(), ("Promotion",), ("Promotion", "Release")], ids=str)
-@pytest.mark.parametrize(("migration", "runs"), [("1.0.0", "1.1.0"), ("1.2.0", "1.3.0")])
-@pytest.mark.usefixtures("older_operator")
-async def test_only_a_later_migration_stops_a_rollback_beyond_helms_history(fake, pruned, migration, runs):
+@played_once
+async def _four_versions(fake: FakeWorld, migration: str) -> None:
+    """The first three start in one second."""
     await fake.environment("integration", INTEGRATION)
     await _releases(fake, "1.0.0", "1.1.0", "1.2.0", "1.3.0", migration=migration)
-    for version in ("1.0.0", "1.1.0", "1.2.0"):
-        assert await fake.phase(await _promote(fake, version)) == "Succeeded"
+    with _operator("older"):
+        for version in ("1.0.0", "1.1.0", "1.2.0"):
+            assert await fake.phase(await _promote(fake, version)) == "Succeeded"
     await fake.advance(minutes=1)
     await _promote(fake, "1.3.0")
     await fake.advance(minutes=1)
+
+
+@pytest.mark.parametrize("pruned", [(), ("Promotion",), ("Promotion", "Release")], ids=str)
+@pytest.mark.parametrize(("migration", "runs"), [("1.0.0", "1.1.0"), ("1.2.0", "1.3.0")])
+async def test_only_a_later_migration_stops_a_rollback_beyond_helms_history(fake, pruned, migration, runs):
+    await _four_versions(fake, migration)
     del fake.helm._kept["payments-integration", "payments-app"][:-1]
     if "Promotion" in pruned:
         await prune_promotions(fake)

@@ -15,6 +15,7 @@ from lockflight.policy.scans.summary import scan_rows
 from tests.fakes.helm import rendering
 from tests.scans import DIGEST, stored_findings, trivy
 from tests.workflow.hubs import backed_up_hub
+from tests.workflow.played_once import played_once
 from tests.workflow.terminal import type_in
 from tests.workflow.test_bulk import ONE, raised, stack
 from tests.workflow.test_waves import regions, versions
@@ -73,6 +74,7 @@ async def waiting(world, version="1.0.0", change="chg", strategy="Uninstall", **
 
 
 @pytest.fixture
+@played_once
 async def world():
     """1.0.0 waits for its scan and for the approval of chg."""
     made = FakeWorld()
@@ -284,6 +286,7 @@ async def is_settled(world):
     return "settledBy" in next(debt for debt in debts if debt["gate"] == "Evidence")
 
 
+@played_once
 async def emergency(world):
     entry = ENTRY["entry"] | {"evidence": ["pen-test"]}
     await world.environment("production", PRODUCTION | {"changeControl": CONTROL, "entry": entry})

@@ -10,6 +10,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.policy.terms.services import service_of
 from lockflight.workflow import environment as environment_workflow
 from tests.unit.cli.fakes import FakeApi, run
+from tests.workflow.played_once import played_once
 from tests.workflow.test_leaving import KEEP, TARGET, hand_over, promoted, renamed, targets
 from tests.workflow.test_standard import CONTROLLED, PATTERN, approve
 from tests.workflow.world import INTEGRATION, FakeWorld
@@ -19,6 +20,7 @@ ALWAYS = {"reason": "Audit", "timeZone": "UTC", "start": "2020-01-01T00:00:00"}
 
 
 @pytest.fixture
+@played_once
 async def fake() -> FakeWorld:
     world = FakeWorld()
     await world.environment("integration", {**INTEGRATION, "target": {"namespace": TARGET}})
@@ -27,6 +29,7 @@ async def fake() -> FakeWorld:
 
 
 @pytest.fixture
+@played_once
 async def production() -> FakeWorld:
     world = FakeWorld()
     await world.environment("production", {**CONTROLLED, "target": {"namespace": "payments-production"}})
@@ -47,6 +50,7 @@ async def carried_out(world: FakeWorld, name: str, release: str, **action: Any) 
     assert phase == "Succeeded", await world.succeeded_message(name)
 
 
+@played_once
 async def rename(world: FakeWorld) -> None:
     await hand_over(world)
     assert await promoted(world, await renamed(world), "rename") == "Succeeded"

@@ -10,6 +10,7 @@ from lockflight.policy.approvals.decisions import spec_digest
 from lockflight.policy.plans import footprint
 from lockflight.ports.helm import HelmJob, Rendered
 from tests.fakes.helm import rendering
+from tests.workflow.played_once import played_once
 from tests.workflow.world import PRODUCTION, FakeWorld
 
 CONTROLLED = {
@@ -29,6 +30,7 @@ PATTERN = {
 OTHER_IMAGE = "registry.example/app@sha256:" + "b" * 64
 
 
+@played_once
 async def stack(fake: FakeWorld, **spec: Any) -> None:
     """Production with a catalog of one entry, approved, and 1.0.0 running under a normal change."""
     await fake.environment("production", CONTROLLED)

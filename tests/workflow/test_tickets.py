@@ -21,6 +21,7 @@ from lockflight.policy.notifications.requests import change_requests
 from lockflight.workflow.live.unauthorized import record_findings
 from tests.workflow import test_activity, test_bulk, test_forecast, test_governance, test_waves
 from tests.workflow.hubs import backed_up_hub
+from tests.workflow.played_once import played_once
 from tests.workflow.test_figures import gauges
 from tests.workflow.test_notifications import notifier
 from tests.workflow.tickets import CONTROL, READY, TICKETED, URL, Connector, waiting_for_ticket
@@ -31,6 +32,14 @@ PAST, FUTURE = "2026-11-30T00:00:00Z", "2026-12-01T12:00:00Z"
 
 def authorized(connector: Connector) -> str:
     return str(next(each["reason"] for each in connector.status["conditions"] if each["type"] == "Authorized"))
+
+
+@played_once
+async def with_approved_ticket(fake: FakeWorld) -> Connector:
+    """Promotion p only waits for a new reading of its ticket."""
+    connector = await waiting_for_ticket(fake)
+    await connector.approve()
+    return connector
 
 
 async def test_a_release_starts_only_after_a_reading_that_the_operator_asked_for(fake: FakeWorld) -> None:
@@ -48,8 +57,7 @@ async def test_a_release_starts_only_after_a_reading_that_the_operator_asked_for
 
 
 async def test_an_answer_that_took_too_long_does_not_count(fake: FakeWorld) -> None:
-    connector = await waiting_for_ticket(fake)
-    await connector.approve()
+    connector = await with_approved_ticket(fake)
     await fake.advance(seconds=60)
     await connector.answer()
     assert await fake.gate("p", "Ticket") == reasons.TICKET_READING_DUE
@@ -59,8 +67,7 @@ async def test_an_answer_that_took_too_long_does_not_count(fake: FakeWorld) -> N
 
 
 async def test_a_reading_with_an_earlier_version_of_the_system_does_not_count(fake: FakeWorld) -> None:
-    connector = await waiting_for_ticket(fake)
-    await connector.approve()
+    connector = await with_approved_ticket(fake)
     connector.note_answer()
     await connector.install(defaultRole="cab")
     assert await fake.gate("p", "Ticket") == reasons.TICKET_READING_DUE
@@ -69,8 +76,7 @@ async def test_a_reading_with_an_earlier_version_of_the_system_does_not_count(fa
 
 
 async def test_what_the_ticket_says_closes_the_gate_until_it_is_corrected(fake: FakeWorld) -> None:
-    connector = await waiting_for_ticket(fake)
-    await connector.approve()
+    connector = await with_approved_ticket(fake)
     fine = READY | {"onHold": False, "plannedStart": PAST, "plannedEnd": "2027-01-01T00:00:00Z"}
     for reading, reason in (
         ({"onHold": True}, reasons.TICKET_ON_HOLD),
@@ -113,8 +119,7 @@ async def test_a_record_with_a_problem_opens_nothing(fake: FakeWorld, record: di
 
 
 async def test_open_changes_cause_no_writes_while_they_wait_or_during_an_outage(fake: FakeWorld) -> None:
-    connector = await waiting_for_ticket(fake)
-    await connector.approve()
+    connector = await with_approved_ticket(fake)
     await fake.change("idle", await fake.release("1.1.0"))
     await fake.settle()
     idle = Connector(fake, "idle")
@@ -138,8 +143,7 @@ async def test_open_changes_cause_no_writes_while_they_wait_or_during_an_outage(
 
 
 async def test_a_new_plan_needs_a_new_ticket_and_a_new_approval(fake: FakeWorld) -> None:
-    connector = await waiting_for_ticket(fake)
-    await connector.approve()
+    connector = await with_approved_ticket(fake)
     connector.note_answer()
     await fake.edit("Environment", "production", values={"app": {"replicas": 9}})
     await fake.settle()
@@ -152,8 +156,7 @@ async def test_a_new_plan_needs_a_new_ticket_and_a_new_approval(fake: FakeWorld)
 
 
 async def test_a_plan_that_comes_back_does_not_revive_its_ticket(fake: FakeWorld) -> None:
-    connector = await waiting_for_ticket(fake)
-    await connector.approve()
+    connector = await with_approved_ticket(fake)
     connector.note_answer()
     await fake.edit("Environment", "production", values={"app": {"replicas": 9}})
     await fake.settle()
@@ -193,8 +196,7 @@ async def test_a_rejection_in_the_ticket_rejects_the_change(fake: FakeWorld, nam
     [({"stage": "Implementing"}, False), ({"plannedEnd": PAST}, False), ({"stage": "Canceled"}, True)],
 )
 async def test_only_people_stop_a_running_deployment(fake: FakeWorld, reading: dict[str, Any], stops: bool) -> None:
-    connector = await waiting_for_ticket(fake)
-    await connector.approve()
+    connector = await with_approved_ticket(fake)
     connector.note_answer()
     await fake.until_hanging()
     connector.note(**reading)
@@ -256,10 +258,10 @@ async def test_an_emergency_skips_no_more_than_it_may(fake: FakeWorld, bypass: l
     assert (await fake.phase("p"), await fake.gate("p", "ChangeControl")) == ("Waiting", reasons.PASSED)
 
 
+@played_once
 async def two_deployments(fake: FakeWorld) -> Connector:
     """1.0.0, then 1.1.0 under the change chg-2."""
-    first = await waiting_for_ticket(fake)
-    await first.approve()
+    first = await with_approved_ticket(fake)
     await first.answer()
     release = await fake.release("1.1.0", values={"app": {}, "worker": {}})
     await fake.change("chg-2", release, "HelmRollback")
@@ -510,8 +512,7 @@ async def test_the_population_matches_deployments_with_tickets(fake: FakeWorld) 
 
 async def test_news_about_a_deployment_links_to_its_ticket(fake: FakeWorld) -> None:
     post = await notifier(fake, news=["Deployed"])
-    connector = await waiting_for_ticket(fake)
-    await connector.approve()
+    connector = await with_approved_ticket(fake)
     await connector.answer()
     await post.later(seconds=1)
     await post.later(seconds=61)

@@ -7,24 +7,36 @@ import pytest
 from tests.workflow.bank import BOARD
 from tests.workflow.fixes import NEW as NEW_CHANGE
 from tests.workflow.fleet import RAISE, Fleet, small_fleet
+from tests.workflow.played_once import played_once
 
 OLD = {"api": "1.0.0", "ledger": "1.0.0", "web": "1.0.0"}
 NEW = dict.fromkeys(OLD, "1.1.0")
-_WAITING = []
 
 
 @pytest.fixture
+@played_once
 async def fleet(tmp_path) -> Fleet:
     """February 16: api, ledger, and web belong together, and api requires the new ledger. Nobody has approved yet."""
-    if not _WAITING:
-        fleet = await small_fleet(tmp_path)
-        fleet.services = {"shop": fleet.services["shop"]}
-        await fleet.build_all("1.1.0", {"api": {"requires": [{"application": "ledger", "version": ">=1.1"}]}})
-        await fleet.through_uat("2027-02-16")
-        await fleet.run("jo", f"{RAISE} --together")
-        await fleet.run("jo", "train promote --env production")
-        _WAITING.append(fleet)
-    return await _WAITING[0].copy()
+    fleet = await small_fleet(tmp_path)
+    fleet.services = {"shop": fleet.services["shop"]}
+    await fleet.build_all("1.1.0", {"api": {"requires": [{"application": "ledger", "version": ">=1.1"}]}})
+    await fleet.through_uat("2027-02-16")
+    await fleet.run("jo", f"{RAISE} --together")
+    await fleet.run("jo", "train promote --env production")
+    return fleet
+
+
+@played_once
+async def approved(fleet):
+    fleet.approve_changes()
+    await fleet.settle()
+
+
+@played_once
+async def due_without_approval_of_ledger(fleet):
+    for name in ("api", "web"):
+        fleet.decide("ChangeRequest", "shop", f"{name}-1.1.0-production", *BOARD)
+    await fleet.until("2027-02-23")
 
 
 async def due(fleet):
@@ -49,8 +61,7 @@ def started(fleet):
 
 async def test_they_start_one_after_the_other_in_the_order_of_requires(fleet):
     assert "together with: api-1.1.0, web-1.1.0" in await fleet.run("carl", "diff ledger-1.1.0-production")
-    fleet.approve_changes()
-    await fleet.settle()
+    await approved(fleet)
     assert (await fleet.status("Promotion", "web-1.1.0-production"))["forecast"][
         "earliestStart"
     ] == "2027-02-23T08:00:00Z"
@@ -73,9 +84,7 @@ async def test_after_a_rejection_the_others_go_only_once_that_is_approved(fleet)
 
 
 async def test_a_hold_that_came_while_no_operator_ran_stops_all(fleet):
-    for name in ("api", "web"):
-        fleet.decide("ChangeRequest", "shop", f"{name}-1.1.0-production", *BOARD)
-    await fleet.until("2027-02-23")
+    await due_without_approval_of_ledger(fleet)
     # Their status says that only ledger is missing.
     assert (await requires(fleet, "web"))[0] == "CompanionNotReady"
     fleet.decide("ChangeRequest", "shop", "ledger-1.1.0-production", *BOARD)
@@ -86,9 +95,7 @@ async def test_a_hold_that_came_while_no_operator_ran_stops_all(fleet):
 
 
 async def test_the_gates_of_the_others_are_read_again_before_the_first_start(fleet):
-    for name in ("api", "web"):
-        fleet.decide("ChangeRequest", "shop", f"{name}-1.1.0-production", *BOARD)
-    await fleet.until("2027-02-23")
+    await due_without_approval_of_ledger(fleet)
     fleet.decide("ChangeRequest", "shop", "ledger-1.1.0-production", *BOARD)
     await fleet.watch()
     fleet.edit_before_watch("Release", "web-1.1.0", hold={"reason": "INC-7"})
@@ -97,8 +104,9 @@ async def test_the_gates_of_the_others_are_read_again_before_the_first_start(fle
 
 
 async def test_a_failure_stops_the_rest_and_no_rollback_and_the_failed_one_goes_first_again(fleet):
+    await approved(fleet)
     fleet.helm.fail("api-app")
-    await due(fleet)
+    await fleet.until("2027-02-23")
     assert (await requires(fleet, "web"))[0] == "CompanionFailed"
     assert fleet.in_production() == {**OLD, "ledger": "1.1.0"}
     other = await fleet.copy()
@@ -143,8 +151,7 @@ async def test_an_emergency_does_not_wait_for_the_group_of_its_release(fleet):
 
 
 async def test_a_hold_on_the_one_that_is_live_stops_the_rest(fleet):
-    fleet.approve_changes()
-    await fleet.settle()
+    await approved(fleet)
     fleet.clock.move_to(datetime(2027, 2, 23, 9, tzinfo=UTC))
     while (await fleet.status("Promotion", "ledger-1.1.0-production"))["phase"] != "Succeeded":
         await fleet.process.process_key(await fleet.process._next())
@@ -163,8 +170,7 @@ async def test_a_version_that_is_live_does_not_stand_in_for_a_higher_one_in_the_
 
 
 async def test_what_is_left_when_the_time_of_the_train_ends_goes_with_the_next(fleet):
-    fleet.approve_changes()
-    await fleet.settle()
+    await approved(fleet)
     fleet.clock.move_to(datetime(2027, 2, 25, 7, 30, tzinfo=UTC))
     while (await fleet.status("Promotion", "ledger-1.1.0-production"))["phase"] != "Succeeded":
         await fleet.process.process_key(await fleet.process._next())
@@ -177,7 +183,7 @@ async def test_what_is_left_when_the_time_of_the_train_ends_goes_with_the_next(f
 
 
 async def test_the_advice_to_go_without_a_rejected_late_fix_frees_the_others(fleet):
-    fleet.approve_changes()
+    await approved(fleet)
     await fleet.until("2027-02-18")
     with fleet.team("shop"):
         fix = await fleet.build("web", "1.1.1")

@@ -8,11 +8,13 @@ from lockflight.insight.views.train import find_train, train_view
 from lockflight.insight.views.train_rows import application_rows
 from tests.unit.cli.test_holders import BINDINGS, ROLES
 from tests.workflow.bank import BOARD, Bank, rows
+from tests.workflow.played_once import played_once
 
 TRAIN = "2027-01-07"
 JANUARY = {"start": "2027-01-07T10:00:00+01:00", "end": "2027-01-07T16:00:00+01:00"}
 
 
+@played_once
 async def opened(day: str) -> Bank:
     """The bank with approved rules, on a day."""
     bank = Bank()

@@ -11,21 +11,38 @@ from tests.documents import ROOT as REPOSITORY
 from tests.unit.cli.fakes import Clock, FakeApi, run
 from tests.workflow.bank import BOARD
 from tests.workflow.fleet import RAISE, Fleet, small_fleet
+from tests.workflow.played_once import played_once
 
 OLD = {"api": "1.0.0", "ledger": "1.0.0", "web": "1.0.0", "issuer": "1.0.0"}
 NEW = dict.fromkeys(OLD, "1.1.0")
-_TESTED = []
+
+
+@played_once
+async def built(folder) -> Fleet:
+    """February 1: 1.1.0 of each service waits for its sign-off in System test."""
+    fleet = await small_fleet(folder)
+    await fleet.build_all("1.1.0")
+    return fleet
 
 
 @pytest.fixture
+@played_once
 async def fleet(tmp_path) -> Fleet:
     """February 16: 1.1.0 of each service has passed UAT."""
-    if not _TESTED:
-        fleet = await small_fleet(tmp_path)
-        await fleet.build_all("1.1.0")
-        await fleet.through_uat("2027-02-16")
-        _TESTED.append(fleet)
-    return await _TESTED[0].copy()
+    fleet = await built(tmp_path)
+    await fleet.through_uat("2027-02-16")
+    return fleet
+
+
+@played_once
+async def schedule(fleet) -> None:
+    await fleet.to_production()
+
+
+@played_once
+async def go_live(fleet) -> None:
+    await schedule(fleet)
+    await fleet.until("2027-02-23")
 
 
 def as_api(fleet):
@@ -42,8 +59,7 @@ def phases(fleet, kind):
 
 
 async def test_a_train_goes_live_is_rolled_back_and_closed_with_its_true_outcome(fleet):
-    await fleet.to_production()
-    await fleet.until("2027-02-23")
+    await go_live(fleet)
     assert fleet.in_production() == NEW
 
     api, clock = as_api(fleet)
@@ -78,7 +94,7 @@ async def test_a_train_goes_live_is_rolled_back_and_closed_with_its_true_outcome
 
 
 async def test_a_hold_stops_the_train_and_a_release_that_was_taken_off_stays_off(fleet):
-    await fleet.to_production()
+    await schedule(fleet)
     assert "Missing argument" in await fleet.run("jo", "train drop --reason late", exit_code=2)
     await fleet.run("jo", "train drop web --reason 'Not ready'")
     assert phases(fleet, "ChangeRequest")["web-1.1.0-production"] == "Canceled"
@@ -95,8 +111,7 @@ async def test_a_hold_stops_the_train_and_a_release_that_was_taken_off_stays_off
 
 
 async def test_an_approver_is_warned_of_reviewing_and_a_release_manager_is_not(fleet):
-    await fleet.to_production()
-    await fleet.until("2027-02-23")
+    await go_live(fleet)
     warning = "! you approved this change, so the audit lists your review as an exception"
     assert warning in await fleet.run(BOARD[0], "train review api --role cab --summary Fine")
     single = "change review web-1.1.0-production --role cab --outcome Successful --summary Fine"
@@ -155,8 +170,7 @@ async def test_why_shows_no_health_of_another_application_with_the_same_digest(f
 async def test_following_the_guide_causes_no_audit_exception(tmp_path):
     guide = (REPOSITORY / "docs/trains.md").read_text().split("\n## ")[1]
     raised, tested, accepted, reviewed = re.findall(r"^(?:\$ )?(lockflight .*)$", guide, re.MULTILINE)
-    fleet = await small_fleet(tmp_path)
-    await fleet.build_all("1.1.0")
+    fleet = await built(tmp_path)
 
     await fleet.run("jo", raised)
     await fleet.run("quinn", tested)
@@ -206,7 +220,7 @@ async def test_the_board_learns_of_a_hold_and_of_a_drop_and_approves_a_resumed_t
 
 
 async def test_a_train_moves_once_that_is_approved_and_keeps_its_cut_off(fleet):
-    await fleet.to_production()
+    await schedule(fleet)
     assert "would overtake" in await fleet.run("petra", "train move --to 2027-04-20T09:00 --reason x", exit_code=1)
     assert "is not a date" in await fleet.run("petra", "train move --to soon --reason x", exit_code=2)
     move = "train move --to 2027-03-02T09:00 --reason 'Audit week'"
@@ -239,28 +253,26 @@ async def test_an_item_that_is_refused_stops_no_other_and_what_needs_discussing_
     assert tested == {"api": "AwaitingSignOff", "ledger": "Succeeded", "web": "AwaitingSignOff"}
 
 
-async def test_a_plan_that_changes_after_the_list_was_shown_is_not_signed_off(tmp_path, monkeypatch):
-    fleet = await small_fleet(tmp_path)
-    await fleet.build_all("1.1.0")
+async def test_a_plan_that_changes_after_the_list_was_shown_is_not_signed_off(tmp_path):
+    fleet = await built(tmp_path)
     api, clock = as_api(fleet)
 
     def answer(*_, **__):
         api.objects["Promotion", "shop", "api-1.1.0-system-test"]["status"]["plan"]["digest"] = "sha256:" + "f" * 64
         return True
 
-    monkeypatch.setattr("click.confirm", answer)
     for (kind, _, _), each in api.objects.items():
         if kind == "Promotion":
             each["status"].setdefault("signOffs", [])
-    result = run(api, "train", "sign-off", "--role", "qa", clock=clock, terminal=True)
+    with patch("click.confirm", answer):
+        result = run(api, "train", "sign-off", "--role", "qa", clock=clock, terminal=True)
 
     assert "shop/api-1.1.0-system-test: refused: it has changed since the list was shown" in result.output
     assert api.writes == [("append", "ledger-1.1.0-system-test"), ("append", "web-1.1.0-system-test")]
 
 
 async def test_a_release_that_keeps_crashing_is_not_signed_off_with_the_others(tmp_path):
-    fleet = await small_fleet(tmp_path)
-    await fleet.build_all("1.1.0")
+    fleet = await built(tmp_path)
     api, clock = as_api(fleet)
     status = api.objects["Environment", "shop", "system-test"]["status"]
     (target,) = (each for each in status["targets"] if each["application"] == "web")

@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.fixes import MAX_FIXED_VALUES
+from tests.workflow.played_once import played_once
 from tests.workflow.reviews import GitWorld
 from tests.workflow.terminal import run_as
 from tests.workflow.world import PRODUCTION, ROOT, FakeWorld
@@ -29,6 +30,7 @@ async def live(fake: FakeWorld, release: str, **options: Any) -> None:
     assert await fake.phase(promotion) == "Succeeded", (await fake.status("Promotion", promotion))["waitsFor"]
 
 
+@played_once
 async def configured(fake: FakeWorld, number: int, **values: Any) -> str:
     spec = {"type": "Config", "basedOn": {"name": "payments-1.0.0"}, "values": {"app": {"greeting": "1.0.0", **values}}}
     await live(fake, name := await fake.release(f"1.0.0+cfg.{number}", name=f"cfg-{number}", **spec))
@@ -42,6 +44,7 @@ async def undone(fake: FakeWorld, release: str) -> list[str]:
 
 
 @pytest.fixture
+@played_once
 async def running(fake: FakeWorld) -> FakeWorld:
     await fake.environment("production", RULES)
     await live(fake, await fake.release("1.0.0"))

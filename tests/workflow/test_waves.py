@@ -8,6 +8,7 @@ import pytest
 
 from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditAction
+from tests.workflow.played_once import played_once
 from tests.workflow.test_clusters import connect
 from tests.workflow.test_configuration import FROM_SECRET, store, with_login
 from tests.workflow.test_drift import look, scaled
@@ -18,6 +19,7 @@ APP = "payments-app"
 REGIONS = {"target": {"clusters": ["eu", "us"], "pauseBetweenClusters": "2h"}}
 
 
+@played_once
 async def regions(world: FakeWorld, spec: Mapping[str, Any] = PRODUCTION, **more: Any) -> None:
     """An environment ``production`` in the clusters eu and us."""
     for name in ("eu", "us"):
@@ -28,6 +30,7 @@ async def regions(world: FakeWorld, spec: Mapping[str, Any] = PRODUCTION, **more
     await world.create("Environment", "production", {**spec, **REGIONS, **more})
 
 
+@played_once
 async def approved(world: FakeWorld, version: str = "1.0.0", **change: Any) -> str:
     """A promotion to production that may start; its name."""
     release = await world.release(version)
@@ -92,6 +95,7 @@ async def test_approvers_see_what_changes_in_every_cluster(fake: FakeWorld) -> N
     assert [(row["object"], row["how"]) for row in plan["changes"]] == [("us: Deployment payments-app", "Added")]
 
 
+@played_once
 async def failed_in_us(world: FakeWorld, more: Mapping[str, Any] | None = None) -> str:
     """1.0.0 runs everywhere, and 1.1.0 only in eu, because us failed."""
     await regions(world, {**PRODUCTION, **(more or {})})

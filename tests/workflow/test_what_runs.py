@@ -7,6 +7,7 @@ import pytest
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.insight.views.brief import what_changes
 from tests.unit.cli.fakes import run
+from tests.workflow.played_once import played_once
 from tests.workflow.terminal import _Api
 from tests.workflow.test_waves import approved, regions, versions
 from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld
@@ -14,8 +15,13 @@ from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld
 REFUSED = "a webhook refused the request"
 
 
-@pytest.fixture(params=["once", "twice"])
+@pytest.fixture(params=[("back",), ("back", "again")], ids=["once", "twice"])
 async def stranded(request):
+    return await after_refused_rollbacks(*request.param)
+
+
+@played_once
+async def after_refused_rollbacks(*names):
     """Production runs 2.1.0, and Helm marks no revision as deployed."""
     world = FakeWorld()
     await world.environment("production", PRODUCTION)
@@ -24,7 +30,7 @@ async def stranded(request):
     await world.change("undo", "payments-2.0.0", "Manual")
     await world.settle()
     await world.approve("undo")
-    for name in ("back", "again")[: 1 if request.param == "once" else 2]:
+    for name in names:
         world.helm.fail("payments-app", REFUSED)
         await world.promote(
             "payments-2.0.0", "production", name=name, action="Rollback", changeRequestRef={"name": "undo"}

@@ -4,6 +4,7 @@ from typing import Any
 
 from lockflight.api.common import API_VERSION, CREATOR_ANNOTATION
 from lockflight.api.tickets import connector_user
+from tests.workflow.played_once import played_once
 from tests.workflow.world import ROOT, FakeWorld
 
 CONNECTOR = connector_user(ROOT)
@@ -108,6 +109,7 @@ class Connector:
         await self.fake.settle()
 
 
+@played_once
 async def waiting_for_ticket(fake: FakeWorld, control: dict[str, Any] | None = None, **spec: Any) -> Connector:
     """A change in an environment with a change system, and its promotion, which is named p."""
     connector = Connector(fake)

@@ -22,7 +22,7 @@ from lockflight.web.visit import Site
 from lockflight.workflow.notifications.requests import decisions, reviews
 from tests.fakes.kube_api import READ, FakeUser, KubeApi
 from tests.unit.web.conftest import kubeconfig_for
-from tests.workflow.company import Company, live
+from tests.workflow.company import Company, beginning, live
 from tests.workflow.fixes import NEW
 from tests.workflow.world import ROOT
 
@@ -85,11 +85,13 @@ async def in_system_test(bank: Company) -> None:
     await bank.run("jo", f"{NEW} {await bank.build('payments', '1.1.0')}")
 
 
+@beginning
 async def in_uat(bank: Company) -> None:
     await bank.run("jo", f"{NEW} {await bank.tested('1.1.0')}")
     await bank.until("2027-02-16")
 
 
+@beginning
 async def signed_off(bank: Company) -> None:
     await in_uat(bank)
     await bank.accept("payments-1.1.0", "business")
