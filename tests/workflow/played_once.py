@@ -1,6 +1,6 @@
 """Plays a step with which many tests of a module begin only once. Each test gets its own copy of the outcome.
 
-The copy includes the operator's memory and queue, so a test goes on exactly as if it had played the step itself.
+The copy includes the operator's memory and queue, so a test goes on as if it had played the step itself.
 """
 
 import asyncio
@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Coroutine
 from dataclasses import dataclass, field
 from pathlib import Path
 from types import CellType, FunctionType, MethodType
-from typing import Any, ParamSpec, TypeVar
+from typing import Any, ParamSpec, TypeVar, cast
 from weakref import WeakValueDictionary
 
 from lockflight.adapters.metrics import PrometheusMetrics
@@ -51,38 +51,37 @@ def played_once(step: Callable[P, Awaitable[T]]) -> Callable[P, Coroutine[Any, A
     @functools.wraps(step)
     async def play(*arguments: P.args, **options: P.kwargs) -> T:
         given = [each for each in (*arguments, *options.values()) if not isinstance(each, Path)]
-        world = next((each for each in given if isinstance(each, World)), None)
-        before = _fingerprint((given, list(options)), world) if OUTCOMES.apply() and _can_recur(world) else None
+        world = next((each for each in given if isinstance(each, FakeWorld)), None)
+        can_recur = all(_can_recur(each) for each in given if isinstance(each, World))
+        before = _fingerprint((given, list(options)), world) if OUTCOMES.apply() and can_recur else None
         if before is None:
             return await step(*arguments, **options)
         if (step, before) not in OUTCOMES.saved:
-            OUTCOMES.saved[step, before] = _save(await step(*arguments, **options), world)
-        result: T = _restore(OUTCOMES.saved[step, before], world)
-        return result
+            result = await step(*arguments, **options)
+            if (after := _save(result, world)) is None:
+                return result
+            OUTCOMES.saved[step, before] = after
+        return cast("T", _restore(OUTCOMES.saved[step, before], world))
 
     return play
 
 
-def _can_recur(world: World | None) -> bool:
+def _can_recur(world: World) -> bool:
     """Whether another test can have the same world. An object that the test has created itself has a random UID."""
     if not isinstance(world, FakeWorld):
-        return world is None
+        return False
     uids = [raw["metadata"].get("uid", "").encode() for raw in world.cluster.stored().values()]
     return not uids or any(uids[-1] in each for each in OUTCOMES.saved.values())
 
 
 def _fingerprint(arguments: object, world: FakeWorld | None) -> bytes | None:
-    """None if a test has put something into the world that cannot be copied."""
-    try:
-        state = _save(arguments, world)
-    except (pickle.PicklingError, AttributeError, TypeError):
-        return None
+    state = _save(arguments, world)
     # Each operator draws its own key.
-    return state.replace(world.process.deps.process_key, b"") if world else state
+    return state.replace(world.process.deps.process_key, b"") if state and world else state
 
 
-def _save(value: object, world: FakeWorld | None) -> bytes:
-    """A value with all that it refers to, and the state of a world that is to be restored in place."""
+def _save(value: object, world: FakeWorld | None) -> bytes | None:
+    """A value with all that it refers to, and the state of the world. None if a part of them cannot be copied."""
 
     class Pickler(pickle.Pickler):
         def persistent_id(self, obj: object) -> str | None:
@@ -91,7 +90,10 @@ def _save(value: object, world: FakeWorld | None) -> bytes:
         def reducer_override(self, obj: object) -> Any:
             return _reduced(obj)
 
-    Pickler(written := io.BytesIO()).dump((value, vars(world) if world else None))
+    try:
+        Pickler(written := io.BytesIO()).dump((value, vars(world) if world else None))
+    except (pickle.PicklingError, AttributeError, TypeError):
+        return None
     return written.getvalue()
 
 

@@ -19,7 +19,6 @@ from lockflight.ports.errors import UnreachableError
 from tests.fakes.manifests import FakeKey
 from tests.waiting import MAX_WAIT
 from tests.workflow.hubs import ENVIRONMENTS, Hub, backed_up_hub
-from tests.workflow.played_once import played_once
 from tests.workflow.test_clusters import THERE
 from tests.workflow.world import ROOT
 
@@ -31,7 +30,6 @@ async def old() -> Hub:
     return await backed_up_hub()
 
 
-@played_once
 async def restored(old: Hub, **how) -> tuple[Hub, str]:
     new = await old.lose(**how)
     answer = await new.restore(SNAPSHOT if "snapshot" in how else "latest")
@@ -188,7 +186,6 @@ async def test_a_rule_that_changed_later_has_to_be_applied_first(old: Hub) -> No
     assert await new.findings() == []
 
 
-@played_once
 async def _govern(hub: Hub) -> None:
     metadata = {"name": "production", "namespace": ROOT, "annotations": {"lockflight.dev/creator": "petra"}}
     spec = {"tier": "Production", "governance": {"approvals": [{"role": "board"}]}}
