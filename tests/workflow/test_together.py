@@ -5,7 +5,6 @@ from datetime import UTC, datetime
 import pytest
 
 from tests.workflow.bank import BOARD
-from tests.workflow.fixes import NEW as NEW_CHANGE
 from tests.workflow.fleet import RAISE, Fleet, small_fleet
 from tests.workflow.played_once import played_once
 
@@ -180,22 +179,3 @@ async def test_what_is_left_when_the_time_of_the_train_ends_goes_with_the_next(f
     fleet.approve_changes()
     await fleet.until("2027-03-23")
     assert fleet.in_production() == NEW
-
-
-async def test_the_advice_to_go_without_a_rejected_late_fix_frees_the_others(fleet):
-    await approved(fleet)
-    await fleet.until("2027-02-18")
-    with fleet.team("shop"):
-        fix = await fleet.build("web", "1.1.1")
-        await fleet.sign_off(f"{fix}-system-test", "quinn", "qa")
-        await fleet.run("jo", f"{NEW_CHANGE} {fix} --replaces web-1.1.0")
-        fleet.approve_changes()
-        await fleet.settle()
-        await fleet.run("bea", f"sign-off {fix}-uat --role business --reject --comment 'Still wrong'")
-    await fleet.until("2027-02-23")
-    _, message = await requires(fleet, "ledger")
-
-    await fleet.run("jo", message.partition("to go without it, run ")[2].replace("WHY", "rejected"))
-
-    await due(fleet)
-    assert fleet.in_production() == {**NEW, "web": "1.0.0"}

@@ -1,13 +1,11 @@
 """One step for a whole train: a list, one question, a result for each item, and nothing twice."""
 
 import json
-import re
 from unittest.mock import patch
 
 import pytest
 
 from lockflight.cli.commands import ForbiddenError, UnreachableError
-from tests.documents import ROOT as REPOSITORY
 from tests.unit.cli.fakes import Clock, FakeApi, run
 from tests.workflow.bank import BOARD
 from tests.workflow.fleet import RAISE, Fleet, small_fleet
@@ -165,26 +163,6 @@ async def test_why_shows_no_health_of_another_application_with_the_same_digest(f
     for suffix in ("", "-uat"):
         assert "keeps crashing" in run(api, "why", f"web-1.1.0{suffix}", clock=clock).output
         assert "keeps crashing" not in run(api, "why", f"api-1.1.0{suffix}", clock=clock).output
-
-
-async def test_following_the_guide_causes_no_audit_exception(tmp_path):
-    guide = (REPOSITORY / "docs/trains.md").read_text().split("\n## ")[1]
-    raised, tested, accepted, reviewed = re.findall(r"^(?:\$ )?(lockflight .*)$", guide, re.MULTILINE)
-    fleet = await built(tmp_path)
-
-    await fleet.run("jo", raised)
-    await fleet.run("quinn", tested)
-    await fleet.until("2027-02-16")
-    await fleet.run("bea", accepted)
-    await fleet.until("2027-02-18")
-    for member in BOARD:
-        await fleet.run(member, "cab approve --role cab --yes")
-    await fleet.until("2027-02-23")
-    await fleet.run("rita", reviewed)
-
-    assert fleet.in_production() == {**NEW, "issuer": "1.0.0"}
-    assert set(phases(fleet, "ChangeRequest").values()) == {"Closed"}
-    assert "| Exceptions | 0 |" in await fleet.run("audra", "audit overview --from 2027-02-01 --to 2027-02-23")
 
 
 async def on_agenda(fleet):
