@@ -40,6 +40,7 @@ from lockflight.api.environment_rules import Debt
 from lockflight.api.promotion import (
     Action,
     Execution,
+    Outcome,
     Phase,
     Promotion,
 )
@@ -56,7 +57,7 @@ from lockflight.policy.environments.outage import CLUSTER_PROBLEMS
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.environments.urgency import goes_ahead_of_verification
 from lockflight.policy.environments.waves import begin_wave, describe_waves
-from lockflight.policy.gates import evaluate_all
+from lockflight.policy.gates import evaluate_all, evaluate_one
 from lockflight.policy.gates.ticket import needs_reading
 from lockflight.policy.promotion.decision import Decision, Finish, Start, Wait, decide
 from lockflight.policy.promotion.spacing import with_spacing
@@ -220,9 +221,22 @@ def _decide(snapshot: Snapshot, verdicts: tuple[NamedVerdict, ...], now: datetim
 def _verdicts_if_it_starts(deps: Deps, snapshot: Snapshot) -> tuple[NamedVerdict, ...]:
     """Empty if it would wait or end. Deciding to wait includes a forecast, which would be thrown away."""
     now = deps.clock.now()
+    if _still_waits_for_gate(snapshot, now):
+        return ()
     verdicts = evaluate_all(snapshot, now)
     starts = all(each.verdict.open for each in verdicts) and isinstance(_decide(snapshot, verdicts, now), Start)
     return without_rechecks(verdicts, now) if starts else ()
+
+
+def _still_waits_for_gate(snapshot: Snapshot, now: datetime) -> bool:
+    """Whether the first gate that was closed still is. That is the usual case, and quicker to see than all verdicts."""
+    closed = (gate.name for gate in snapshot.promotion.status.gates if gate.outcome is Outcome.WAITING)
+    first = next(closed, None)
+    # An approval usually is the last thing to come, and an emergency may skip the gate.
+    has_emergency = any(map(is_emergency, (*snapshot.changes, *snapshot.route_changes)))
+    if first is None or first == reasons.CHANGE_CONTROL or has_emergency:
+        return False
+    return not evaluate_one(first, snapshot, now).open
 
 
 def _target(snapshot: Snapshot) -> tuple[str, str]:
