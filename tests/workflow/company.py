@@ -1,6 +1,5 @@
 """A company under the rules that ``process init`` writes, with the real chart and the operator in memory."""
 
-import copy
 import io
 import itertools
 import pickle
@@ -20,10 +19,10 @@ from lockflight.cli.stack import render_stack
 from lockflight.policy.approvals.external import running_verifications
 from lockflight.policy.terms.names import numbered
 from tests.documents import parsed
-from tests.fakes import RecordingMetrics
 from tests.unit.charts import helm
 from tests.unit.cli.fakes import Clock, FakeApi, data, run
 from tests.workflow.bank import BOARD, Bank
+from tests.workflow.played_once import copy_of
 from tests.workflow.terminal import run_as
 from tests.workflow.world import ROOT, FakeWorld
 
@@ -35,7 +34,7 @@ BERLIN = ("--time-zone", "Europe/Berlin", "--country", "DE")
 def beginning(step: Callable[..., Awaitable[Any]]) -> Callable[..., Awaitable[Any]]:
     """For a step with which many tests begin. It is played once for all companies that come straight from ``live``.
 
-    Each of them gets a copy of the result, with an operator that has just started. Any other company plays it itself.
+    Unlike with ``played_once``, that holds across modules. Any other company plays it itself.
     """
     played: dict[str, tuple[Company, Any]] = {}
 
@@ -45,8 +44,8 @@ def beginning(step: Callable[..., Awaitable[Any]]) -> Callable[..., Awaitable[An
         if state is None or state != _state_of(company):
             return await step(company, *arguments, **options)
         if (key := repr((teams, arguments, options))) not in played:
-            original = copy.copy(company)
-            original._handed_out = teams, state
+            original = await company.copy()
+            original._handed_out = teams, _state_of(original)
             played[key] = original, await step(original, *arguments, **options)
         original, result = played[key]
         vars(company).update(vars(await original.copy()), folder=company.folder)
@@ -128,17 +127,9 @@ class Company(Bank):
         await self.approve_rules()
 
     async def copy(self) -> Self:
-        """The same company in a world of its own, with an operator that has just started."""
-        versions = self.cluster._versions
-        not_copyable = {
-            id(self.process): None,
-            id(self.cluster._last_parsed): {},
-            id(self.metrics): RecordingMetrics(),
-            id(versions): itertools.count(next(versions)),
-        }
-        twin = copy.deepcopy(self, not_copyable)
+        """The same company in a world of its own."""
+        twin = copy_of(self)
         vars(twin).pop("_handed_out", None)
-        await twin.restart()
         return twin
 
     async def settle(self) -> None:

@@ -22,6 +22,7 @@ from tests.workflow.world import FakeWorld, World
 
 P = ParamSpec("P")
 T = TypeVar("T")
+W = TypeVar("W", bound=FakeWorld)
 
 _SHARED: dict[int, object] = {}
 """What all copies use together, because it never changes."""
@@ -64,6 +65,14 @@ def played_once(step: Callable[P, Awaitable[T]]) -> Callable[P, Coroutine[Any, A
         return cast("T", _restore(OUTCOMES.saved[step, before], world))
 
     return play
+
+
+def copy_of(world: W) -> W:
+    """The same world, with the same operator, but on its own."""
+    saved, twin = _save(None, world), object.__new__(type(world))
+    assert saved is not None, "the world refers to something that cannot be copied, such as a closure of a test"
+    _restore(saved, twin)
+    return twin
 
 
 def _can_recur(world: World) -> bool:
