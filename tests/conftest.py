@@ -36,7 +36,7 @@ if int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "0")) > (os.cpu_count() or 1)
     os.environ["GOMAXPROCS"] = "1"
     with suppress(AttributeError, OSError):
         os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
-gc.set_threshold(20_000)
+gc.set_threshold(100_000)
 # The command must not take the CI run of these tests for that of a release, or ask it for a token.
 for _name in ("GITHUB_ACTIONS", "GITLAB_CI", "TF_BUILD", "JENKINS_URL", "LOCKFLIGHT_ID_TOKEN"):
     os.environ.pop(_name, None)

@@ -89,10 +89,30 @@ SLOW = (
     "tests/workflow/test_train_steps.py",
     "tests/workflow/test_waves.py",
     "tests/workflow/test_whole_way.py",
-    # Long stories that only check what people are told.
+    # Long stories about what people are told, or about how a release gets through.
     "tests/accounts/test_histories.py",
     "tests/simulation/test_obedient_user.py",
+    "tests/unit/web/test_pipelines.py",
+    "tests/unit/web/test_same_steps.py",
+    "tests/unit/web/test_train_next_steps.py",
+    "tests/workflow/histories/test_emergencies_get_through.py",
+    "tests/workflow/histories/test_loose_ends.py",
     "tests/workflow/histories/test_next_steps_after_setbacks.py",
+    "tests/workflow/histories/test_ordinary_days.py",
+    "tests/workflow/histories/test_precedence_among_services.py",
+    "tests/workflow/histories/test_route_limits.py",
+    "tests/workflow/histories/test_second_attempts.py",
+    "tests/workflow/histories/test_second_thoughts.py",
+    "tests/workflow/histories/test_sharing_test_environments.py",
+    "tests/workflow/histories/test_steps_with_kubectl.py",
+    "tests/workflow/histories/test_stopped_services.py",
+    "tests/workflow/test_alarms.py",
+    "tests/workflow/test_common_tasks.py",
+    "tests/workflow/test_emergency_obstacles.py",
+    "tests/workflow/test_forecast.py",
+    "tests/workflow/test_printed_commands.py",
+    "tests/workflow/test_train.py",
+    "tests/workflow/test_train_advice.py",
 )
 """Patterns for the paths of modules."""
 
@@ -147,7 +167,6 @@ EXCEPT = (
     "tests/workflow/test_standard.py",
     "tests/workflow/test_start_on_facts.py",
     "tests/workflow/test_starting_together.py",
-    "tests/workflow/test_train.py",
     "tests/workflow/test_unplanned_objects.py",
     "tests/workflow/test_urgent_change_with_ticket.py",
     "tests/workflow/test_withdrawal.py",
@@ -163,8 +182,6 @@ CORE = (
     "tests/integration/adapters/test_version_watches.py",
     # Keeps the fakes of the simulation honest.
     "tests/simulation/test_real_server.py",
-    # Input that a CRD accepts stops nobody.
-    "tests/workflow/test_accepted_values.py",
     # The connector, which turns a ticket into an approval.
     "tests/contract/test_tickets.py",
     "tests/ticket_systems/test_bad_input.py",
