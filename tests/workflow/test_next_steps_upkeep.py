@@ -12,7 +12,8 @@ from lockflight.handlers.controller import RESYNC_TURNS
 from lockflight.workflow.runtime.keys import NEXT_STEPS, Key
 from lockflight.workflow.runtime.slots import DeploymentSlots
 from tests.workflow.company import live
-from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld
+from tests.workflow.terminal import run_as
+from tests.workflow.world import INTEGRATION, PRODUCTION, UAT, FakeWorld
 
 RELEASE, PROMOTION = "payments-1.0.0", "payments-1.0.0-production"
 
@@ -172,3 +173,15 @@ async def test_a_pass_that_changes_nothing_leaves_the_steps_to_a_refresh_that_is
     assert await actions(waiting, "Promotion", PROMOTION) == []
     await waiting.settle()
     assert await actions(waiting, "Promotion", PROMOTION) == ["Approve"]
+
+
+@pytest.mark.parametrize("name", [RELEASE, PROMOTION])
+async def test_why_does_not_repeat_the_steps_of_a_promotion_that_has_just_ended(fake: FakeWorld, name: str) -> None:
+    await fake.environment("production", {**UAT, "exit": {"signOffs": [{"role": "business"}]}})
+    await fake.promote(await fake.release("1.0.0"), "production")
+    await fake.settle()
+    await fake.sign_off(PROMOTION, "bea")
+    await fake.watch()
+    await fake.process.process_key(Key("Promotion", fake.stack, PROMOTION))
+    assert (await fake.phase(PROMOTION), await actions(fake, "Release", RELEASE)) == ("Succeeded", ["SignOff"])
+    assert "--role business" not in (await run_as(fake, "jo", ["why", name])).output

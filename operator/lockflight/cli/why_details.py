@@ -75,7 +75,7 @@ def explain_in_detail(app: App, name: str, root: str, *, everything: bool) -> No
         release = readable_release(app, current.spec.release_ref.name)
         # What comes after a promotion that has ended is a matter of its release.
         subject = release if has_ended(current) else current
-        steps = _steps_of(app, subject, root) if subject is not None else ()
+        steps = _steps_of(app, subject, root, [current]) if subject is not None else ()
         show_steps(_how_it_ended(app, current, steps) if has_ended(current) else name, steps, app.now())
         if is_at_rest(current) and not everything:
             show_state(current, steps, route_lines(release, current))
@@ -111,10 +111,16 @@ def _cannot_go_on(steps: Sequence[NextStep]) -> bool:
     return bool(steps) and steps[0].action is StepAction.END
 
 
-def _steps_of(app: App, obj: Promotion | Release | ChangeRequest, root: str) -> Sequence[NextStep]:
-    """The stored steps. An operator of an earlier version stores none, and neither does one that has yet to see it."""
-    if obj.status.next_steps:
-        return obj.status.next_steps
+def _steps_of(
+    app: App, obj: Promotion | Release | ChangeRequest, root: str, promotions: Sequence[Promotion] = ()
+) -> Sequence[NextStep]:
+    """The stored steps, unless they are still those of one of the ``promotions``, which has just ended.
+
+    An operator of an earlier version stores none, and neither does one that has yet to see the object.
+    """
+    stored, ended = obj.status.next_steps or (), filter(has_ended, promotions)
+    if stored and not any(step.is_on(each.kind, each.metadata) for each in ended for step in stored):
+        return stored
     from lockflight.operations.dead_ends import read_next_steps
 
     return read_next_steps(app, obj, root)
@@ -176,7 +182,7 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
     open_promotions = [p for p in promotions if not (p.status.phase and p.status.phase.final)]
     shown = open_promotions or promotions[-1:]
     stored, errors = get(app, Release, release), _internal_errors(app, release, shown)
-    route, steps = stored.status.route, _steps_of(app, stored, root)
+    route, steps = stored.status.route, _steps_of(app, stored, root, promotions)
     is_brief = _leads_on(steps) and not everything and not app.as_data
     ends = (
         [] if is_brief else [e for e in _dead_ends(app, release, root) if stored.spec.adopts in (None, e.environment)]
