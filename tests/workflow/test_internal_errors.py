@@ -10,7 +10,7 @@ from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.live import compare
 from lockflight.workflow.runtime.keys import Key
 from tests.unit.cli.fakes import FakeApi, data, run
-from tests.workflow.world import INTEGRATION
+from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld
 
 PROMOTION = "payments-1.0.0-production"
 
@@ -136,3 +136,16 @@ async def test_an_exception_in_a_comparison_does_not_end_the_operator(fake, monk
     monkeypatch.setattr(compare, "_compare_environment", failing)
     await compare.compare_namespace(fake.process.deps, fake.cluster.namespaces["payments-production"])
     assert compared == ["production"]
+
+
+async def test_an_environment_that_is_deleted_while_a_release_is_reconciled_is_no_error(fake: FakeWorld) -> None:
+    async def delete() -> None:
+        await fake.delete("Environment", "production")
+        await fake.watch()
+
+    await fake.environment("production", PRODUCTION)
+    await fake.release("1.0.0")
+    fake.faults.meanwhile["patch Release payments-1.0.0"] = delete
+    await fake.settle()
+    assert not fake.faults.meanwhile
+    assert (await fake.status("Release", "payments-1.0.0"))["digest"]

@@ -119,6 +119,9 @@ async def set_promotable_condition(
         return release
     now, stack, uid = deps.clock.now(), release.metadata.namespace, release.metadata.uid
     environments = {e.metadata.name: e for e in deps.store.list(Environment, stack)}
+    if environments.keys() != effective_environments.keys():
+        # One was created or deleted during this pass, so another pass follows.
+        return release
     previous = find(release.status.conditions, reasons.PROMOTABLE)
     skipped = _skipped_as_lower(deps, release, environments, effective_environments)
     is_moving = rest.is_moving(release, promotions, now)
