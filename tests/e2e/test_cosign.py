@@ -61,5 +61,5 @@ def test_the_documented_recipe_opens_the_gate_and_a_signed_failure_closes_it(sta
     stack.wait_for_gate(second, "Evidence", "EvidenceFailed")
     follow("1.1.0", options="--reason 'the database was down'", cosign_options=old_format)
     stack.wait_for_phase(second, "Succeeded")
-    why = " ".join(stack.lockflight("why", second, person="jo").stdout.split())
+    why = " ".join(stack.lockflight("why", second, "--all", person="jo").stdout.split())
     assert f"{KIND} first Failed, then Passed (by petra): the database was down" in why

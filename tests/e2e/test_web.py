@@ -153,7 +153,7 @@ def test_a_release_reaches_production_through_the_web_pages(stack: Stack, log_in
     stack.wait_for_phase(uat, "AwaitingSignOff")
 
     carol = log_in("carol")
-    carol.get_by_role("link", name=f"Sign off {stack.name} 1.0.0 in uat").click()
+    carol.get_by_role("link", name=f"Sign off {release} in uat").click()
     carol.get_by_text("Refund limits").wait_for()
     carol.get_by_label("Anything to add?").fill("Works at the counter")
     carol.get_by_role("button", name="Yes").click()

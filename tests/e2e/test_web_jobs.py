@@ -127,7 +127,7 @@ def test_five_jobs_without_a_terminal(stack: Stack, background: Background, chro
     def pass_uat(version: str) -> None:
         stack.release(version)
         jo.act([uat, f"uat>Promote {version}"], "Promote", max_clicks=4)
-        carol.act([f"Sign off {app} {version}"], "Yes", max_clicks=2)
+        carol.act([f"Sign off {app}-{version}"], "Yes", max_clicks=2)
         stack.wait_for_phase(f"{app}-{version}-uat", "Succeeded")
 
     app = stack.name
