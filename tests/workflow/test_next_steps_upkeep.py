@@ -185,3 +185,11 @@ async def test_why_does_not_repeat_the_steps_of_a_promotion_that_has_just_ended(
     await fake.process.process_key(Key("Promotion", fake.stack, PROMOTION))
     assert (await fake.phase(PROMOTION), await actions(fake, "Release", RELEASE)) == ("Succeeded", ["SignOff"])
     assert "--role business" not in (await run_as(fake, "jo", ["why", name])).output
+
+
+async def test_steps_are_written_after_a_conflict_although_the_watch_is_silent(waiting: FakeWorld) -> None:
+    await lose_steps(waiting, "Release", RELEASE)
+    await waiting.watch()
+    waiting.edit_before_watch("Release", RELEASE)
+    await waiting.process.settle()
+    assert await actions(waiting, "Release", RELEASE) == ["Approve"]

@@ -49,6 +49,7 @@ from lockflight.workflow.retention.protection import promotions_awaiting, protec
 from lockflight.workflow.runtime import internal_errors, unreadable
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import NAMESPACE, NEXT_STEPS, Key, key_of, version_in_force
+from lockflight.workflow.runtime.status import read_again
 from lockflight.workflow.runtime.store import is_open
 
 # Adds objects to the queue when the store changes.
@@ -377,7 +378,7 @@ async def reconcile(deps: Deps, key: Key) -> datetime | None:
         except ConflictError:
             # The object was modified concurrently: try again soon, with some jitter.
             if key.kind != NAMESPACE:
-                await _read_again(deps, key)
+                await read_again(deps, key)
             deps.backlog.queued[key] = deps.clock.now()
             return deps.clock.now() + timedelta(seconds=0.05 + random.random() * 0.2)  # noqa: S311
         except GoneError:
@@ -409,7 +410,6 @@ async def _refresh_steps(deps: Deps, key: Key) -> datetime | None:
         # The deletion is about to reach the store, which brings this key back.
         return None
     except ConflictError:
-        # By then, the store usually has what the other write has changed.
         return deps.clock.now() + DEBOUNCE
     except PortError as error:
         log.warning("could not update the next steps", problem=str(error))
@@ -452,14 +452,3 @@ async def _reconcile_rule(
             return await rules.reconcile_standard_change(deps, rule)
         case Delegation():
             return await rules.reconcile_delegation(deps, rule)
-
-
-async def _read_again(deps: Deps, key: Key) -> None:
-    """Update an object in the store after a conflict, without waiting for the watch."""
-    try:
-        current = await deps.hub.get(key.kind, key.namespace, key.name)
-    except (PortError, ValueError) as error:
-        log.warning("could not re-read the object after a conflict", key=str(key), problem=str(error))
-        return
-    if current is not None:
-        deps.store.put(current)

@@ -20,10 +20,11 @@ from lockflight.policy.changes.rest import seems_at_rest
 from lockflight.policy.changes.route_status import leads_its_train
 from lockflight.policy.steps.order import for_status
 from lockflight.policy.steps.walk import Subject
+from lockflight.ports.errors import ConflictError
 from lockflight.workflow.gather.steps import next_steps_of
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import NEXT_STEPS, Index, Key, key_of
-from lockflight.workflow.runtime.status import write_status
+from lockflight.workflow.runtime.status import read_again, write_status
 from lockflight.workflow.runtime.store import is_open
 
 log = structlog.get_logger()
@@ -103,7 +104,11 @@ async def refresh(deps: Deps, stack: str, name: str) -> datetime | None:
         is_change = isinstance(obj, ChangeRequest)
         # A promotion that starts meanwhile waits for this write, and then records its use of the change.
         async with deps.change_writers.exclusive(key, obj.metadata.uid) if is_change else nullcontext():
-            await write_status(deps, obj, status, guarded=True)
+            try:
+                await write_status(deps, obj, status, guarded=True)
+            except ConflictError:
+                await read_again(deps, key)
+                raise
         times += (time for each in steps or () for time in _turning_points(each))
     return min((each for each in times if each > now), default=None)
 

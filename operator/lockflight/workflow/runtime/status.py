@@ -3,13 +3,19 @@
 from collections.abc import Mapping
 from typing import Any, TypeVar, cast
 
+import structlog
+
 from lockflight.api.common import Schema
 from lockflight.api.kinds import Living, Rule
 from lockflight.api.promotion import Promotion, PromotionStatus
 from lockflight.policy.promotion.attesting import how_to_attest
 from lockflight.policy.steps.order import for_status
 from lockflight.policy.steps.started import steps_while_running
+from lockflight.ports.errors import PortError
 from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.runtime.keys import Key
+
+log = structlog.get_logger()
 
 T = TypeVar("T", bound=Living)
 
@@ -82,6 +88,17 @@ async def _patch(deps: Deps, obj: T, patch: Mapping[str, Any], *, guarded: bool)
     )
     deps.store.put(written)
     return cast(T, written)
+
+
+async def read_again(deps: Deps, key: Key) -> None:
+    """Update an object in the store after a conflict, without waiting for the watch."""
+    try:
+        current = await deps.hub.get(key.kind, key.namespace, key.name)
+    except (PortError, ValueError) as error:
+        log.warning("could not re-read the object after a conflict", key=str(key), problem=str(error))
+        return
+    if current is not None:
+        deps.store.put(current)
 
 
 def truncate(message: str, limit: int = 2048) -> str:
