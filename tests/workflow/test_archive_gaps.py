@@ -14,7 +14,7 @@ from lockflight.insight.documents.rules import changed_rules
 from lockflight.insight.views.board import archive_problems
 from lockflight.policy.audit.archive import loss_entry, read_record, record_line, record_path
 from lockflight.policy.audit.chain import hash_of, head_of, next_record
-from lockflight.policy.audit.losses import Gap, Loss, losses_in
+from lockflight.policy.audit.losses import Gap, Loss, describe_gaps, losses_in
 from lockflight.policy.backup.orders import LATEST, LOSS, RESTORE_ANSWER, RESTORE_ORDER, Answer, Order, parse_order
 from lockflight.policy.retention import finished
 from lockflight.ports.errors import UnreachableError
@@ -227,7 +227,7 @@ async def test_a_backup_is_not_done_if_the_archive_could_not_be_checked(monkeypa
     await hub.advance(minutes=1)
     message = (await hub.back_up()).message
     assert "was written, but cannot be relied on" in message
-    assert "notes.txt is not the name of a record: move the file" in message
+    assert "notes.txt is not the name of a record" in message
 
     monkeypatch.setattr(continuity.ContinuityCheck, "_list", AsyncMock(side_effect=UnreachableError("too slow")))
     await hub.advance(minutes=1)
@@ -399,3 +399,10 @@ async def test_the_rules_of_a_day_need_no_later_records(tmp_path):
     assert (whole.exit_code, whole.output) == (0, State.of(hub, tmp_path / "later").run(line, archive=True).output)
     lose(hub, 5)
     assert "payments-0000000005 is missing" in State.of(hub, tmp_path / "earlier").run(line, archive=True).stderr
+
+
+async def test_a_record_under_another_name_leaves_a_gap_in_its_own_place():
+    hub = await aged()
+    path = record_path(STACK, 5)
+    hub.archive.contents[path.replace(f"/{STACK}-", f"/copy-of-{STACK}-")] = hub.archive.contents.pop(path)
+    assert describe_gaps(STACK, [Gap(5, 5)]) in (await hub.back_up()).message

@@ -156,7 +156,7 @@ def sequence_of(name: str) -> int:
     """The sequence number in a record's path. Raises ValueError if it is not a record."""
     number = name.removesuffix(_END)[-10:]
     if not name.endswith(_END) or not number.isdigit():
-        msg = f"{name} is not the name of a record: move the file out of that folder"
+        msg = f"{name} is not the name of a record"
         raise ValueError(msg)
     return int(number)
 

@@ -8,7 +8,14 @@ from typing import Final
 
 from lockflight.api.auditrecord import AuditRecord, AuditRecordSpec
 from lockflight.api.common import STACK_LABEL
-from lockflight.policy.audit.archive import read_record, record_path, sequence_of, stack_folder, verify_next
+from lockflight.policy.audit.archive import (
+    is_record_path,
+    read_record,
+    record_path,
+    sequence_of,
+    stack_folder,
+    verify_next,
+)
 from lockflight.policy.audit.chain import Head, genesis, head_of
 from lockflight.policy.audit.losses import (
     Gap,
@@ -86,7 +93,7 @@ class ContinuityCheck:
         """Find all missing records, and archive those again that the cluster still has."""
         finder, gaps = GapFinder(), list[Gap]()
         for path in await self.archive.names(stack_folder(self.stack)):
-            if not path.endswith("/") and (sequence := sequence_of(path)) <= archived.sequence:
+            if not path.endswith("/") and (sequence := sequence_of(path)) <= archived.sequence and is_record_path(path):
                 finder.add(sequence)
         for gap in finder.gaps(span.losses, archived.sequence):
             last = gap.last
