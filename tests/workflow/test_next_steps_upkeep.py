@@ -167,10 +167,11 @@ async def test_steps_that_an_upgrade_adds_are_followed_from_then_on(waiting: Fak
 
 
 async def test_a_pass_that_changes_nothing_leaves_the_steps_to_a_refresh_that_is_due(waiting: FakeWorld) -> None:
-    await lose_steps(waiting, "Promotion", PROMOTION)
+    (step,) = (await waiting.status("Promotion", PROMOTION))["nextSteps"]
+    await waiting.write_status("Promotion", PROMOTION, {"nextSteps": [{**step, "action": "Wait"}]})
     await waiting.watch()
     await waiting.process.process_key(Key("Promotion", waiting.stack, PROMOTION))
-    assert await actions(waiting, "Promotion", PROMOTION) == []
+    assert await actions(waiting, "Promotion", PROMOTION) == ["Wait"]
     await waiting.settle()
     assert await actions(waiting, "Promotion", PROMOTION) == ["Approve"]
 

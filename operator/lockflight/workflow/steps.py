@@ -44,7 +44,8 @@ def with_next_steps(deps: Deps, obj: Subject, status: _Status) -> _Status:
     """The status that is about to be written, with its steps, unless these are better left to ``refresh``."""
     kept = status.with_fields(next_steps=obj.status.next_steps)
     is_unchanged = kept == obj.status
-    if is_unchanged and steps_key(obj) in deps.backlog.queued:
+    # Only objects with steps, because ``refresh`` passes over a release at rest that has none.
+    if is_unchanged and kept.next_steps and steps_key(obj) in deps.backlog.queued:
         return kept
     # A release only repeats the steps of the others. A change has its own, but these do not change without its status.
     can_wait = isinstance(obj, Release) or (isinstance(obj, ChangeRequest) and is_unchanged)
