@@ -3,12 +3,13 @@
 Twins keep only two deployments instead of the product's 20, behind which a missing reason to keep a release would hide.
 """
 
-import json
 import re
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import timedelta
+from difflib import unified_diff
+from itertools import islice
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
@@ -129,9 +130,8 @@ def differences(whole: Twin, pruned: Twin) -> Iterator[tuple[str, str]]:
             return
     for line, expected in whole.reports.items():
         if (found := pruned.reports.get(line, "")) != expected:
-            one, other = expected.splitlines(), found.splitlines()
-            lines = [each for each in one if each not in other][:5], [each for each in other if each not in one][:5]
-            yield " ".join(line.split()[:2]), f"{line} without and with retention: {json.dumps(lines, indent=1)}"
+            lines = islice(unified_diff(expected.splitlines(), found.splitlines(), n=1, lineterm=""), 2, 20)
+            yield " ".join(line.split()[:2]), "\n".join((f"{line} without and with retention:", *lines))
 
 
 def _in_both_worlds(manifest: Manifest) -> Name:
