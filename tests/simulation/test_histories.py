@@ -73,7 +73,9 @@ def test_the_plots_about_the_past_of_a_service_reach_their_stops_and_their_ways_
 
 def test_each_reason_is_the_only_obstacle_in_a_fixed_seed_or_the_list_says_why_not(summary):
     listed = [reason for reasons in NEVER_ALONE.values() for reason in reasons]
-    assert sorted(all_reasons() - summary.reasons) == sorted(listed), "add a seed, or correct never_alone.py"
+    assert sorted(all_reasons() - summary.reasons) == sorted(listed), (
+        "add a seed to COVERING, or correct never_alone.py"
+    )
     assert summary.reasons <= all_reasons()
 
 
