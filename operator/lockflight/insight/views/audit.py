@@ -248,10 +248,12 @@ def period(
     unreadable: Sequence[Finding] = (),
 ) -> Period:
     """The records of the chosen stacks for [begin, end), and everything that makes them incomplete."""
+    # In the order in which they were found. The last comparison may repeat only the later ones.
+    unrecorded = dict.fromkeys(each for chain in chains.values() for each in unrecorded_deployments(chain, begin, end))
     findings = [
         *unreadable,
-        *(finding for result in checked for finding in result.findings),
-        *(finding for chain in chains.values() for finding in unrecorded_deployments(chain, begin, end)),
+        *(finding for result in checked for finding in result.findings if finding not in unrecorded),
+        *unrecorded,
         *left(chains, begin, end),
     ]
     records = tuple(record for chain in chains.values() for record in chain)
