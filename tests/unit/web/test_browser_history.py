@@ -50,14 +50,18 @@ def test_a_rejected_plan_is_discussed_with_its_rejection_and_not_approved_with_t
 def test_a_condition_that_is_set_while_the_agenda_is_open_takes_its_change_out_of_the_batch(
     api: KubeApi, opened: Open
 ) -> None:
-    bob, condition = opened("bob", "/cab"), "Condition of alice: Only after the backup"
-    expect(bob.get_by_role("checkbox", name="savings")).to_be_checked()
+    """An agenda that refreshes itself loses the checkbox. From one that does not, the change is sent, and left out."""
+    condition = "Condition of alice: Only after the backup"
+    refreshed, bob = opened("bob", "/cab"), opened("bob", "/cab")
+    bob.route("**/cab", lambda r: r.fulfill(status=204) if "hx-request" in r.request.headers else r.continue_())
+    expect(refreshed.get_by_role("checkbox", name="savings")).to_be_checked()
     alice = opened("alice", "/changes/ledger/savings")
     alice.get_by_label("Condition, if any").fill("Only after the backup")
     alice.get_by_label("Comment").fill("fine")
     alice.get_by_role("button", name="Approve").click()
     expect(alice.get_by_text('Approved by alice, under the condition "Only after the backup": fine')).to_be_visible()
-    expect(bob.locator("#discuss")).to_contain_text(condition, timeout=30_000)
+    expect(refreshed.locator("#discuss")).to_contain_text(condition, timeout=30_000)
+    expect(refreshed.get_by_role("checkbox", name="savings")).to_have_count(0)
 
     bob.get_by_role("button", name="Review and approve").click()
     expect(bob.get_by_role("listitem").filter(has_text="savings · ledger")).to_contain_text(condition)
