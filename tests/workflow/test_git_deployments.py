@@ -130,6 +130,8 @@ async def test_a_failure_a_rollback_and_a_config_release(rig, fake):
 async def test_each_cluster_has_a_deployment_and_production_ends_the_one_before(rig, fake):
     await fake.delete("Environment", "integration")
     await regions(fake, PRODUCTION | ENTRY)
+    # That step may have replaced the cluster with a copy.
+    rig.restart()
     eu, us = (f"production/payments/payments/{cluster}" for cluster in ("eu", "us"))
     first = await rig.deploy("1.0.0", "production")
     assert await rig.shown() == [(eu, first, "success")]
