@@ -33,6 +33,11 @@ MODULES = (
     "insight/audit.py",
     "insight/chain_survey.py",
     "insight/custody/offline.py",
+    "policy/audit/archive.py",
+    "policy/audit/losses.py",
+    # What tells people what has happened to a change, and what to do next.
+    "policy/account/*.py",
+    "policy/steps/*.py",
 )
 """Patterns below ``SOURCE``."""
 
@@ -90,11 +95,14 @@ TESTS = (
     "tests/workflow",
     "tests/pasts/test_sample.py",
     "tests/stored",
+    "tests/accounts",
+    "tests/simulation/test_obedient_user.py",
 )
-"""A program that a test starts does not see the mutant, and one history of the simulation outlasts a mutant's time."""
+"""A program that a test starts does not see the mutant, and a random history outlasts a mutant's time."""
 
 TOO_SLOW = (
-    "tests/workflow/histories",
+    "tests/workflow/histories/test_year*.py",
+    "tests/workflow/histories/test_pruned_*.py",
     "tests/workflow/test_archiving_explored.py",
     "tests/unit/web/test_*browser*.py",
 )
