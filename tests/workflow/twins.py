@@ -37,6 +37,8 @@ _OF_ONE_WORLD = re.compile(
     """,
     re.VERBOSE,
 )
+_COVERED_VERSIONS = re.compile(r"(, \d[\w.+-]*)+( and \d+ more)?(?= \(\S+ \S+ was )")
+"""What a service brings along when it returns. Builds that were pruned while it was in production are not listed."""
 
 
 @contextmanager
@@ -95,7 +97,7 @@ class Twin:
     async def read_reports(self, lines: Iterable[str], folder: Path, run: Callable[[str], Awaitable[str]]) -> None:
         for line in lines:
             output = await run(f"{line} --archive {folder}")
-            self.reports[line] = _OF_ONE_WORLD.sub("", output.replace(str(folder), ""))
+            self.reports[line] = _COVERED_VERSIONS.sub("", _OF_ONE_WORLD.sub("", output.replace(str(folder), "")))
 
     def reports_about_pruned(self, stack: str, start: str, end: str) -> list[str]:
         """Command lines for that period, and for the first and the last release and change that are gone."""

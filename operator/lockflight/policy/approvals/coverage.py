@@ -263,10 +263,15 @@ class _Lineage:
     """The last regular version, with all lower ones."""
     fixes: frozenset[str] = frozenset()
     """Hotfixes and configuration releases that it is based on or declares to include, and itself."""
+    bases: tuple[str, ...] = ()
+    """Itself, and what it is based on. It follows their earlier configurations, also those that were deleted."""
 
     def contains(self, version: str) -> bool:
         """Whether the commits of that version are in the release."""
-        return version in self.fixes or version_order(version) <= version_order(self.up_to)
+        if version in self.fixes or version_order(version) <= version_order(self.up_to):
+            return True
+        configured = (each for each in self.bases if each.partition("+")[0] == version.partition("+")[0])
+        return any(version_order(version) <= version_order(each) for each in configured)
 
 
 def _lineage(release: Release, releases: Mapping[str, Release]) -> _Lineage:
@@ -281,16 +286,8 @@ def _lineage(release: Release, releases: Mapping[str, Release]) -> _Lineage:
             if name in releases and name not in included:
                 included[name] = releases[name]
                 pending.append(releases[name])
-    # A configuration release also follows the earlier configurations of its base.
-    configurations = (
-        other.spec.version
-        for each in chain
-        for other in releases.values()
-        if other.spec.version.partition("+")[0] == each.spec.version.partition("+")[0]
-        and version_order(other.spec.version) <= version_order(each.spec.version)
-    )
-    fixes = frozenset((*(each.spec.version for each in included.values()), *configurations))
-    return _Lineage(chain[-1].spec.version, fixes)
+    fixes = frozenset(each.spec.version for each in included.values())
+    return _Lineage(chain[-1].spec.version, fixes, tuple(each.spec.version for each in chain))
 
 
 def _lineage_of_version(version: str, releases: Mapping[str, Release]) -> _Lineage:
