@@ -96,6 +96,9 @@ class User:
         kind, excluded = kind_of(step), {*step.get("barred", ()), *self.model.leavers}
         person = next((each for each in _PEOPLE.get(step.get("who"), ()) if each not in excluded), None)
         line = step.get("kubectl" if self._prefers_kubectl and "kubectl" in step else "command", "")
+        if choice := re.search(r"several changes match \(.*, (\S+)\)", step.get("why", "")):
+            # Only people know which of them does not apply.
+            line = re.sub(r"\bCHANGE\b", choice[1], line)
         unknown = {*PLACEHOLDER.findall(line)} - _TYPED.keys()
         is_possible = person is not None and line and not unknown
         self.model.expect(19, f"{kind} can be done", is_possible, f"{step.get('who')} cannot do {step}")

@@ -314,3 +314,34 @@ async def test_a_build_that_has_failed_its_first_test_is_told_how_to_repeat_it(c
     company.unreported = set()
     await company.run("jo", command)
     assert await company.running("integration") == {"app": "1.1.0"}
+
+
+async def test_a_late_fix_is_not_sent_to_a_train_from_which_its_service_was_dropped(company):
+    release = await accepted_candidate(company)
+    fix = await company.build("payments", "1.1.1")
+    await approved(company, fix, f"--replaces {release}")
+    await company.run("rita", "train drop payments --reason 'No go'")
+    (raising,) = (each for each in await steps(company, "Release", fix) if each["action"] == "RaiseChange")
+    assert "--replaces" not in raising["command"] + raising["why"]
+
+
+async def test_a_change_for_what_runs_already_says_what_it_can_do(company):
+    await company.run("jo", f"{NEW} payments-1.0.0 --name again")
+    (promoting,) = (each for each in await steps(company, "ChangeRequest", "again") if each["action"] == "Promote")
+    assert promoting["why"].startswith("it runs there already")
+    assert promoting["why"].endswith("lockflight -n payments change cancel again --reason WHY")
+
+
+async def test_of_two_changes_for_a_rollback_the_step_names_the_approved_one(company):
+    await accepted_candidate(company)
+    await company.until("2027-02-23")
+    await company.run(
+        "conrad", "change review payments-1.1.0-production --role cab --outcome Successful --summary Fine"
+    )
+    for name in ("back-1", "back-2"):
+        await company.run("jo", f"{NEW} payments-1.0.0 --name {name}")
+    for person in ("carl", "cora"):
+        await company.run(person, "approve back-2 --role cab")
+    (promoting,) = (each for each in await steps(company, "ChangeRequest", "back-2") if each["action"] == "Promote")
+    assert promoting["command"].endswith("--rollback --change back-2")
+    await company.run("jo", promoting["command"].removeprefix("lockflight -n payments "))

@@ -7,7 +7,13 @@ from lockflight.api.release import Release, ReleaseType
 from lockflight.api.routes import Replacement, RouteKind
 from lockflight.policy.changes.base_release import is_behind_production, running_in_production
 from lockflight.policy.changes.expected_route import destination_name, is_built_for_a_route, lacks_only_a_change
-from lockflight.policy.changes.replacement import current_train, replaced_by, replacement_of, why_it_cannot_replace
+from lockflight.policy.changes.replacement import (
+    current_train,
+    place_in,
+    replaced_by,
+    replacement_of,
+    why_it_cannot_replace,
+)
 from lockflight.policy.changes.route import Route, requested_route
 from lockflight.policy.changes.route_status import progress_order
 from lockflight.policy.snapshot import Destination, Snapshot
@@ -86,9 +92,17 @@ def _place_to_take(s: Snapshot, release: Release, destination: Destination, now:
         return None
     successor = replaced_by(s, candidate)
     is_taken = successor is not None and version_order(successor.spec.version) > own
-    if is_taken or is_behind_production(s, candidate):
+    if is_taken or is_behind_production(s, candidate) or _is_dropped(s, candidate, destination, now):
         return None
     return None if why_it_cannot_replace(s, release, place, destination.calendar, now) else place
+
+
+def _is_dropped(s: Snapshot, candidate: Release, destination: Destination, now: datetime) -> bool:
+    """Whether its service was taken off its train, which holds for a late fix, too."""
+    calendar = destination.calendar
+    if calendar is None or (train := current_train(candidate, calendar, now)) is None:
+        return False
+    return place_in(s, candidate, calendar, None, now).drop_from(train) is not None
 
 
 def how_to_go_as_standard(s: Snapshot) -> str | None:

@@ -13,7 +13,7 @@ from lockflight.api.routes import Replacement
 from lockflight.policy.calendar.aboard import describe_stop
 from lockflight.policy.calendar.meetings import changes_due
 from lockflight.policy.changes.answers import last_rejected, quoted_objection
-from lockflight.policy.changes.bulk import change_name_in_stack
+from lockflight.policy.changes.bulk import change_name_in_stack, why_not_approved
 from lockflight.policy.changes.expected_route import lacks_only_a_change
 from lockflight.policy.changes.following import Follower, followed_destination, following_promotions, missing_change
 from lockflight.policy.changes.giving_way import tests_for_changes
@@ -77,7 +77,7 @@ def _steps_to_promote(
     if is_on_its_own or any(each.environment == name for each in following_promotions(follower)):
         yield under_way(f"the operator to promote {release.metadata.name} to {name}", release)
     elif missing_change(follower, name) is None and not follows_later:
-        yield _promote_step(s, last, now).with_fields(later=lacks_change or None)
+        yield _promote_step(s, last, unused, now).with_fields(later=lacks_change or None)
 
 
 def _follows_once_complete(
@@ -143,18 +143,29 @@ def _replacing_step(change: ChangeRequest, place: Replacement, why: str) -> Next
     )
 
 
-def _promote_step(s: Snapshot, last: Promotion | None, now: datetime) -> NextStep:
+def _promote_step(s: Snapshot, last: Promotion | None, unused: Sequence[ChangeRequest], now: datetime) -> NextStep:
+    """It names the change of a rollback, and one of several, among which a promotion could not choose.
+
+    Of those, it takes an approved one if there is any.
+    """
     spec, release = s.promotion.spec, s.promotion.spec.release_ref.name
     environment, is_rollback = spec.environment_ref.name, spec.action is Action.ROLLBACK
     command = promote_command(s.stack, release, environment)
     fields: dict[str, object] = {"releaseRef": {"name": release}, "environmentRef": {"name": environment}}
     what = f"promote {release} to {environment}{' again' if last else ''}"
-    if is_rollback and s.change is not None:
-        what = f"roll {environment} back to {release}"
-        command += f" --rollback --change {change_name_in_stack(s.change, s.stack)}"
-        fields |= {"action": "Rollback", "changeRequestRef": {"name": s.change.metadata.name}}
+    usable = (each for each in unused if environment in each.spec.environments)
+    change = s.change or max(usable, key=lambda each: why_not_approved(each) is None, default=None)
+    if is_rollback and change is not None:
+        what, command = f"roll {environment} back to {release}", f"{command} --rollback"
+        fields["action"] = "Rollback"
     elif last is not None and last.status.phase in (Phase.FAILED, Phase.ROLLED_BACK):
         what = f"remove the cause of the failure, and {what}"
+    if change is not None and (is_rollback or len(s.changes) > 1):
+        meta = change.metadata
+        command += f" --change {change_name_in_stack(change, s.stack)}"
+        fields["changeRequestRef"] = {"name": meta.name} | (
+            {} if meta.namespace == s.stack else {"namespace": meta.namespace}
+        )
     higher = displaced_release(s)
     displaced = next((name for name, _ in tests_for_changes(s, now)), higher.metadata.name if higher else None)
     return step(
@@ -162,13 +173,22 @@ def _promote_step(s: Snapshot, last: Promotion | None, now: datetime) -> NextSte
         DELIVERY_TEAM,
         what,
         s.release or s.promotion,
-        why=_result(last)
-        if last and last.status.phase is not Phase.SUCCEEDED
-        else f"{environment} does not take it by itself",
+        why=_why_to_promote(s, last, change),
         displaces=displaced,
         command=command,
         kubectl=create_object("Promotion", s.stack, f"{release}-{environment}", fields),
     )
+
+
+def _why_to_promote(s: Snapshot, last: Promotion | None, change: ChangeRequest | None) -> str:
+    environment = s.promotion.spec.environment_ref.name
+    if last is not None and last.status.phase is not Phase.SUCCEEDED:
+        return _result(last)
+    passages = s.release.status.environments if s.release else ()
+    if change is not None and any(each.name == environment and each.running_since for each in passages):
+        cancel = cancel_step(change, None).command
+        return f"it runs there already, so this only deploys new values or reverts drift; otherwise, run {cancel}"
+    return f"{environment} does not take it by itself"
 
 
 def raise_step(inputs: GateInput, environment: str, earlier: Sequence[ChangeRequest], now: datetime) -> NextStep:
