@@ -121,6 +121,7 @@ BROAD = (
     "tests/accounts/*",
     "tests/simulation/*",
     "tests/stored/*",
+    "tests/transcripts/*",
     "tests/workflow/*",
     # The CRDs, the charts, and the web pages.
     "tests/integration/admission/test_accepted.py",

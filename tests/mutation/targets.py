@@ -96,6 +96,7 @@ TESTS = (
     "tests/pasts/test_sample.py",
     "tests/stored",
     "tests/accounts",
+    "tests/transcripts",
     "tests/simulation/test_obedient_user.py",
 )
 """A program that a test starts does not see the mutant, and a random history outlasts a mutant's time."""

@@ -166,7 +166,7 @@ def decision_acts(
         yield Act("Submitted", each.by or "?", submitted_at[id(each)], each.role, comment=each.comment or "")
     seen_at = {each.index: each.at for each in status.observed}
     for index, (entry, word) in enumerate(zip(status.approvals, decision_words(change), strict=True)):
-        terms = ", ".join(_terms(change, index, word, (overridden or {}).get(index)))
+        terms = ", ".join(dict.fromkeys(_terms(change, index, word, (overridden or {}).get(index))))
         yield Act(word, _decider(change, entry), seen_at.get(index), entry.role, terms, remark_of(entry) or "")
         for answer in answers_to(change, index):
             yield Act("Answered", answer.by or "?", submitted_at[id(answer)], comment=answer.comment or "")

@@ -60,7 +60,7 @@ def describe_unmet(change: ChangeRequest, unmet: Iterable[ApprovalCondition]) ->
 
 def list_conditions(conditions: Iterable[ApprovalCondition]) -> str:
     """The conditions with those who set them, shortened for a message."""
-    return ", ".join(f'"{each.text[:100]}" ({each.by})' for each in conditions)
+    return ", ".join(dict.fromkeys(f'"{each.text[:100]}" ({each.by})' for each in conditions))
 
 
 def how_to_confirm(change: ChangeRequest, condition: ApprovalCondition) -> str:

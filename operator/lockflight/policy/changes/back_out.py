@@ -60,6 +60,12 @@ def back_out_until(change: ChangeRequest, rollbacks: Collection[str] = ()) -> da
     return end + DEFAULT_BACK_OUT if end is not None else None
 
 
+def is_backed_out(uses: Iterable[Use]) -> bool:
+    """Whether a finished rollback came last in each environment, so that the change has nothing left to cover."""
+    last = {use.environment: use for use in uses}
+    return all(use.rollback and use.finished for use in last.values())
+
+
 def uses_with_setbacks(change: ChangeRequest, promotions: Sequence[Promotion]) -> tuple[Use, ...]:
     """The uses, with rollbacks and what went wrong marked, so that both are known after a promotion is deleted."""
     if change.status.phase is not None and change.status.phase.ended:

@@ -17,7 +17,7 @@ from lockflight.policy.approvals.decisions import how_to_approve, how_to_review
 from lockflight.policy.approvals.required import barred_from_reviewing, editors_of, same_person
 from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.asked import roles_asked, roles_required
-from lockflight.policy.changes.back_out import back_out_until
+from lockflight.policy.changes.back_out import back_out_until, is_backed_out
 from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.lifecycle import asked_to_accept, asked_to_approve, asked_to_confirm
@@ -289,7 +289,9 @@ def review_step(
     earlier.
     """
     owed = [each for each in open_debts(change) if each.gate != RATIFICATION]
-    by, covered_until = min((each.due_by for each in owed), default=None), back_out_until(change)
+    by = min((each.due_by for each in owed), default=None)
+    has_nothing_to_cover = change.spec.removes or is_backed_out(change.status.used_by)
+    covered_until = None if has_nothing_to_cover else back_out_until(change)
     titles, why = ", ".join(debt_title(each) for each in accepted), "somebody who was not involved has to close it"
     if covered_until is not None and now < covered_until:
         why += "; a review ends the time in which it covers a rollback"

@@ -68,6 +68,18 @@ def train_missed_by(change: ChangeRequest, release: Release | None) -> Boarded |
     return train_gone_by(release, taken.start) if release is not None and taken is not None else None
 
 
+def _time_to_start(opens: datetime, closes: datetime, now: datetime) -> datetime:
+    return opens if now <= opens < closes else closes - _MARGIN
+
+
+def deadline_without_release(change: ChangeRequest, now: datetime) -> datetime | None:
+    """By when an activity or a bulk change has to be ready, so that it can use its schedule or its train."""
+    period = change.spec.schedule or change.status.train
+    if period is None or period.end is None or change.status.used_by:
+        return None
+    return _time_to_start(period.start, period.end, now)
+
+
 def deadlines_of(
     train: Boarded | None,
     changes: Sequence[ChangeRequest],
@@ -90,8 +102,7 @@ def deadlines_of(
     if not periods:
         return Deadlines()
     opens, closes = max(start for start, _ in periods), min(end for _, end in periods)
-    start = opens if now <= opens < closes else closes - _MARGIN
-    approval = change = start
+    approval = change = start = _time_to_start(opens, closes, now)
     goes_to_meeting = all(each.spec.type is ChangeType.NORMAL and not has_own_route(each) for each in changes)
     if calendar is not None and goes_to_meeting:
         with suppress(InvalidTime):

@@ -35,6 +35,7 @@ class DueDates:
         effective = self._objects.environments(release.metadata.namespace).get(environment or "")
         tier, times = effective.spec.tier if effective else None, [found.by]
         enters = is_entry or found.action is StepAction.PROMOTE
+        resumes_change = found.action is StepAction.UNHOLD and found.object.kind == "ChangeRequest"
         if found.action is StepAction.RAISE_CHANGE:
             candidate = (
                 look_up(self._objects, "Release", release.metadata.namespace, found.displaces)
@@ -42,7 +43,7 @@ class DueDates:
                 else None
             )
             times.append(self._deadlines_of(candidate)[0].tests if isinstance(candidate, Release) else deadlines.change)
-        elif found.action in (StepAction.APPROVE, StepAction.EDIT_CHANGE, StepAction.SUBMIT):
+        elif found.action in (StepAction.APPROVE, StepAction.EDIT_CHANGE, StepAction.SUBMIT) or resumes_change:
             times.append(deadlines.approval)
         elif found.action is StepAction.UNHOLD and not self._has_entered_uat(release):
             times.append(deadlines.tests)

@@ -19,6 +19,7 @@ from lockflight.policy.changes.following import Follower, followed_destination, 
 from lockflight.policy.changes.giving_way import tests_for_changes
 from lockflight.policy.changes.replacement import current_train, obstacle_to_replacing, place_in
 from lockflight.policy.changes.route_advice import change_command, how_to_go_as_standard, how_to_replace, place_to_take
+from lockflight.policy.changes.route_status import leads_its_train
 from lockflight.policy.changes.strategies import advised_strategy, reversal_of
 from lockflight.policy.changes.two_lines import displaced_release
 from lockflight.policy.environments.queue import creation_order, superseded_by
@@ -51,12 +52,15 @@ def steps_to_enter(
         yield raise_step(inputs, production, follower.changes, now)
     elif (refusal := release_refusal(s, now)) is not None:
         why, place = f"{name} refuses it: {refusal.verdict.message}", place_to_take(s, now)
-        if unused and place is not None and refusal.verdict.reason == reasons.DOWNGRADE:
+        is_lower = refusal.verdict.reason == reasons.DOWNGRADE
+        if unused and place is not None and is_lower:
             yield _replacing_step(unused[0], place, why)
         else:
-            yield end_step(release, unused, why)
+            is_overtaken = is_lower and not leads_its_train(release, s.releases_by_name.values(), now)
+            yield end_step(release, unused, why, has_place=not is_overtaken)
     elif (higher := superseded_by(s)) is not None:
-        yield end_step(release, unused, f"{higher.spec.release_ref.name} is about to replace it in {name}")
+        why = f"{higher.spec.release_ref.name} is about to replace it in {name}"
+        yield end_step(release, unused, why, has_place=False)
     else:
         yield from _steps_to_promote(inputs, follower, unused, production, now)
 

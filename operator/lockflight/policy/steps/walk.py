@@ -36,6 +36,7 @@ from lockflight.policy.steps.changes import (
     schedule_step,
     steps_to_authorize,
 )
+from lockflight.policy.steps.deadlines import deadline_without_release
 from lockflight.policy.steps.debts import DebtSteps
 from lockflight.policy.steps.destinations import (
     catching_up,
@@ -493,7 +494,9 @@ class _Walk:
         if candidate is not None and release is not None:
             for inputs in filter(None, (self._objects.planned(release, name) for name in unused_in(change)[:1])):
                 yield from steps_without_place(change, inputs, self._now)
-        for each in steps_to_authorize(change, release):
+        ready_by = deadline_without_release(change, self._now) if release is None else None
+        for found in steps_to_authorize(change, release):
+            each = found.with_fields(by=ready_by) if ready_by and found.action.is_decision else found
             takes_place = candidate is not None and each.action.needs_people and each.action is not StepAction.END
             yield self._dates.dated(each.with_fields(displaces=candidate) if takes_place else each, release)
         accepted = []
