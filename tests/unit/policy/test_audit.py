@@ -12,6 +12,7 @@ from hypothesis import strategies as st
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, AuditSubject, record_name
 from lockflight.api.common import Meta
+from lockflight.policy.audit.archive import LegalHold, last_legal_hold
 from lockflight.policy.audit.chain import AuditEntry, Flaw, genesis, hash_of, head_of, next_record, verify_records
 from tests.documents import examples
 
@@ -195,3 +196,14 @@ def test_a_dropped_record_before_an_import_is_a_gap() -> None:
     assert flaws([*records, goes_on]) == []
     assert flaws([*records[:2], goes_on]) == [Flaw.GAP]
     assert flaws([*records[:2], goes_on], partial=True) == [], "in the cluster alone, the archive has the others"
+
+
+def test_the_latest_legal_hold_counts_in_any_order_of_the_records():
+    def holding(each, action):
+        return record(each.spec.with_fields(action=action))
+
+    placed, other, lifted = chain({"text": "a lawsuit"}, {"text": "no hold"}, {})
+    placed, lifted = holding(placed, AuditAction.HELD), holding(lifted, AuditAction.RELEASED)
+    assert last_legal_hold([other]) == LegalHold()
+    assert last_legal_hold([placed, other]) == LegalHold(1, "a lawsuit")
+    assert last_legal_hold([placed, lifted]) == last_legal_hold([lifted, placed]) == LegalHold(3, "")

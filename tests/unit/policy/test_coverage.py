@@ -4,8 +4,10 @@ from typing import Any
 
 import pytest
 
+from lockflight.api.coverage import Coverage
 from lockflight.api.release import Release
 from lockflight.policy.approvals.coverage import (
+    UndoneDeployments,
     contributions_to_keep,
     coverage,
     coverage_of_target,
@@ -118,3 +120,13 @@ def test_a_further_attempt_over_another_version_still_covers_what_the_first_one_
     assert covers is not None
     assert (covers.since, covers.versions) == (("2.1.0", "2.3.1"), ("2.4.0", "2.3.1", "2.2.0"))
     assert describe_versions(covers) == "2.4.0, 2.3.1, 2.2.0 (since 2.1.0)"
+
+
+@pytest.mark.parametrize(
+    ("known", "lacks"),
+    [({}, None), ({"lacks_work_items": True}, True), ({"more_work_items": 1}, True), ({"since": ("1.0.1",)}, True)],
+)
+def test_the_work_items_of_an_undone_deployment_are_only_complete_if_its_own_were(known, lacks):
+    earlier = Coverage(**{"environment": "production", "versions": ("1.1.0",), "since": ("1.0.0",), **known})
+    undone = UndoneDeployments({"1.1.0"}, (earlier,))
+    assert coverage("production", RELEASES["1.2.0"], RELEASES, ["1.0.0"], undone=undone).lacks_work_items is lacks

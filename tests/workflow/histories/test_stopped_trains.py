@@ -127,3 +127,12 @@ async def test_a_hold_of_a_train_that_does_not_exist_says_that_it_stops_nothing(
 
     ready = next(each for each in (await bank.status("FreezeWindow", "typo"))["conditions"] if each["type"] == "Ready")
     assert (ready["status"], ready["reason"]) == ("False", "TrainUnknown")
+
+
+async def test_the_hold_of_a_train_does_not_stop_an_exercise(bank):
+    await bank.exercise("drill", {"start": "2027-02-23T10:00:00Z", "end": "2027-02-23T14:00:00Z"})
+    bank.decide("ChangeRequest", bank.stack, "drill", "carl", "cora")
+    await bank.run("rita", "train hold --reason 'No go'")
+    await bank.until("2027-02-23", 11)
+    conditions = (await bank.status("ChangeRequest", "drill"))["conditions"]
+    assert next(each["status"] for each in conditions if each["type"] == "Authorized") == "True"

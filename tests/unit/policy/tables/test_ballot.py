@@ -365,3 +365,11 @@ def test_an_edit_is_counted_apart_from_the_version_in_force():
 )
 def test_two_names_are_certainly_one_if_they_are_equal_or_of_one_person(first, second, is_certain):
     assert is_certainly(first, second, BUILT_IN) is is_certain
+
+
+@pytest.mark.parametrize(
+    ("since", "accepts", "approver"),
+    [(ago(1) - SECOND, None, ANN), (ago(1), None, ""), (ago(1), ("fix",), ANN), (ago(1) + SECOND, ("fix",), "")],
+)
+def test_an_approval_in_the_second_of_a_rollback_counts_only_if_it_names_the_loss(since, accepts, approver):
+    assert cast(says(ANN, accepts_loss_of=accepts)).approver_since(since, "fix", {"cab"}, EVERYBODY, NOW) == approver
