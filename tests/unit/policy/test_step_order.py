@@ -32,6 +32,7 @@ def made(action, on="chg-1", what=None, **more):
         ((made("Approve", "other"), made("Promote"), made("EditChange")), "Approve, Promote, EditChange"),
         # After an end, only what people still have to do elsewhere is left.
         ((made("Approve"), made("Wait"), made("Unhold"), made("End")), "End, Unhold"),
+        ((made("EditChange"), made("End")), "End"),
         ((made("Review", "other"), made("End")), "End, Review"),
         ((made("End", later=True), made("Wait", later=True)), "later End, later Wait"),
         ((made("Approve", later=True), made("Approve")), "Approve"),

@@ -394,3 +394,10 @@ async def test_a_hotfix_displaces_one_and_nobody_is_told_to_bring_it_back(adopte
 
     assert await phase(adopted, f"{fix}-system-test") == "Succeeded"
     assert await bring_back(adopted) == {}
+
+
+async def test_a_change_that_cannot_permit_the_adoption_is_to_be_canceled(company):
+    await company.change("adopt", ADOPTED, type="Standard", standardChangeRef={"name": "patch-upgrade"})
+    await company.settle()
+    (only,) = (await company.status("Release", ADOPTED))["nextSteps"]
+    assert (only["what"], "needs an ordinary normal change" in only["why"]) == ("cancel change adopt", True)

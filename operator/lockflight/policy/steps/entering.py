@@ -7,7 +7,7 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType, find
 from lockflight.api.next_steps import DELIVERY_TEAM, REQUESTER, NextStep, StepAction
-from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.promotion import Action, Outcome, Phase, Promotion
 from lockflight.api.release import Boarded, Release, ReleaseType
 from lockflight.api.routes import Replacement
 from lockflight.policy.calendar.aboard import describe_stop
@@ -74,7 +74,13 @@ def _steps_to_promote(
     if release.hold is not None and (s.promotion.spec.action is Action.DEPLOY or follows_later):
         yield unhold_step(release)
     is_controlled = inputs.effective.spec.change_control is not None
-    lacks_change = is_controlled and (s.change is None or change_refusal(s, now) is not None) and not unused
+    refusal = change_refusal(s, now)
+    if refusal is not None and refusal.gate == reasons.CHANGE_CONTROL and refusal.verdict.outcome is Outcome.DENIED:
+        refused = [each for each in unused if s.change and each.metadata.uid == s.change.metadata.uid]
+        if refused:
+            yield cancel_step(refused[0], refusal.verdict.message)
+            return
+    lacks_change = is_controlled and (s.change is None or refusal is not None) and not unused
     if lacks_change or missing_change(follower, name) is not None:
         yield raise_step(inputs, name if is_controlled else production, follower.changes, now)
     is_on_its_own = last is None and is_promoted_automatically(inputs, now)

@@ -5,7 +5,6 @@ from datetime import datetime
 
 from lockflight.api.next_steps import MAX_BARRED, MAX_STEPS, NextStep, StepAction
 
-_VOIDS_DECISIONS = (StepAction.EDIT_CHANGE, StepAction.END)
 _STOPS = (StepAction.END, StepAction.UNHOLD)
 """Everybody has to read of these first, because their own step may be in vain."""
 _MAX_WHAT, _MAX_WHY, _MAX_COMMAND, _MAX_KUBECTL, _MAX_NAME = 512, 1024, 2048, 4096, 253
@@ -26,13 +25,10 @@ def in_order(steps: Iterable[NextStep], now: datetime) -> tuple[NextStep, ...]:
         unique[key] = (
             chosen if chosen.by == by else chosen.with_fields(by=by, time_zone=known.time_zone or each.time_zone)
         )
-    edited = {(each.object.kind, each.object.name) for each in unique.values() if each.action in _VOIDS_DECISIONS}
+    taken = {(each.action, each.object.kind, each.object.name) for each in unique.values()}
 
     def marked(each: NextStep) -> NextStep:
-        is_void = (each.action.is_decision or each.action is StepAction.SUBMIT) and (
-            each.object.kind,
-            each.object.name,
-        ) in edited
+        is_void = any((action, each.object.kind, each.object.name) in taken for action in _voided_by(each.action))
         return each.with_fields(later=True) if is_void else each
 
     def rank(each: NextStep) -> tuple[bool, int, bool, datetime]:
@@ -46,6 +42,13 @@ def in_order(steps: Iterable[NextStep], now: datetime) -> tuple[NextStep, ...]:
     if ordered and ordered[0].action is StepAction.END and not ordered[0].later:
         return tuple(each for each in ordered if each.action.needs_people and not each.later)
     return tuple(ordered)
+
+
+def _voided_by(action: StepAction) -> tuple[StepAction, ...]:
+    """The steps on the same object after which this one would have been in vain."""
+    if action.is_decision or action is StepAction.SUBMIT:
+        return StepAction.EDIT_CHANGE, StepAction.END
+    return (StepAction.END,) if action is StepAction.EDIT_CHANGE else ()
 
 
 def for_status(steps: Iterable[NextStep]) -> tuple[NextStep, ...] | None:
