@@ -398,6 +398,8 @@ class Case:
             state = self.passage(environment)
             is_skipped = environment == INTEGRATION and self.is_hotfix and self.release.spec.get("type") == "Hotfix"
             is_owed = self.is_emergency and (environment == UAT or state == "not signed off")
+            # An approved emergency may skip the sign-offs on its whole way.
+            is_owed |= not self.is_strict and "Emergency" in self.routes and state == "not signed off"
             # Only the environment right before it has to be looked at again.
             is_history = not self.is_strict and (environment != earlier[-1] or self.runs_already)
             if self.is_emergency and environment == SYSTEM_TEST and not self.runs_already:
