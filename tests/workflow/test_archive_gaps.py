@@ -406,3 +406,28 @@ async def test_a_record_under_another_name_leaves_a_gap_in_its_own_place():
     path = record_path(STACK, 5)
     hub.archive.contents[path.replace(f"/{STACK}-", f"/copy-of-{STACK}-")] = hub.archive.contents.pop(path)
     assert describe_gaps(STACK, [Gap(5, 5)]) in (await hub.back_up()).message
+
+
+async def test_every_check_reads_both_ends_of_the_archive(monkeypatch):
+    monkeypatch.setattr(continuity, "_PART", 2)
+    hub = await aged()
+    archiver, read, get = hub.archiver(), set(), hub.archive.get
+    await archiver.round()
+    monkeypatch.setattr(hub.archive, "get", lambda name: (read.add(name), get(name))[1])
+    for _ in range(3):
+        read.clear()
+        await archiver.require_whole(STACK)
+        assert {paths(hub)[0], paths(hub)[-1]} <= read
+
+
+@pytest.mark.parametrize("has_left_the_cluster", [True, False])
+async def test_the_signature_of_a_backup_vouches_for_no_record_before_a_gap(has_left_the_cluster):
+    old = await aged()
+    await old.back_up()
+    first, *_, last = (each.spec.sequence for each in old.records() if each.spec.stack == STACK)
+    new = await old.lose()
+    lose(new, first - 2 if has_left_the_cluster else first + 1)
+    await accept(new, LATEST)
+    (facts,) = (each.spec.facts for each in new.records(AuditAction.RESTORED) if each.spec.stack == STACK)
+    assert (facts["signedUpTo"] >= first, "unknownRecord" in facts) == (has_left_the_cluster, not has_left_the_cluster)
+    assert first - 1 <= facts["signedUpTo"] <= last

@@ -191,6 +191,12 @@ def test_a_change_that_went_with_its_train_gets_no_time_from_the_next():
     assert window(raised(used_by=(use("a", at=AFTER), use("b", at=FIRST.production))), AFTER) is None
 
 
+@pytest.mark.parametrize(("used_at", "has_window"), [(FIRST.production - SECOND, False), (FIRST.production, True)])
+def test_a_change_that_was_used_before_its_train_opened_went_as_new_values(used_at, has_window):
+    made = raised(used_by=(use("a", at=used_at),))
+    assert (window(made, FIRST.production, release=LIVE) is not None) is has_window
+
+
 @pytest.mark.parametrize(("normal", "valid_for"), [({}, hours(168)), ({"validFor": "5h"}, hours(5))])
 def test_approvals_keep_their_own_validity_unless_the_rules_tie_them_to_the_train(normal, valid_for):
     found = window(environment=target(normal=normal))
