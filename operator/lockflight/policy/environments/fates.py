@@ -518,10 +518,9 @@ class _Replay:
         orphan, deployed_at = self._orphans[execution.started_at]
         if any(stay.release == orphan.release for stay, _ in self._in(step.cluster)):
             return
-        release = self._releases.get((self._stack, orphan.release))
-        if release is not None and release.status.pruned:
-            # Whole releases that came before it may have left, too.
-            self._end_replaced(step, replaced_at)
+        # Whole releases between them may be gone, too. So it only counts as the successor of what it has rolled back.
+        replaced = {name: at for name, at in replaced_at.items() if not self._is_higher(name, orphan.release)}
+        self._end_replaced(step, replaced)
         if not orphan.places:
             self.stays.append(orphan)
         for stay, cluster in self._in(step.cluster):
