@@ -85,6 +85,7 @@ async def test_an_activity(story):
     story.note("jo raises change drill, for an exercise")
     await story.company.exercise("drill", {"start": "2027-02-09T10:00:00Z", "end": "2027-02-09T14:00:00Z"})
     story.steps()
+    assert "why drill" in await story.company.run("jo", "why dril", exit_code=3)
     await story.approve("drill")
     story.steps()
     story.account("drill")

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
+from difflib import get_close_matches
 from typing import TYPE_CHECKING
 
 import click
@@ -65,7 +66,9 @@ def explain_in_detail(app: App, name: str, root: str, *, everything: bool) -> No
                 raise NotFoundError(problem) from error
             _explain_change(app, change, root)
             return
-        raise NotFoundError(error.problem, advice=if_archived(app, name)) from error
+        raise NotFoundError(
+            error.problem, advice=_if_misspelled(app, name, changes) or if_archived(app, name)
+        ) from error
     errors = _internal_errors(app, current.spec.release_ref.name, [current])
     if app.as_data:
         output.show_data(
@@ -90,6 +93,12 @@ def explain_in_detail(app: App, name: str, root: str, *, everything: bool) -> No
         if not _cannot_go_on(steps):
             _show_displaced(app, current.spec.release_ref.name)
         _show_section("Internal errors", errors)
+
+
+def _if_misspelled(app: App, name: str, changes: Iterable[ChangeRequest]) -> str:
+    """The advice for a name that is nearly that of a change. The error itself only lists promotions."""
+    similar = get_close_matches(name, [each.metadata.name for each in changes], n=1, cutoff=0.8)
+    return f"if you mean change {similar[0]}, run {app.command(f'why {similar[0]}')}" if similar else ""
 
 
 def _how_it_ended(app: App, promotion: Promotion, steps: Sequence[NextStep]) -> str:
