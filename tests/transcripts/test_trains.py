@@ -64,6 +64,22 @@ async def test_a_board_that_hesitates(story):
     story.compare("hesitating_board")
 
 
+async def test_a_confirmation_that_is_the_last_approval(tmp_path):
+    company = Company(tmp_path, "2027-02-01T09:00", "--first-release", "2027-01-26", "--approvals", "1")
+    await company.settle()
+    await company.approve_rules()
+    story = Transcript(company)
+    change = f"{await story.candidate('1.0.0')}-production"
+    await story.until("2027-02-16")
+    await story.run("bea", "sign-off payments-1.0.0-uat --role business")
+    await story.run("carl", f"approve {change} --role cab --condition Backup")
+    await story.run("jo", f"change edit {change} --assessment smaller")
+    story.steps()
+    await story.run("cora", f"confirm {change} --role cab")
+    story.steps()
+    story.compare("last_approval")
+
+
 async def test_changes_that_end_unused(story):
     release = await story.candidate()
     await story.until("2027-02-16")
@@ -110,6 +126,9 @@ async def test_a_deployment_that_fails(story):
     await story.until("2027-02-23")
     story.steps()
     story.account(f"{release}-production")
+    await story.run("jo", f"change cancel {release}-production --reason Hopeless")
+    assert "covers a rollback" not in await story.company.run("jo", f"why {release}-production --all")
+    story.steps()
     story.compare("failed_deployment")
 
 

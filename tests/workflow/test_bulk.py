@@ -1,6 +1,7 @@
 """Bulk changes: one approval for the releases of several stacks."""
 
 from collections.abc import Mapping
+from datetime import datetime, timedelta
 from typing import Any
 
 import pytest
@@ -113,6 +114,16 @@ async def test_one_approval_permits_every_stack(fake: FakeWorld) -> None:
     assert fake.cluster.raw("Promotion", "ledger", "go")["status"]["change"] == f"{ROOT}/cve"
     applied = [record.spec for record in fake.records(AuditAction.APPLIED)]
     assert {entry.facts["change"]["name"] for entry in applied} == {"cve"}
+
+
+async def test_its_deadline_moves_to_the_end_of_its_schedule_once_that_has_begun(fake: FakeWorld) -> None:
+    start = fake.clock.now() + timedelta(hours=2)
+    await day(fake, schedule={"start": start.isoformat(), "end": (start + timedelta(hours=6)).isoformat()})
+    (before,) = whole(fake)["nextSteps"]
+    await fake.advance(hours=3)
+    (after,) = whole(fake)["nextSteps"]
+
+    assert [datetime.fromisoformat(each["by"]) for each in (before, after)] == [start, start + timedelta(hours=5)]
 
 
 async def test_the_strictest_rules_of_all_stacks_apply(fake: FakeWorld) -> None:

@@ -559,6 +559,7 @@ class Use(Schema):
         description="True once the promotion has succeeded. The approval cannot be used again in this environment.",
     )
     rollback: bool | None = Field(None, description="True if the promotion is a rollback.")
+    backed_out: bool | None = Field(None, description="True if the deployment has taken back what it had changed.")
     unhealthy: bool | None = Field(None, description="True if the release failed its watch period.")
     unwatched: bool | None = Field(None, description="True if the watch period has no result.")
     rejected: bool | None = Field(None, description="True if the sign-off of the deployment was rejected.")

@@ -110,8 +110,8 @@ async def refresh(deps: Deps, stack: str, name: str) -> datetime | None:
             except ConflictError:
                 await read_again(deps, key)
                 raise
-        times += (time for each in steps or () for time in _turning_points(each))
-    return min((each for each in times if each > now), default=None)
+        times += filter(None, [outdated_at(steps, now)])
+    return min(times, default=None)
 
 
 def _stays_without_steps(deps: Deps, release: Release) -> bool:
@@ -159,9 +159,12 @@ def _writes_its_own_steps(obj: Subject) -> bool:
     return is_outdated or obj.metadata.deletion_timestamp is not None or _is_executing(obj)
 
 
-def _turning_points(step: NextStep) -> list[datetime]:
-    """When the step may get another place or deadline. A meeting counts until it is over."""
-    after_deadline = (
-        [step.by + timedelta(seconds=1), step.by + MEETING_LENGTH + timedelta(seconds=1)] if step.by else []
-    )
-    return [*after_deadline, *([step.at] if step.at and step.action.needs_people else [])]
+def outdated_at(steps: Iterable[NextStep] | None, now: datetime) -> datetime | None:
+    """When one of the steps may get another place or deadline. A meeting counts until it is over."""
+    times = []
+    for step in steps or ():
+        if step.by is not None:
+            times += [step.by + timedelta(seconds=1), step.by + MEETING_LENGTH + timedelta(seconds=1)]
+        if step.at is not None and step.action.needs_people:
+            times.append(step.at)
+    return min((each for each in times if each > now), default=None)

@@ -3608,6 +3608,10 @@ spec:
                       format: date-time
                       pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                       type: string
+                    backedOut:
+                      description: True if the deployment has taken back what it had
+                        changed.
+                      type: boolean
                     earlierReviews:
                       description: The number of reviews that the change had at that
                         time. They no longer count.

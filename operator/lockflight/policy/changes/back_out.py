@@ -28,7 +28,7 @@ from lockflight.policy.environments.way_back import (
 )
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
 from lockflight.policy.terms.plan import PlanProblem
-from lockflight.policy.terms.progress import failed_watch, promoted_application, start_order
+from lockflight.policy.terms.progress import failed_watch, is_backed_out, promoted_application, start_order
 from lockflight.policy.terms.same_second import in_start_order
 from lockflight.policy.terms.versions import version_order
 
@@ -60,10 +60,20 @@ def back_out_until(change: ChangeRequest, rollbacks: Collection[str] = ()) -> da
     return end + DEFAULT_BACK_OUT if end is not None else None
 
 
-def is_backed_out(uses: Iterable[Use]) -> bool:
-    """Whether a finished rollback came last in each environment, so that the change has nothing left to cover."""
-    last = {use.environment: use for use in uses}
-    return all(use.rollback and use.finished for use in last.values())
+def has_anything_to_cover(change: ChangeRequest, uses: Iterable[Use]) -> bool:
+    """Whether something that was deployed under the change has not been taken back yet."""
+    deployed_to = set()
+    for use in uses:
+        if use.rollback and use.finished:
+            deployed_to.discard(use.environment)
+        elif not use.backed_out:
+            deployed_to.add(use.environment)
+    return bool(deployed_to) and not change.spec.removes
+
+
+def review_waits_until(change: ChangeRequest) -> datetime | None:
+    """Until when a review would end a cover that may still be needed; None if the change has nothing to cover."""
+    return back_out_until(change) if has_anything_to_cover(change, change.status.used_by) else None
 
 
 def uses_with_setbacks(change: ChangeRequest, promotions: Sequence[Promotion]) -> tuple[Use, ...]:
@@ -71,12 +81,14 @@ def uses_with_setbacks(change: ChangeRequest, promotions: Sequence[Promotion]) -
     if change.status.phase is not None and change.status.phase.ended:
         return change.status.used_by
     rollbacks = {p.metadata.uid for p in promotions if p.spec.action is Action.ROLLBACK}
+    backed_out = {p.metadata.uid for p in promotions if is_backed_out(p)}
     unhealthy = {p.metadata.uid for p in promotions if failed_watch(p) is not None}
     unwatched = {p.metadata.uid for p in promotions if is_inconclusive(p.status.watch)}
     rejected = {p.metadata.uid for p in promotions if p.status.phase is Phase.REJECTED and p.status.verified_at}
     return tuple(
         use.with_fields(
             rollback=use.promotion_uid in rollbacks or use.rollback,
+            backed_out=use.promotion_uid in backed_out or use.backed_out,
             unhealthy=use.promotion_uid in unhealthy or use.unhealthy,
             unwatched=use.promotion_uid in unwatched or use.unwatched,
             rejected=use.promotion_uid in rejected or use.rejected,

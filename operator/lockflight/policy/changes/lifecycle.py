@@ -33,7 +33,7 @@ from lockflight.policy.changes.asked import missing_approvals as missing_approva
 from lockflight.policy.changes.asked import roles_asked as roles_asked
 from lockflight.policy.changes.asked import roles_for_next_start as roles_for_next_start
 from lockflight.policy.changes.asked import roles_required as roles_required
-from lockflight.policy.changes.back_out import back_out_until, is_backed_out, uses_with_setbacks
+from lockflight.policy.changes.back_out import back_out_until, has_anything_to_cover, uses_with_setbacks
 from lockflight.policy.changes.decision_request import DecisionRequest as DecisionRequest
 from lockflight.policy.changes.emergency import (
     APPROVER,
@@ -417,7 +417,7 @@ def _used(  # noqa: PLR0913
         return ChangeState(ChangePhase.CLOSED, reasons.CLOSED, message, approved=True, outcome=ReviewOutcome.SUCCESSFUL)
     outcome = _describe_outcome(setbacks, remaining)
     covers_until = None if is_over else until
-    cover = "" if change.spec.removes or is_backed_out(uses) else _describe_cover(covers_until, zone_name)
+    cover = _describe_cover(covers_until, zone_name) if has_anything_to_cover(change, uses) else ""
     state = _in_review(change, release, covers_until, outcome + cover, now, persons)
     actual = outcome_of_uses(uses, is_complete=not remaining)
     if state.outcome is ReviewOutcome.SUCCESSFUL and actual is not ReviewOutcome.SUCCESSFUL:

@@ -26,7 +26,7 @@ from lockflight.policy.approvals.replaced import describe_replacement
 from lockflight.policy.approvals.required import same_person
 from lockflight.policy.calendar.meetings import Meeting
 from lockflight.policy.changes.asked import decide_by
-from lockflight.policy.changes.back_out import back_out_until
+from lockflight.policy.changes.back_out import review_waits_until
 from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.lifecycle import (
     asked_to_sign_off,
@@ -292,7 +292,7 @@ def review_requests_among(steps: Iterable[NextStep], change: ChangeRequest, now:
     step = next((each for each in steps if each.action is StepAction.REVIEW and each.is_on(change.kind, meta)), None)
     if step is None:
         return
-    waiting_since = back_out_until(change) or meta.creation_timestamp or _LONG_AGO
+    waiting_since = review_waits_until(change) or meta.creation_timestamp or _LONG_AGO
     waiting_since = min(waiting_since, step.by - DUE_SOON) if step.by else waiting_since
     if now < waiting_since:
         return

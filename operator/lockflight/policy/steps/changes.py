@@ -17,7 +17,7 @@ from lockflight.policy.approvals.decisions import how_to_approve, how_to_review
 from lockflight.policy.approvals.required import barred_from_reviewing, editors_of, same_person
 from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.asked import roles_asked, roles_required
-from lockflight.policy.changes.back_out import back_out_until, is_backed_out
+from lockflight.policy.changes.back_out import review_waits_until
 from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.lifecycle import asked_to_accept, asked_to_approve, asked_to_confirm
@@ -228,6 +228,8 @@ def _answers(change: ChangeRequest) -> Iterator[NextStep]:
 def _decisions(change: ChangeRequest, release: Release | None) -> Iterator[NextStep]:
     status, name, namespace = change.status, change.metadata.name, change.metadata.namespace
     not_ready = why_not_ready(change)
+    # The end of a hold is an edit, which voids all that was decided meanwhile.
+    would_be_void = bool(not_ready and change.spec.hold) or None
 
     def decision(action: StepAction, request: DecisionRequest, what: str, command: str, **more: object) -> NextStep:
         asked = {"count": request.missing, "barred": request.excluded, "by": request.by}
@@ -235,7 +237,11 @@ def _decisions(change: ChangeRequest, release: Release | None) -> Iterator[NextS
 
     is_owed = owes_ratification(change)
     action, verb = (StepAction.RATIFY, "ratify") if is_owed else (StepAction.APPROVE, "approve")
+    confirmations = {each.role: each for each in asked_to_confirm(change, release)}
     for request in asked_to_approve(change, release):
+        # A confirmation is an approval, too. It is sure to add one as long as nobody in that role has decided.
+        if request.role in confirmations and request.missing == 1 and not request.decided:
+            continue
         kubectl, why = how_to_approve(change, request.role, status.plan_digest), not_ready or status.waits_for
         why = "it was carried out as an emergency, which the CAB has to approve afterward" if is_owed else why
         if (missed := train_missed_by(change, release)) is not None:
@@ -263,13 +269,12 @@ def _decisions(change: ChangeRequest, release: Release | None) -> Iterator[NextS
                 at=at,
                 later=bool(not_ready) or None,
             )
-    for request in asked_to_confirm(change, release):
+    for request in confirmations.values():
         unmet = [each for each in status.unmet_conditions or () if each.role == request.role]
         why, kubectl = f"it is approved under the condition {list_conditions(unmet)}", how_to_confirm(change, unmet[0])
         what = f"confirm the condition of change {name}, once it is met"
-        yield decision(
-            StepAction.CONFIRM, request, what, f"lockflight -n {namespace} confirm {name}", why=why, kubectl=kubectl
-        )
+        command = f"lockflight -n {namespace} confirm {name}"
+        yield decision(StepAction.CONFIRM, request, what, command, why=why, kubectl=kubectl, later=would_be_void)
     losses = awaiting_acceptance(change)
     for request in asked_to_accept(change, release):
         why = f"{'; '.join(map(describe_undone, losses))}; otherwise, the team replaces the release"
@@ -277,7 +282,8 @@ def _decisions(change: ChangeRequest, release: Release | None) -> Iterator[NextS
             f"decide whether change {name} may undo {what_is_undone(losses)}",
             accept_command(change, losses),
         )
-        yield decision(StepAction.ACCEPT_LOSS, request, what, command, why=why, kubectl=status.how_to_accept_loss)
+        patch = status.how_to_accept_loss
+        yield decision(StepAction.ACCEPT_LOSS, request, what, command, why=why, kubectl=patch, later=would_be_void)
 
 
 def review_step(
@@ -290,8 +296,7 @@ def review_step(
     """
     owed = [each for each in open_debts(change) if each.gate != RATIFICATION]
     by = min((each.due_by for each in owed), default=None)
-    has_nothing_to_cover = change.spec.removes or is_backed_out(change.status.used_by)
-    covered_until = None if has_nothing_to_cover else back_out_until(change)
+    covered_until = review_waits_until(change)
     titles, why = ", ".join(debt_title(each) for each in accepted), "somebody who was not involved has to close it"
     if covered_until is not None and now < covered_until:
         why += "; a review ends the time in which it covers a rollback"

@@ -2,15 +2,19 @@
 
 from datetime import datetime
 
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.release import Release
-from lockflight.policy.steps.deadlines import Deadlines, deadlines_of, train_missed_by, train_to_take
-from lockflight.policy.steps.destinations import (
-    destinations_of,
-    unused_changes,
+from lockflight.policy.steps.deadlines import (
+    Deadlines,
+    deadline_without_release,
+    deadlines_of,
+    train_missed_by,
+    train_to_take,
 )
-from lockflight.policy.steps.objects import Objects, look_up
+from lockflight.policy.steps.destinations import destinations_of, unused_changes
+from lockflight.policy.steps.objects import Objects, environments_of, look_up
 
 
 class DueDates:
@@ -51,9 +55,18 @@ class DueDates:
             times.append(deadlines.tests if enters else deadlines.to_pass(tier))
         elif (tier is None or enters) and found.action not in (StepAction.RATIFY, StepAction.REVIEW):
             times.append(deadlines.start)
-        has_deadline = found.action.needs_people and found.action is not StepAction.END
-        by = min(filter(None, times), default=None) if has_deadline else None
+        by = min(filter(None, times), default=None) if _has_deadline(found) else None
         return found.with_fields(by=by, time_zone=zone)
+
+    def dated_for_change(self, found: NextStep, change: ChangeRequest, release: Release | None) -> NextStep:
+        """The same for a step on a change. An activity and a bulk change have no release, and so only one deadline."""
+        if release is not None:
+            return self.dated(found, release)
+        calendars = (self._objects.calendar(*each) for each in environments_of(self._objects, change))
+        zone = next((each.spec.time_zone for each in calendars if each is not None), None)
+        is_preparation = _has_deadline(found) and found.action is not StepAction.REVIEW
+        ready_by = deadline_without_release(change, self._now) if is_preparation else None
+        return found.with_fields(by=min(filter(None, (found.by, ready_by)), default=None), time_zone=zone)
 
     def _has_entered_uat(self, release: Release) -> bool:
         environments = self._objects.environments(release.metadata.namespace)
@@ -89,3 +102,7 @@ class DueDates:
                 deadlines = deadlines_of(train, unused, environments[name], calendar, self._now)
             self._deadlines[key] = deadlines, calendar.spec.time_zone if calendar else None
         return self._deadlines[key]
+
+
+def _has_deadline(found: NextStep) -> bool:
+    return found.action.needs_people and found.action is not StepAction.END

@@ -1,8 +1,9 @@
 """The objects that next steps are read from."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Protocol
 
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.kinds import AnyObject
 from lockflight.api.next_steps import StepObject
@@ -50,3 +51,10 @@ class Objects(Protocol):
 def look_up(objects: Objects, kind: str, namespace: str, name: str) -> AnyObject | None:
     """The object with this kind and name, if it exists. The name is not validated, so it may be empty."""
     return objects.find(StepObject.model_construct(kind=kind, namespace=namespace, name=name))
+
+
+def environments_of(objects: Objects, change: ChangeRequest) -> Iterator[tuple[str, EffectiveEnvironment]]:
+    """The environments of a change that exist, each with its stack. A bulk change has them in each of its stacks."""
+    for stack in [each.stack for each in change.spec.releases or ()] or [change.metadata.namespace]:
+        known = objects.environments(stack)
+        yield from ((stack, known[name]) for name in change.spec.environments if name in known)

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
+from functools import partial
 from typing import Final
 
 from lockflight.api import reasons
@@ -36,7 +37,6 @@ from lockflight.policy.steps.changes import (
     schedule_step,
     steps_to_authorize,
 )
-from lockflight.policy.steps.deadlines import deadline_without_release
 from lockflight.policy.steps.debts import DebtSteps
 from lockflight.policy.steps.destinations import (
     catching_up,
@@ -49,7 +49,7 @@ from lockflight.policy.steps.destinations import (
 )
 from lockflight.policy.steps.due_dates import DueDates
 from lockflight.policy.steps.entering import end_step, raise_step, steps_to_enter, steps_without_place
-from lockflight.policy.steps.objects import Objects, look_up
+from lockflight.policy.steps.objects import Objects, environments_of, look_up
 from lockflight.policy.steps.order import in_order
 from lockflight.policy.steps.started import sign_off_step, steps_while_running, work_of
 from lockflight.policy.steps.stops import approvals_that_open, past_freezes, unhold_step, with_end_of_hold
@@ -489,16 +489,15 @@ class _Walk:
         phase, release = change.status.phase, self.release_of(change)
         if phase is not None and phase.ended:
             return
+        dated = partial(self._dates.dated_for_change, change=change, release=release)
         wanted, route = change.spec.replaces, release.status.route if release else None
         candidate = wanted.release if wanted and not (route and route.replaces) else None
         if candidate is not None and release is not None:
             for inputs in filter(None, (self._objects.planned(release, name) for name in unused_in(change)[:1])):
                 yield from steps_without_place(change, inputs, self._now)
-        ready_by = deadline_without_release(change, self._now) if release is None else None
-        for found in steps_to_authorize(change, release):
-            each = found.with_fields(by=ready_by) if ready_by and found.action.is_decision else found
+        for each in steps_to_authorize(change, release):
             takes_place = candidate is not None and each.action.needs_people and each.action is not StepAction.END
-            yield self._dates.dated(each.with_fields(displaces=candidate) if takes_place else each, release)
+            yield dated(each.with_fields(displaces=candidate) if takes_place else each)
         accepted = []
         for debt in in_working_order(open_debts(change)):
             if not is_settled_by_decisions(debt):
@@ -518,20 +517,14 @@ class _Walk:
                 f"change {change.metadata.name} to close by itself",
                 "it has succeeded, and still covers a rollback",
             )
-            yield self._dates.dated(
-                step(StepAction.WAIT, None, what, change, why=why, at=back_out_until(change)), release
-            )
+            yield dated(step(StepAction.WAIT, None, what, change, why=why, at=back_out_until(change)))
         elif phase is ChangePhase.REVIEW:
-            stacks = [each.stack for each in change.spec.releases or ()] or [change.metadata.namespace]
-            known = (
-                self._objects.environments(stack).get(name) for stack in stacks for name in change.spec.environments
-            )
             is_reviewed = approved is not None and approved.reason == reasons.REVIEW_OUTSTANDING
             is_owed = any(each.gate != RATIFICATION and is_settled_by_decisions(each) for each in open_debts(change))
             if is_reviewed and not (accepted or is_owed):
                 return
-            if (role := reviewing_role(filter(None, known))) is not None:
-                yield self._dates.dated(review_step(change, release, role, accepted, self._now), release)
+            if (role := reviewing_role(each for _, each in environments_of(self._objects, change))) is not None:
+                yield dated(review_step(change, release, role, accepted, self._now))
             else:
                 what = f"have change {change.metadata.name} reviewed"
                 why, command = "the rules no longer name a role for that", review_command_for(change)

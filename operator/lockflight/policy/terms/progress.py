@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from lockflight.api.analysis import AnalysisState, WatchStatus
-from lockflight.api.promotion import Outcome, Phase, Promotion, PromotionStatus, StepStatus, WaveStatus
+from lockflight.api.promotion import Action, Outcome, Phase, Promotion, PromotionStatus, StepStatus, WaveStatus
 from lockflight.api.reasons import CHANGE_CONTROL
 from lockflight.policy.terms.gate_traits import gates_where
 
@@ -53,6 +53,15 @@ def has_left_changes(promotion: Promotion) -> bool:
         # A back-out can fail.
         return any(component.state in ("Deployed", "Failed", "Aborted") for component in status.components)
     return status.execution.remediation != "None"
+
+
+def is_backed_out(promotion: Promotion) -> bool:
+    """Whether it is a deployment that has changed its target, and has taken that back."""
+    status = promotion.status
+    if promotion.spec.action is not Action.DEPLOY or status.execution is None or status.finished_at is None:
+        return False
+    has_gone_back = status.execution.remediation in ("Rollback", "Uninstall") and not has_left_changes(promotion)
+    return has_gone_back or status.phase is Phase.ROLLED_BACK
 
 
 def clusters_with_release(waves: Iterable[WaveStatus]) -> tuple[str, ...]:

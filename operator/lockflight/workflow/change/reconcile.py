@@ -42,7 +42,7 @@ from lockflight.workflow.change.train import train_of
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, key_of
 from lockflight.workflow.runtime.status import write_status
-from lockflight.workflow.steps import with_next_steps
+from lockflight.workflow.steps import outdated_at, steps_key, with_next_steps
 
 __all__ = [
     "AFTER_USE",
@@ -104,7 +104,10 @@ async def write_change(deps: Deps, change: ChangeRequest, decision: ChangeDecisi
     # No event reports that a registry or the archive is back, or that a missing Secret was created.
     lacks_history = status.history is not None and status.history.incomplete is not None
     plan_again = (decision.lacks_plan or lacks_history) and not change_is_finished(written)
-    times = (decision.retry_at, deps.clock.now() + deps.options.plan_retry if plan_again else None)
+    now = deps.clock.now()
+    # The steps of a change for one release are refreshed with those of the release.
+    refresh_at = outdated_at(status.next_steps, now) if steps_key(change) is None else None
+    times = (decision.retry_at, refresh_at, now + deps.options.plan_retry if plan_again else None)
     return min(filter(None, times), default=None)
 
 

@@ -11,9 +11,9 @@ from lockflight.api.fixes import MAX_UNDONE_TEXT, ApplicationFixes, UndoneFix
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Obstacle, Release
 from lockflight.policy.changes.fixes.acceptance import judge_losses
-from lockflight.policy.changes.fixes.record import Production, is_backed_out, losses_shown
+from lockflight.policy.changes.fixes.record import Production, losses_shown
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.progress import promoted_application
+from lockflight.policy.terms.progress import is_backed_out, promoted_application
 from lockflight.policy.terms.services import service_of
 from lockflight.policy.terms.undone_text import describe_blocking
 from lockflight.policy.terms.versions import version_order

@@ -29,7 +29,7 @@ from lockflight.policy.changes.fixes.undoing import (
 from lockflight.policy.changes.fixes.values import changed_values, with_originals
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.source.origin import commit_of
-from lockflight.policy.terms.progress import execution_start, has_left_changes
+from lockflight.policy.terms.progress import execution_start, has_left_changes, is_backed_out
 from lockflight.policy.terms.services import Service, service_of
 from lockflight.policy.terms.versions import version_order
 
@@ -341,15 +341,6 @@ def _as_of(fix: Fix, version: str) -> Fix:
     return fix.with_fields(
         included_by=kept(fix.included_by), merged_by=kept(fix.merged_by), undone_by=kept(fix.undone_by)
     )
-
-
-def is_backed_out(promotion: Promotion) -> bool:
-    """Whether it is a deployment that has changed its target, and has taken that back."""
-    status = promotion.status
-    if promotion.spec.action is not Action.DEPLOY or status.execution is None or status.finished_at is None:
-        return False
-    has_gone_back = status.execution.remediation in ("Rollback", "Uninstall") and not has_left_changes(promotion)
-    return has_gone_back or status.phase is Phase.ROLLED_BACK
 
 
 def _has_settled(promotion: Promotion) -> bool:
