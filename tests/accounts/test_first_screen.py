@@ -2,12 +2,16 @@
 
 import re
 
-from lockflight.api.changerequest import ChangePlan, ChangeRequest
+import pytest
+
+from lockflight.api.changerequest import ChangePlan, ChangeRequest, FreezeInSchedule
 from lockflight.api.history import MAX_CHECKS, MAX_STAGES, CheckResult, StageResult
 from lockflight.insight.views.change import field_rows
 from lockflight.policy.account import account_of
 from lockflight.policy.changes.stages import for_status
 from lockflight.policy.plans.difference import field_changes
+from tests.unit.policy.builders import NOW, change
+from tests.unit.policy.tables.cases import with_status
 from tests.workflow.company import beginning, live
 from tests.workflow.fixes import NEW
 from tests.workflow.test_waves import approved, regions
@@ -194,3 +198,13 @@ def test_a_test_of_the_chart_is_not_shown_as_deployed():
     changes = tuple(field_changes([], planned, None, str))
     rows = field_rows(ChangePlan(environment="production", digest=f"sha256:{'a' * 64}", changes=changes))
     assert [row[0] for row in rows] == ["Pod check (only in a Helm test)", "Pod web"]
+
+
+@pytest.mark.parametrize(("closes", "is_topic"), [((False, False), False), ((False, True), True)])
+def test_a_freeze_that_leaves_no_time_in_one_environment_is_to_be_discussed(closes, is_topic):
+    freezes = tuple(
+        FreezeInSchedule(freeze="payments/audit", reason="Audit", environment=name, start=NOW, closes_schedule=closed)
+        for name, closed in zip(("uat", "production"), closes, strict=True)
+    )
+    account = account_of(with_status(change(environments=["uat", "production"]), freezes=freezes), None)
+    assert ("a freeze covers its schedule" in account.topics) is is_topic

@@ -6,6 +6,7 @@ import pytest
 
 from lockflight.api.coverage import Coverage
 from lockflight.api.release import Release
+from lockflight.api.services import Departure
 from lockflight.policy.approvals.coverage import (
     UndoneDeployments,
     contributions_to_keep,
@@ -130,3 +131,18 @@ def test_the_work_items_of_an_undone_deployment_are_only_complete_if_its_own_wer
     earlier = Coverage(**{"environment": "production", "versions": ("1.1.0",), "since": ("1.0.0",), **known})
     undone = UndoneDeployments({"1.1.0"}, (earlier,))
     assert coverage("production", RELEASES["1.2.0"], RELEASES, ["1.0.0"], undone=undone).lacks_work_items is lacks
+
+
+@pytest.mark.parametrize(("undone", "running"), [("0.9.0", ["1.0.0"]), ("1.1.0", [])])
+def test_no_work_items_are_lacking_unless_an_undone_version_comes_again_over_a_running_one(undone, running):
+    covers = coverage("production", RELEASES["1.2.0"], RELEASES, running, undone=UndoneDeployments({undone}, ()))
+    assert covers.lacks_work_items is None
+
+
+@pytest.mark.parametrize("is_back", [False, True])
+def test_a_promotion_covers_that_its_application_had_left_unless_it_runs_again(is_back):
+    left = Departure(application="payments", version="2.3.1", left_at=builders.ONE_HOUR_AGO, promotion_uid="removal")
+    production = builders.environment()
+    production = production.with_fields(status=production.status.with_fields(departures=(left,)))
+    s = builders.world(environment=production, revisions=(builders.revision(),) if is_back else ())
+    assert coverage_of_target(s, builders.change()).absence == (None if is_back else left)

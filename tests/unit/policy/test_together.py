@@ -1,6 +1,7 @@
 """The order of a group, and which changes form one."""
 
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 
@@ -48,6 +49,25 @@ def test_nobody_starts_if_two_can_only_be_updated_at_once():
     group = [release("api", "2.0.0", web=">=2"), release("web", "2.0.0", api=">=2"), release("admin", "1.0.0")]
     stuck = dict.fromkeys(("api", "web"), "CompanionsWithoutOrder")
     assert verdicts(group, running) == {**stuck, "admin": "CompanionNotReady"}
+
+
+@pytest.mark.parametrize(
+    ("obstacles", "named"),
+    [(("soon", "later"), "later"), (("later", "people"), "people"), (("people", "failed", "later"), "failed")],
+)
+def test_a_failure_is_named_first_then_what_people_have_to_do_then_the_latest_time(obstacles, named):
+    promotion = Promotion.model_validate(fakes.promotion("1.0.0", "production"))
+
+    def companion(name):
+        opens_at = {"soon": fakes.NOW + timedelta(hours=1), "later": fakes.NOW + timedelta(hours=2)}.get(name)
+        gate = GateStatus(name="Soak", outcome=Outcome.WAITING, reason="Soaking", retry_at=opens_at)
+        progress = Progress.FAILED if name == "failed" else Progress.WAITING
+        return Companion(release=release(name, "1.0.0"), promotion=promotion, progress=progress, checked_gates=(gate,))
+
+    group = Companions(others=tuple(map(companion, obstacles)), running={})
+    s = Snapshot("payments", promotion, release("api", "1.0.0"), companions=group)
+    verdict = wait_for_companions(s, {"Requires": passed()}, fakes.NOW)
+    assert [each.name for each in verdict.blockers] == [f"{named}-1.0.0"]
 
 
 def change(name, together, **status):

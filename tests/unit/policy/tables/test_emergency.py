@@ -488,6 +488,27 @@ def test_a_bypass_of_sign_offs_does_not_spare_a_hotfix_the_rest_of_its_path():
     assert (order.open, may_read_secrets(s, NOW), may_read_secrets(world(), NOW)) == (False, False, True)
 
 
+@pytest.mark.parametrize(
+    ("bypass", "proof", "reads_secrets"),
+    [
+        (["SignOffs"], UNSIGNED, True),
+        (["Order"], UNSIGNED, False),
+        (["SignOffs"], UNSIGNED | {"verified_at": None}, False),
+    ],
+)
+def test_a_test_environment_reads_its_secrets_if_only_a_sign_off_is_missing_that_an_emergency_may_skip(
+    bypass, proof, reads_secrets
+):
+    s = into(
+        environment("uat", "UAT"),
+        release=release(passed=(passage("system-test", **proof),)),
+        changes=(),
+        hotfix_changes=(emergency(approvals=()),),
+        productions_ahead=(effective(lenient(bypass=bypass)),),
+    )
+    assert (judge(reasons.ORDER, s).open, may_read_secrets(s, NOW)) == (False, reads_secrets)
+
+
 def test_a_second_start_keeps_an_approval_that_was_relayed_for_the_first():
     relayed = approval(CONNECTOR, on_behalf_of="alice").with_fields(ticket="lf-1")
     made = used(relayed, BOB)

@@ -622,6 +622,23 @@ def test_gate_order_needs_all_that_is_left_of_a_path_and_never_skips_tier_local(
     assert (path.names, path.any_of_them) == (("local",), False)
 
 
+def test_an_environment_before_two_skipped_ones_is_required_once():
+    left, right = (environment(name, "UAT", promotesFrom=["system-test"]) for name in ("left", "right"))
+    last, made = production(promotesFrom=["left", "right"]), release(passed=map(passage, ("system-test", "production")))
+    upstream = {each.metadata.name: effective(each) for each in (left, right, SYSTEM_TEST)}
+    path = upstream_path(inputs_of(scene(change(), last=last, upstream=upstream, **RUNS | {"release": made})), NOW)
+    assert (path.names, path.skipped) == (("system-test",), ("left", "right"))
+
+
+def test_a_hotfix_that_skips_an_environment_still_soaks_in_the_one_before_it():
+    rules = calendar(hotfix={"tiers": ["Integration", "UAT", "Production"], "approvals": [{"role": "cab"}]})
+    fix = release(type="Hotfix", passed=(passage("integration", running_since=ago(4)),), **OF_RUNNING)
+    s = scene(HOTFIX, environment("uat", "UAT", soak="10h"), rules=rules, release=fix)
+    assert upstream_path(inputs_of(s), NOW).skipped == ("system-test",)
+    verdict = judge(reasons.SOAK, s)
+    assert (verdict.reason, verdict.retry_at) == (reasons.SOAKING, NOW + hours(6))
+
+
 def test_gate_order_does_not_ask_a_hotfix_that_runs_for_its_whole_path_again():
     fix = release(type="Hotfix", passed=(passage(), passage("production")), **OF_RUNNING)
     assert judge(reasons.ORDER, scene(change(), **RUNS | {"release": fix})).open
