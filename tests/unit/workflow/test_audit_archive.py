@@ -7,10 +7,14 @@ import pytest
 
 from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditAction
-from lockflight.api.common import find
+from lockflight.api.common import Tier, find
+from lockflight.api.release_record import PrunedVersion
 from lockflight.policy.audit import release_records
 from lockflight.policy.audit.archive import RESTORE_PREFIX, record_path, restore_order
 from lockflight.policy.audit.chain import Head, head_of
+from lockflight.policy.audit.losses import file_number
+from lockflight.policy.retention.archived import ArchivedObjects, pruned_record
+from lockflight.policy.retention.plan import Leaving
 from lockflight.ports.errors import RefusedError, UnreachableError
 from lockflight.workflow.audit import archive
 from lockflight.workflow.audit.archive import (
@@ -21,9 +25,10 @@ from lockflight.workflow.audit.archive import (
     keep_posting,
     keep_pruning,
 )
+from lockflight.workflow.audit.continuity import find_gaps
 from lockflight.workflow.audit.trail import seal_promotion
 from tests.unit.policy.builders import NOW, ROOT, STACK, digest
-from tests.unit.policy.retained import ago, change_for, place, ran, refused, with_meta
+from tests.unit.policy.retained import ago, build, change_for, named, place, ran, refused, with_meta
 from tests.unit.workflow.archived_hub import ArchivedHub, after_first_call, entry
 
 UAT = place("uat")
@@ -72,6 +77,34 @@ async def test_a_new_process_fills_a_gap_in_the_archive() -> None:
     del hub.archive.contents[record_path(STACK, 2)]
     await archiver(hub).round()
     assert hub.archive.puts == paths(2, 3, 4)
+
+
+@pytest.mark.parametrize("is_in_cluster", [True, False])
+async def test_a_record_that_the_archive_loses_is_copied_again_if_the_cluster_has_it(is_in_cluster: bool) -> None:
+    hub = await hub_with(4)
+    await (running := archiver(hub)).round()
+    del hub.archive.contents[record_path(STACK, 2)]
+    if not is_in_cluster:
+        hub.cluster.delete("AuditRecord", ROOT, f"{STACK}-0000000002")
+    await running.round(check_now=True)
+    assert (record_path(STACK, 2) in hub.archive.contents) is is_in_cluster
+    assert ("the archive lacks audit record" in problem(hub)) is not is_in_cluster
+
+
+@pytest.mark.parametrize(("lost", "expected"), [((), [(1, 3)]), ((2,), [(1, 1), (3, 3)])])
+async def test_missing_files_form_one_gap_unless_a_record_between_them_is_lost(
+    lost: tuple[int, ...], expected: list[tuple[int, int]]
+) -> None:
+    hub = ArchivedHub()
+    for number in (1, 2, 3):
+        version = PrunedVersion(application="payments", version=f"{number}.0.0", digest=digest("1"), tier=Tier.UAT)
+        leaving = Leaving(named(number), ArchivedObjects(release=build(number)), version)
+        await hub.trail.seal(STACK, pruned_record(STACK, [leaving.entry(digest(f"file {number}"))]))
+    spans = await hub.trail.spans()
+    hub.lose_records(*lost)
+    gaps = (await find_gaps(hub.deps, hub.archive, spans))[STACK]
+    found = [(each.first, each.last) for each in gaps if each.files]
+    assert found == [(file_number(first, 0), file_number(last, 0)) for first, last in expected]
 
 
 async def test_records_that_only_the_archive_has_hold_up_nothing() -> None:

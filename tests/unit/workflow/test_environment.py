@@ -29,8 +29,11 @@ from tests.unit.policy.builders import (
     passage,
     promotion,
     release,
+    revision,
 )
+from tests.unit.workflow.archived_hub import ArchivedHub
 from tests.unit.workflow.deps import make_deps
+from tests.unit.workflow.test_release_record_adverse_events import record
 
 HOLD = {"hold": {"reason": "audit"}}
 SERVERS = (MetricsServer(name="main", url="https://metrics.example"),)
@@ -183,6 +186,17 @@ async def test_health_and_doubts_are_kept_only_for_the_applications_that_they_ar
     status = (await reconciled(deps_with(obj), obj)).status
     assert (status.health, status.unknown_targets) == (healths[:1], unknown[1:])
     assert status.running == "payments-2.4.0 (Crashing), ledger: unknown"
+
+
+@pytest.mark.parametrize(("deployed_by", "is_unknown"), [("9", True), ("uid-of-another-stack", False)])
+async def test_a_new_environment_doubts_only_what_its_namesake_has_left_running(deployed_by, is_unknown):
+    obj = environment("uat", "UAT", promotesFrom=[])
+    hub = ArchivedHub(obj)
+    await record(hub, 9)
+    hub.clock.move_to(NOW)
+    hub.deps.helm.put("payments-uat", revision(promotion_uid=deployed_by))
+    doubts = (await reconciled(hub.deps, obj)).status.unknown_targets or ()
+    assert [(each.application, each.last_started) for each in doubts] == ([("payments", "1.0.0")] if is_unknown else [])
 
 
 COPIES = {

@@ -96,7 +96,9 @@ async def test_a_version_is_used_once_it_was_deployed_to_uat(expected: bool, obj
 
 
 async def after_pruning(*, has_release: bool = True) -> ArchivedHub:
-    hub, release = ArchivedHub(), build(1, was_in("uat", verified_at=ago(9), digest=digest("1")))
+    """Release 1 was verified in UAT, and only deployed to production."""
+    passages = was_in("uat", verified_at=ago(9), digest=digest("1")), was_in("production", digest=digest("1"))
+    hub, release = ArchivedHub(), build(1, *passages)
     objects = ArchivedObjects(release=release if has_release else None, promotions=(ran(1),))
     await hub.deps.documents.keep_pruned(STACK, named(1), content := archived_file(objects), NOW)
     version = PrunedVersion(application="payments", version="1.0.0", digest=digest("1"), tier=Tier.UAT)
@@ -108,7 +110,8 @@ async def after_pruning(*, has_release: bool = True) -> ArchivedHub:
 
 async def test_only_the_same_content_gets_the_proofs_of_a_pruned_release() -> None:
     hub = await after_pruning()
-    assert [each.verified_at for each in await release_record.earlier_passages(hub.deps, ONE)] == [ago(9)]
+    proofs = await release_record.earlier_passages(hub.deps, ONE)
+    assert [(each.name, each.verified_at) for each in proofs] == [("uat", ago(9))]
     assert not await release_record.earlier_passages(hub.deps, build(1, status={"digest": digest("2")}))
     hub.archive.problem = UnreachableError("no answer")
     with pytest.raises(release_record.ArchiveNeededError):

@@ -8,8 +8,9 @@ import pytest
 from lockflight.api.changerequest import ChangePhase
 from lockflight.api.promotion import Phase
 from lockflight.insight.views.train import Standing
-from lockflight.operations.errors import InputError
+from lockflight.operations.errors import ForbiddenError, InputError
 from lockflight.operations.freezes import wall_clock
+from lockflight.operations.train.listing import Outcome
 from tests.unit.policy.builders import NOW, ROOT, digest, use
 
 from .trains import API, CALENDAR, LEDGER, TRAIN, WEB, Scene, aboard, build, cases, changed, edited, promoted, stop
@@ -134,6 +135,13 @@ def test_what_stays_held(chosen, expected):
     said = scene.take("unhold", *chosen)
     assert (stops(scene), scene.written) == (expected, ["no-go"])
     assert ("except for" in said[-1]) == bool(expected and expected[0][0])
+
+
+def test_no_release_is_called_resumed_if_the_hold_of_its_train_cannot_be_ended():
+    scene = held(API, WEB)
+    scene.api.refuse = ForbiddenError("not yours")
+    assert [each.partition(":")[0] for each in scene.take("unhold")] == [Outcome.REFUSED] * 3
+    assert stops(scene) == [([], [])]
 
 
 @cases(

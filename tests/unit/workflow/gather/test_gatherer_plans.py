@@ -18,11 +18,12 @@ from tests.unit.workflow.target import manifest
 BACK, TAGGED = b.promotion("back", action="Rollback"), "registry.example/app:2.4.0"
 
 
-def replaced(promotion: Any, *objects: Any, **values: Any) -> Stack:
+def replaced(promotion: Any, *objects: Any, adopts: str | None = None, **values: Any) -> Stack:
     """The promotion's release was verified here, and then replaced by a revision with ``values``."""
     stack = Stack(*objects, promotion=promotion)
-    stack.put(deployed(stack.new, name="first"))
-    stack.install(revisions_from_status(row(stack.new, promotion_uid="uid-first"))[0])
+    release = stack.release(adopts=adopts, passed=()) if adopts else stack.new
+    stack.put(deployed(release, name="first"))
+    stack.install(revisions_from_status(row(release, promotion_uid="uid-first"))[0])
     stack.helm.upgrade_by_hand(TARGET, "payments-app", **values)
     return stack
 
@@ -42,6 +43,16 @@ async def test_only_a_rollback_with_todays_values_needs_its_chart_to_render() ->
     stack = replaced(b.promotion("back", action="Rollback", currentValues=True))
     stack.helm.render_error = "no such value"
     assert "no such value" in (await stack.fresh()).plan.message
+
+
+@cases("is_chart_gone, is_planned", {"its chart is gone": (True, True), "it does not render": (False, False)})
+async def test_helms_history_only_stands_in_for_the_chart_of_an_adopted_release(
+    is_chart_gone: bool, is_planned: bool
+) -> None:
+    stack = replaced(BACK, adopts="production")
+    stack.charts.down, stack.helm.render_error = is_chart_gone, "no such value"
+    plan = (await stack.fresh()).plan
+    assert getattr(plan, "reason", None) == (None if is_planned else "RenderFailed")
 
 
 @cases("promotion, result", {"a rollback": (BACK, "Kept"), "a deployment": (b.promotion(), "NotAllowed")})
