@@ -45,6 +45,9 @@ async def test_a_standard_change_beyond_its_pattern(story):
     release = await story.build("1.1.0")
     await story.run("jo", f"change new --env production --release {release} --standard patch-upgrade", exit_code=None)
     story.steps()
+    story.note("the pattern gets an edit that nobody has approved")
+    await story.company.edit_rule("StandardChange", "patch-upgrade", maxUses=99)
+    story.steps()
     story.compare("exceeded_pattern")
 
 
@@ -85,8 +88,11 @@ async def test_an_emergency_beside_a_candidate(story):
 
 async def test_an_emergency_that_the_candidate_lacks(story):
     await story.ready_candidate()
-    await story.emergency("--security-impact none")
+    fix = await story.emergency("--security-impact none")
     story.steps()
+    await story.run("jo", f"hold {fix} --reason Doubts")
+    story.steps()
+    await story.run("jo", f"unhold {fix}")
     await story.run("erin", "approve inc --role ecab")
     story.steps()
     story.compare("lost_hotfix")

@@ -185,3 +185,11 @@ async def test_services_that_go_together(tmp_path):
     story.steps()
     story.account(f"{payments}-production")
     story.compare("together")
+
+
+async def test_a_release_whose_chart_cannot_be_read(story):
+    story.note("the registry is down")
+    story.company.charts.down = True
+    await story.build("1.1.0")
+    story.steps()
+    story.compare("unresolved_chart")

@@ -47,6 +47,8 @@ async def test_a_waiting_rollback_does_not_undo_the_fix_that_came_first(company)
     assert await company.running("production") == {"app": "1.1.1"}
     assert await company.gate(WAITING_ROLLBACK, "Concurrency") == "Overtaken"
     assert "promote payments-1.0.0" not in company.read("why", WAITING_ROLLBACK).output
+    step, *_ = (await company.status("ChangeRequest", change := "payments-1.0.0-production-back"))["nextSteps"]
+    assert (step["what"], "(Overtaken)" in step["why"]) == (f"cancel change {change}", True)
 
 
 async def test_a_rollback_that_waits_for_its_lead_time_names_the_way_for_an_incident(company):
