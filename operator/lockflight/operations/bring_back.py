@@ -3,7 +3,6 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action
 from lockflight.insight.displaced import Displaced
@@ -51,7 +50,7 @@ def _promote(app: Session, displaced: Displaced, *, interrupts: bool) -> Comebac
 
 def missing_hotfixes(app: Session, comebacks: Sequence[Comeback]) -> Iterator[str]:
     """Warnings about releases that come back, but cannot follow the fix to production."""
-    environments = [each for each in list_all(app, Environment, app.namespace) if each.spec.tier is Tier.PRODUCTION]
+    environments = list_all(app, Environment, app.namespace)
     pairs = {(each.displaced.release.metadata.name, each.displaced.fix.metadata.name): each for each in comebacks}
     for (name, _), comeback in pairs.items():
         release, fix = comeback.displaced.release, comeback.displaced.fix
