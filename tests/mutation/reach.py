@@ -12,7 +12,7 @@ import pytest
 
 from tests.mutation import forks, swapping
 from tests.mutation.mutants import Mutant, Unit
-from tests.mutation.targets import SECONDS_PER_MODULE
+from tests.mutation.targets import SECONDS_PER_MODULE, STORIES, TOLD_IN_STORIES
 
 _MAX_SECONDS = 120
 _RARE = 200
@@ -61,8 +61,8 @@ def _record(modules: Sequence[Sequence[pytest.Item]], units: Sequence[Unit]) -> 
     for module in modules:
         tests, deadline = {}, forks.processor_time() + SECONDS_PER_MODULE
         for item in _first_cases_first(module):
-            if forks.processor_time() > deadline:
-                break
+            if forks.processor_time() > deadline and item.get_closest_marker("slow"):
+                continue
             seen.clear()
             swapping.forget_results(units)
             forks.limit(_MAX_SECONDS)
@@ -80,6 +80,11 @@ def _first_cases_first(items: Sequence[pytest.Item]) -> list[pytest.Item]:
     """So that a test with many cases leaves time for the others of its module."""
     cases = (list(each) for _, each in groupby(items, key=lambda item: item.nodeid.partition("[")[0]))
     return [item for same_place in zip_longest(*cases) for item in same_place if item is not None]
+
+
+def is_story_for(mutant: Mutant, test: str) -> bool:
+    """Whether the test compares all that the mutant's package says. Those come first, and all of them run."""
+    return test.startswith(STORIES) and mutant.unit.module.__name__.startswith(TOLD_IN_STORIES)
 
 
 class Reach:
@@ -136,7 +141,7 @@ class Reach:
         for test in sorted(sorted(self._covering(mutant)), key=price):
             cases[function := test.partition("[")[0]] += 1
             prices[test] = price(test) * cases[function] ** 0.5
-        return sorted(prices, key=prices.__getitem__)
+        return sorted(prices, key=lambda test: (not is_story_for(mutant, test), prices[test]))
 
     def _covering(self, mutant: Mutant) -> set[str]:
         unit = mutant.unit

@@ -97,6 +97,8 @@ TESTS = (
     "tests/stored",
     "tests/accounts",
     "tests/transcripts",
+    "tests/ticket_systems",
+    "tests/simulation/test_found.py",
     "tests/simulation/test_obedient_user.py",
 )
 """A program that a test starts does not see the mutant, and a random history outlasts a mutant's time."""
@@ -110,7 +112,11 @@ TOO_SLOW = (
 """Tests among these that need longer for their preparation than a mutant gets."""
 
 SECONDS_PER_MODULE = 20
-"""The tests of a module that would begin after so much processor time are left out."""
+"""The slow tests of a module that would begin after so much processor time are left out."""
+
+STORIES = "tests/transcripts"
+TOLD_IN_STORIES = ("lockflight.policy.steps", "lockflight.policy.account")
+"""Nearly every test runs these packages, but only the stories compare all that they say."""
 
 
 def files() -> list[Path]:

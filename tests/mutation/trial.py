@@ -8,7 +8,7 @@ import pytest
 
 from tests.mutation import forks, swapping
 from tests.mutation.mutants import Mutant, Unit
-from tests.mutation.reach import Reach
+from tests.mutation.reach import Reach, is_story_for
 
 _PATIENCE = 10
 """A test hangs after this many seconds of processor time, plus five times what it usually takes."""
@@ -68,5 +68,7 @@ class Trials:
             forks.limit(_PATIENCE + 5 * self._reach.seconds[test])
             passed = forks.passes(self._items[test])
             yield {"passed": passed}
+            if mutant and is_story_for(mutant, test):
+                deadline = forks.processor_time() + self._seconds
             if not passed or forks.processor_time() > deadline:
                 return
