@@ -224,8 +224,10 @@ def _with_environment(context: ReadContext, objects: Objects, snapshot: Snapshot
     destinations = tuple(_destinations(context, objects, effective))
     has_emergency = any(map(is_emergency, (*objects.changes, *objects.hotfix_changes)))
     # Some routes skip environments or sign-offs, and results can be withdrawn: then all upstream ones matter.
+    # They also do for a promotion that does not exist yet, because people are told where its release has to go first.
     all_upstream = (
         bool(destinations)
+        or snapshot.promotion.metadata.uid == PLANNED_UID
         or has_emergency
         or (release is not None and any(each.skipped_sign_offs for each in release.status.environments))
         or (release is not None and (release.spec.type is ReleaseType.HOTFIX or may_have_withdrawn_results(release)))
