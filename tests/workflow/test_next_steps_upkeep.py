@@ -194,3 +194,22 @@ async def test_steps_are_written_after_a_conflict_although_the_watch_is_silent(w
     waiting.edit_before_watch("Release", RELEASE)
     await waiting.process.settle()
     assert await actions(waiting, "Release", RELEASE) == ["Approve"]
+
+
+@pytest.mark.parametrize("command", [["board"], ["why", RELEASE], ["why", PROMOTION]])
+async def test_no_command_repeats_the_steps_for_a_gate_that_was_passed(waiting: FakeWorld, command: list[str]) -> None:
+    await waiting.approve("chg-1")
+    await waiting.watch()
+    await waiting.process.process_key(Key("Promotion", waiting.stack, PROMOTION))
+    assert (await waiting.phase(PROMOTION), await actions(waiting, "Release", RELEASE)) == ("Succeeded", ["Approve"])
+    assert "approve change" not in (await run_as(waiting, "jo", command)).output
+
+
+async def test_without_a_calendar_the_first_step_is_still_to_the_first_environment(fake: FakeWorld) -> None:
+    await fake.environment("integration", INTEGRATION)
+    await fake.environment("uat", {**UAT, "promotesFrom": ["integration"]})
+    await fake.environment("production", {**PRODUCTION, "promotesFrom": ["uat"]})
+    await fake.change("chg-1", await fake.release("1.0.0"))
+    await fake.settle()
+    first, *_ = (await fake.status("Release", RELEASE))["nextSteps"]
+    assert first["what"] == f"promote {RELEASE} to integration"

@@ -296,7 +296,7 @@ def _show_board(app: App, stack: Stack, root: str) -> None:
         for each in refused:
             output.line(f"{each.environment} rejects {each.release}: {each.text}")
     in_table = {step.what for each in stack.moving for step in (each.promotion.status.next_steps or ())[:1]}
-    ahead = {each.metadata.name: _ahead(each, app.now()) for each in stack.releases}
+    ahead = {name: _ahead(steps, app.now()) for name, steps in stack.next_steps.items()}
     if waiting := {name: steps for name, steps in ahead.items() if steps and steps[0].what not in in_table}:
         click.echo()
         for name, steps in waiting.items():
@@ -318,6 +318,6 @@ def _show_board(app: App, stack: Stack, root: str) -> None:
         output.note(f"for details and next steps: {app.command_in(stack.name, 'why PROMOTION')}")
 
 
-def _ahead(release: Release, now: datetime) -> list[NextStep]:
+def _ahead(steps: Sequence[NextStep], now: datetime) -> list[NextStep]:
     """What people can do now for a release. Reviews are on the agenda of the CAB."""
-    return [each for each in current(release.status.next_steps, now) if each.action is not StepAction.REVIEW]
+    return [each for each in current(steps, now) if each.action is not StepAction.REVIEW]

@@ -23,7 +23,7 @@ from lockflight.cli.why_steps import is_at_rest, show_state, show_steps
 from lockflight.insight.views import measurements
 from lockflight.insight.views import promotion as promotion_view
 from lockflight.insight.views.headline import since_then
-from lockflight.insight.views.next_steps import dump_steps
+from lockflight.insight.views.next_steps import dump_steps, steps_in_date
 from lockflight.insight.views.tools import describe_tools
 from lockflight.operations.builds import promotions_of
 from lockflight.operations.objects import if_archived, listing_once
@@ -78,7 +78,7 @@ def explain_in_detail(app: App, name: str, root: str, *, everything: bool) -> No
         release = readable_release(app, current.spec.release_ref.name)
         # What comes after a promotion that has ended is a matter of its release.
         subject = release if has_ended(current) else current
-        steps = _steps_of(app, subject, root, [current]) if subject is not None else ()
+        steps = _steps_of(app, subject, root) if subject is not None else ()
         show_steps(_how_it_ended(app, current, steps) if has_ended(current) else name, steps, app.now())
         if is_at_rest(current) and not everything:
             show_state(current, steps, route_lines(release, current))
@@ -121,14 +121,16 @@ def _cannot_go_on(steps: Sequence[NextStep]) -> bool:
 
 
 def _steps_of(
-    app: App, obj: Promotion | Release | ChangeRequest, root: str, promotions: Sequence[Promotion] = ()
+    app: App, obj: Promotion | Release | ChangeRequest, root: str, promotions: Sequence[Promotion] | None = None
 ) -> Sequence[NextStep]:
-    """The stored steps, unless they are still those of one of the ``promotions``, which has just ended.
+    """The stored steps, unless those of a release are behind its ``promotions``, which are read if none are given.
 
     An operator of an earlier version stores none, and neither does one that has yet to see the object.
     """
-    stored, ended = obj.status.next_steps or (), filter(has_ended, promotions)
-    if stored and not any(step.is_on(each.kind, each.metadata) for each in ended for step in stored):
+    stored: Sequence[NextStep] | None = obj.status.next_steps
+    if stored and isinstance(obj, Release):
+        stored = steps_in_date(stored, promotions_of(app, obj.metadata.name) if promotions is None else promotions)
+    if stored:
         return stored
     from lockflight.operations.dead_ends import read_next_steps
 

@@ -40,6 +40,9 @@ def test_the_demo_tells_the_main_story_in_150_lines() -> None:
     done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=900)
     print(done.stdout)
     assert done.returncode == 0
+    _, _, after_the_freeze = done.stdout.partition("freezewindows.lockflight.dev/quarter-end lifted")
+    assert after_the_freeze
+    assert "waits for" not in after_the_freeze
     assert len(done.stdout.splitlines()) <= MAX_LINES - SETUP_LINES
     rest = done.stdout
     for words in STORY:

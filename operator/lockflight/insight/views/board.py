@@ -15,12 +15,13 @@ from lockflight.api.environment import Environment, TargetStatus, UnknownTarget
 from lockflight.api.environment_rules import DriftStatus
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.health import HealthState, TargetHealth
+from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.insight.views.drift import drift_in
 from lockflight.insight.views.headline import describe_not_yet
-from lockflight.insight.views.next_steps import dump_steps
+from lockflight.insight.views.next_steps import dump_steps, steps_in_date
 from lockflight.insight.views.unpromoted import Unpromoted, find_unpromoted
 from lockflight.policy.calendar.aboard import is_drop, place_of, stops_in_force
 from lockflight.policy.calendar.times import InvalidTime
@@ -125,6 +126,8 @@ class Stack:
     """Promotions that have succeeded, and whose watch period is running, has failed, or had gaps."""
     fates: Fates = field(default_factory=Fates, compare=False, repr=False)
     unpromoted: tuple[Unpromoted, ...] = ()
+    next_steps: Mapping[str, Sequence[NextStep]] = field(default_factory=dict, compare=False, repr=False)
+    """By release."""
 
     @property
     def applications(self) -> tuple[str, ...]:
@@ -249,6 +252,9 @@ def _stack(
 ) -> Stack:
     by_name = {release.metadata.name: release for release in releases}
     overviews = [overview(promotion, by_name.get(promotion.spec.release_ref.name)) for promotion in promotions]
+    of_release = defaultdict[str, list[Promotion]](list)
+    for promotion in promotions:
+        of_release[promotion.spec.release_ref.name].append(promotion)
     return Stack(
         name,
         environments,
@@ -259,6 +265,7 @@ def _stack(
         tuple(each for each in overviews if _is_watched(each.promotion)),
         Fates((*environments, *releases, *promotions)),
         tuple(find_unpromoted(environments, releases, promotions)),
+        {key: steps_in_date(each.status.next_steps, of_release[key]) for key, each in by_name.items()},
     )
 
 

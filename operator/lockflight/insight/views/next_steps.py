@@ -6,6 +6,7 @@ from datetime import UTC, datetime, tzinfo
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from lockflight.api.next_steps import NextStep, StepAction
+from lockflight.api.promotion import Phase, Promotion
 
 _ACRONYMS = frozenset({"cab", "ecab", "qa", "uat", "sre", "dba", "ciso"})
 
@@ -25,6 +26,20 @@ def is_due(step: NextStep, now: datetime) -> bool:
 def current(steps: Iterable[NextStep] | None, now: datetime) -> list[NextStep]:
     """The steps that people can take now."""
     return [step for step in steps or () if is_due(step, now)]
+
+
+def steps_in_date(steps: Sequence[NextStep] | None, promotions: Sequence[Promotion]) -> Sequence[NextStep]:
+    """The stored steps of a release; none if they are behind its ``promotions``, as they can be for a few seconds.
+
+    That shows in a step on a promotion that has ended, or in a step for a gate although no promotion waits at one.
+    """
+    ended = [each for each in promotions if each.status.phase is not None and each.status.phase.final]
+    waits_at_gate = any(each.status.phase in (Phase.WAITING, Phase.ON_HOLD) for each in promotions)
+    is_behind = any(
+        (step.gate and not waits_at_gate) or any(step.is_on(each.kind, each.metadata) for each in ended)
+        for step in steps or ()
+    )
+    return () if is_behind else steps or ()
 
 
 def who_is_next(step: NextStep) -> str:

@@ -62,6 +62,10 @@ def steps_to_authorize(change: ChangeRequest, release: Release | None) -> Iterat
     if status.observed_generation != change.metadata.generation or status.phase is None:
         yield under_way(f"the operator to plan change {name}", change)
         return
+    if status.used_by and status.phase not in (ChangePhase.IMPLEMENT, ChangePhase.REVIEW):
+        # A promotion records its use at once. For a few seconds, the rest of the status is from before its approval.
+        yield under_way(f"the operator to record that change {name} is in use", change)
+        return
     if change.spec.hold is not None and change.spec.cancel is None:
         yield step(
             StepAction.UNHOLD,
