@@ -281,6 +281,7 @@ async def test_an_approval_is_requested_before_each_meeting_and_before_the_end_o
     await bank.settle()
     await bank.approve_rules()
     release = await bank.build("payments", "1.0.0")
+    await bank.pass_system_test(release)
     await bank.until("2026-12-21")
     post = await notifier(bank, asks=["cab"])
     await bank.ask("chg-1", release, schedule={"start": "2027-01-07T09:00:00Z", "end": "2027-01-07T15:00:00Z"})
