@@ -9,6 +9,8 @@ from tests.stored.asked import FORMAT, asked_in
 from tests.stored.fixtures import FOLDER, Stored
 
 RECORDED = json.loads((FOLDER / "asked.json").read_text())
+SOONER = {"backed out and proposed again": ["862dc7a555cf716b"], "debts lapsed": ["fcbb16828aef3777"]}
+"""Reviews of changes that have nothing left to cover. The released version only asks for them a day later."""
 
 
 @pytest.mark.parametrize("name", RECORDED)
@@ -16,4 +18,6 @@ async def test_requests_and_reminders_keep_their_ids(name: str) -> None:
     world = Stored(FORMAT, name).world()
     asked = await asked_in(world)
     new = {item.id for item in alarms(world.process.deps, "payments")}
-    assert [[each for each in ids if each not in new] for ids in asked] == RECORDED[name]
+    soon, later = RECORDED[name]
+    expected = [sorted([*soon, *SOONER.get(name, ())]), later]
+    assert [[each for each in ids if each not in new] for ids in asked] == expected
