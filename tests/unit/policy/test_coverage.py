@@ -146,3 +146,11 @@ def test_a_promotion_covers_that_its_application_had_left_unless_it_runs_again(i
     production = production.with_fields(status=production.status.with_fields(departures=(left,)))
     s = builders.world(environment=production, revisions=(builders.revision(),) if is_back else ())
     assert coverage_of_target(s, builders.change()).absence == (None if is_back else left)
+
+
+def test_a_fix_that_a_release_lacks_is_not_listed_once_it_is_deleted():
+    candidate, fix = release("1.1.0"), release("1.0.1")
+    before = coverage("production", candidate, by_name(candidate, fix), ["1.0.0"], lacked={"1.0.1"})
+    after = coverage("production", candidate, by_name(candidate), ["1.0.0"], before)
+    assert (after.versions, after.authors) == (("1.1.0",), before.authors)
+    assert "author of 1.0.1" in [each.name for each in after.authors]
