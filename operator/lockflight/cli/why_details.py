@@ -66,9 +66,10 @@ def explain_in_detail(app: App, name: str, root: str, *, everything: bool) -> No
                 raise NotFoundError(problem) from error
             _explain_change(app, change, root)
             return
-        raise NotFoundError(
-            error.problem, advice=_if_misspelled(app, name, changes) or if_archived(app, name)
-        ) from error
+        if advice := _if_misspelled(app, name, changes):
+            msg = f"{app.namespace} has no promotion, release, or change {name}"
+            raise NotFoundError(msg, advice=advice) from error
+        raise NotFoundError(error.problem, advice=if_archived(app, name)) from error
     errors = _internal_errors(app, current.spec.release_ref.name, [current])
     if app.as_data:
         output.show_data(
@@ -96,7 +97,7 @@ def explain_in_detail(app: App, name: str, root: str, *, everything: bool) -> No
 
 
 def _if_misspelled(app: App, name: str, changes: Iterable[ChangeRequest]) -> str:
-    """The advice for a name that is nearly that of a change. The error itself only lists promotions."""
+    """The advice for a name that is nearly that of a change."""
     similar = get_close_matches(name, [each.metadata.name for each in changes], n=1, cutoff=0.8)
     return f"if you mean change {similar[0]}, run {app.command(f'why {similar[0]}')}" if similar else ""
 
