@@ -4,7 +4,7 @@ from typing import Annotated
 
 from pydantic import Field
 
-from lockflight.api.common import ObjectName, Schema
+from lockflight.api.common import ObjectName, Schema, Time
 from lockflight.api.services import Departure
 
 MAX_AUTHORS = 1024
@@ -27,6 +27,18 @@ class Contribution(Schema):
 
 
 Contributions = Annotated[tuple[Contribution, ...], Field(max_length=MAX_AUTHORS)]
+
+
+class ContributedFix(Schema):
+    """A version among the contributions that is a fix. Older code lacks it, even under a higher version."""
+
+    release: ObjectName = Field(description="Name of the Release. It may be deleted.")
+    version: ObjectName = Field(description="Its version.")
+    created_at: Time | None = Field(None, description="When its code was built.")
+    committed_at: Time | None = Field(None, description="Time of its commit.")
+
+
+ContributedFixes = Annotated[tuple[ContributedFix, ...], Field(max_length=MAX_LISTED)]
 
 
 class WorkItem(Schema):

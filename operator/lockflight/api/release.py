@@ -38,7 +38,7 @@ from lockflight.api.common import (
     rules,
 )
 from lockflight.api.common import CHART_VERSION as CHART_VERSION  # Released versions defined it here.
-from lockflight.api.coverage import Contributions
+from lockflight.api.coverage import ContributedFixes, Contributions
 from lockflight.api.environment_rules import DataSet
 from lockflight.api.evidence import MOST_WORDS, Evidence, EvidenceWord
 from lockflight.api.failures import MAX_EARLIER_FAILURES, EvidenceFailure
@@ -778,6 +778,10 @@ class ReleaseStatus(Schema):
         (),
         description="Who made other releases of the application, so that deleting one does not let them approve it. "
         "Kept by the releases that are running, because those cannot be deleted.",
+    )
+    contributed_fixes: ContributedFixes | None = Field(
+        None,
+        description="The fixes among those releases, so that no change lists a deleted one that it lacks.",
     )
     in_use: bool = Field(
         False, description="True while the release is running in an environment or has an unfinished promotion."

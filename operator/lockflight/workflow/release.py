@@ -82,7 +82,7 @@ from lockflight.workflow.change.losses import warn_of_losses, with_losses
 from lockflight.workflow.change.route import with_route
 from lockflight.workflow.gather import rule_objects
 from lockflight.workflow.gather.artifacts import look_up_ahead
-from lockflight.workflow.gather.coverage import kept_contributions
+from lockflight.workflow.gather.coverage import kept_contributions, kept_fixes
 from lockflight.workflow.gather.fixes import fix_obstacles
 from lockflight.workflow.gather.gatherer import secrets_allowed
 from lockflight.workflow.gather.needs import with_protection
@@ -276,7 +276,7 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
         bulk_changes=tuple(_open_bulk_changes(deps, release))[:MAX_BULK_CHANGES] or None,
     )
     kept = kept_contributions(deps, release.with_fields(status=status), effective_environments.values(), runs=running)
-    status = status.with_fields(contributions=kept)
+    status = status.with_fields(contributions=kept, contributed_fixes=kept_fixes(deps, release, kept))
     status, due_by = _with_back_merge(deps, release.with_fields(status=status), effective_environments)
     is_moving = rest.is_moving(release, promotions, deps.clock.now())
     status = with_losses(deps, release.with_fields(status=status), effective_environments, is_moving=is_moving)

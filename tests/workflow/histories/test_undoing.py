@@ -214,6 +214,15 @@ async def test_a_release_does_not_claim_to_bring_a_patch_that_was_built_after_it
     await company.advance(minutes=10)
     assert (await company.status("Promotion", f"{CANDIDATE}-uat-2"))["covers"]["versions"] == ["1.1.0"]
 
+    # A change that is raised once the patch is deleted says the same, and a later build still contains the patch.
+    later = await company.build("payments", "1.2.0")
+    await company.delete("Release", "payments-1.0.1")
+    await company.run("jo", f"change cancel {CHANGE} --reason 'It is raised again.'")
+    await company.run("jo", "why payments-1.0.1", exit_code=3)
+    for release, versions in ((CANDIDATE, ["1.1.0"]), (later, ["1.2.0", "1.1.0", "1.0.1"])):
+        await company.run("jo", f"{NEW} {release} --name again-{release}")
+        assert (await company.status("ChangeRequest", f"again-{release}"))["covers"][0]["versions"] == versions
+
 
 async def as_an_earlier_operator_left_it(company: Company) -> None:
     raw = await company.raw("Environment", "production")

@@ -1102,6 +1102,37 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              contributedFixes:
+                description: The fixes among those releases, so that no change lists
+                  a deleted one that it lacks.
+                items:
+                  description: A version among the contributions that is a fix. Older
+                    code lacks it, even under a higher version.
+                  properties:
+                    committedAt:
+                      description: Time of its commit.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                    createdAt:
+                      description: When its code was built.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                    release:
+                      description: Name of the Release. It may be deleted.
+                      maxLength: 253
+                      type: string
+                    version:
+                      description: Its version.
+                      maxLength: 253
+                      type: string
+                  required:
+                  - release
+                  - version
+                  type: object
+                maxItems: 256
+                type: array
               contributions:
                 description: Who made other releases of the application, so that deleting
                   one does not let them approve it. Kept by the releases that are

@@ -96,7 +96,7 @@ def coverage(  # noqa: PLR0913
         # The release bars its own authors anyway, and --from-git adds to those whoever does not fit here.
         authors = tuple(sorted(authors, key=lambda each: each.versions == (release.spec.version,)))
     if previous is not None and not previous.more_versions and previous.since == tuple(running):
-        # That a release is a fix which this one lacks can only be told while it exists. So its deletion adds nothing.
+        # Where the application runs nowhere, no release remembers that a deleted one was a fix that this one lacks.
         listable = {*previous.versions, *(each.spec.version for each in everything.values())}
         lacked = {*lacked, *(version for version in versions if version not in listable)}
     versions = [version for version in versions if version not in lacked]

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
-from lockflight.api.coverage import Contribution, Coverage
+from lockflight.api.coverage import ContributedFixes, Contribution, Coverage
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
@@ -16,7 +16,7 @@ from lockflight.policy.approvals.coverage import (
     deciding_environments,
     running_versions,
 )
-from lockflight.policy.changes.fixes.undoing import later_fixes
+from lockflight.policy.changes.fixes.undoing import fixes_to_keep, later_fixes
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.versions import version_order
 from lockflight.workflow.gather.passages import current_targets
@@ -99,6 +99,15 @@ def kept_contributions(
     return contributions_to_keep(
         release, releases, runs=runs, is_in_production=is_in_production, is_furthest=is_furthest, deciding=deciding
     )
+
+
+def kept_fixes(deps: Deps, release: Release, contributions: Sequence[Contribution]) -> ContributedFixes | None:
+    """``status.contributedFixes`` of a release that keeps these ``contributions``."""
+    if not contributions:
+        return None
+    stack, application = release.metadata.namespace, release.spec.application
+    others = deps.store.by_index(Release, Index.VERSIONS_OF_APPLICATION, stack, application)
+    return fixes_to_keep(contributions, {each.metadata.name: each for each in (*others, release)})
 
 
 def _has_sign_offs(effective: EffectiveEnvironment) -> bool:

@@ -27,6 +27,7 @@ from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.analysis.rules import invalid_queries
 from lockflight.policy.changes.emergency import environments_with_debts, is_emergency
+from lockflight.policy.changes.fixes.undoing import is_fix
 from lockflight.policy.environments.queue import gates_seen_by_peers
 from lockflight.policy.environments.soak_time import interruptions_of
 from lockflight.policy.terms.companions import has_ended, is_open
@@ -317,8 +318,9 @@ def _index_outlines(obj: AnyObject | None) -> dict[tuple[Index, str, str], objec
     if obj is None:
         return {}
     relevant_part = relevant(obj)
-    # Of a version, only what never changes is read.
-    outlines = dict.fromkeys(_LOOKUP_INDEXES, _outline(obj)) | {Index.VERSIONS_OF_APPLICATION: obj.metadata.uid}
+    # Of a version, only what never changes is read, and whether it is a fix.
+    version = obj.metadata.uid, isinstance(obj, Release) and is_fix(obj)
+    outlines = dict.fromkeys(_LOOKUP_INDEXES, _outline(obj)) | {Index.VERSIONS_OF_APPLICATION: version}
     return {entry: outlines.get(entry[0], relevant_part) for entry in index_entries(obj)}
 
 

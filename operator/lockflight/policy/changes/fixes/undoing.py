@@ -1,11 +1,12 @@
 """What would this release undo? Gates, forecasts, commands, and pages all take the answer from ``undone_by``."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cached_property
 from typing import Final
 
+from lockflight.api.coverage import MAX_LISTED, ContributedFix, ContributedFixes, Contribution
 from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.fixes import ApplicationFixes, Fix, FixedValue, Successor, TakenBack
 from lockflight.api.release import Release, ReleaseType
@@ -182,13 +183,41 @@ def later_fixes(release: Release | None, releases: Mapping[str, Release], enviro
     if release is None or (build := Build(release, releases)).bases[-1].spec.based_on is not None:
         return frozenset()
 
-    def is_lacked(other: Release) -> bool:
-        route, fix = other.status.route, Build(other, releases)
-        is_fix = other.spec.based_on is not None or (route is not None and route.kind in _NOUNS)
-        is_newer_fix = is_fix and build.precedes(fix.created_at, fix.committed_at)
-        return is_newer_fix and not stands_in_for(release, other, releases, environment=environment)
+    def is_lacked(fix: ContributedFix) -> bool:
+        if not build.precedes(fix.created_at, fix.committed_at):
+            return False
+        other = releases.get(fix.release)
+        if other is None:
+            return fix.release not in build.names
+        return not stands_in_for(release, other, releases, environment=environment)
 
-    return frozenset(each.spec.version for each in releases.values() if is_lacked(each)) - {release.spec.version}
+    return frozenset(each.version for each in _known_fixes(releases) if is_lacked(each)) - {release.spec.version}
+
+
+def fixes_to_keep(contributions: Iterable[Contribution], releases: Mapping[str, Release]) -> ContributedFixes | None:
+    """The fixes among the versions of ``contributions``, which ``later_fixes`` still needs once they are deleted."""
+    versions = {version for each in contributions for version in each.versions}
+    fixes = (each for each in _known_fixes(releases) if each.version in versions)
+    return tuple(sorted(fixes, key=lambda each: (version_order(each.version), each.release)))[-MAX_LISTED:] or None
+
+
+def is_fix(release: Release) -> bool:
+    """Whether it starts from an earlier release or from what runs, and not from the latest code."""
+    route = release.status.route
+    return release.spec.based_on is not None or (route is not None and route.kind in _NOUNS)
+
+
+def _known_fixes(releases: Mapping[str, Release]) -> Iterator[ContributedFix]:
+    """Those that exist, and the deleted ones that others keep on record."""
+    for name, release in releases.items():
+        if is_fix(release):
+            build, version = Build(release, releases), release.spec.version
+            yield ContributedFix(
+                release=name, version=version, created_at=build.created_at, committed_at=build.committed_at
+            )
+    existing = {each.spec.version for each in releases.values()}
+    recorded = {fix.version: fix for each in releases.values() for fix in each.status.contributed_fixes or ()}
+    yield from (fix for version, fix in recorded.items() if version not in existing)
 
 
 def _running_before(release: Release, releases: Mapping[str, Release], environment: str) -> Release | None:
