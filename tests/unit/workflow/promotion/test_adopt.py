@@ -84,13 +84,15 @@ async def test_an_adoption_that_cannot_go_on_says_whether_it_has_left_a_revision
     assert (site.state.execution.remediation, site.state.verified_at) == (remediation, None)
 
 
-async def test_if_helms_history_cannot_be_read_it_does_not_claim_to_have_left_nothing(site, monkeypatch):
+@pytest.mark.parametrize("has_revision", [False, True])
+async def test_if_helms_history_cannot_be_read_it_does_not_claim_to_have_left_nothing(site, monkeypatch, has_revision):
     async def refuse(*_arguments, **_options):
         raise RefusedError("forbidden")
 
-    await site.crash(f"record {WEB}")
+    if has_revision:
+        await site.crash(f"record {WEB}")
     await site.delete("Release", "found")
-    monkeypatch.setattr(site.helm, "history", refuse)
+    monkeypatch.setattr(site.helm, "revisions", refuse)
     await site.step()
     assert (site.state.phase, site.state.execution.remediation) == (Phase.FAILED, "Hold")
 
