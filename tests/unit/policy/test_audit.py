@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, AuditSubject, record_name
 from lockflight.api.common import Meta
-from lockflight.policy.audit.archive import LegalHold, last_legal_hold
-from lockflight.policy.audit.chain import AuditEntry, Flaw, genesis, hash_of, head_of, next_record, verify_records
+from lockflight.policy.audit.archive import BrokenChainError, LegalHold, last_legal_hold, verify_next
+from lockflight.policy.audit.chain import AuditEntry, Flaw, Head, genesis, hash_of, head_of, next_record, verify_records
 from tests.documents import examples
 
 NOW = datetime(2026, 12, 1, 9, 0, tzinfo=UTC)
@@ -207,3 +207,12 @@ def test_the_latest_legal_hold_counts_in_any_order_of_the_records():
     assert last_legal_hold([other]) == LegalHold()
     assert last_legal_hold([placed, other]) == LegalHold(1, "a lawsuit")
     assert last_legal_hold([placed, lifted]) == last_legal_hold([lifted, placed]) == LegalHold(3, "")
+
+
+@pytest.mark.parametrize("sequence", [1, 3])
+def test_a_record_with_the_right_hashes_and_the_wrong_number_does_not_follow(sequence: int) -> None:
+    first, second = (one.spec for one in chain({}, {}))
+    assert verify_next(head_of(first), second) == head_of(second)
+    renumbered = next_record(STACK, Head(sequence - 1, first.hash), entry(1), NOW)
+    with pytest.raises(BrokenChainError, match="does not follow number 1"):
+        verify_next(head_of(first), renumbered)

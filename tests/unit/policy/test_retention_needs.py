@@ -7,7 +7,7 @@ import pytest
 from lockflight.api.changerequest import ChangePhase
 from lockflight.api.promotion import Phase
 from lockflight.api.release import Release
-from lockflight.policy.retention.needs import Need, needs
+from lockflight.policy.retention.needs import Need, mark_after_use, needs
 from tests.unit.policy.retained import (
     ago,
     build,
@@ -137,3 +137,23 @@ def test_what_is_still_needed(expected: dict[int, Need], objects: tuple[object, 
 def test_people_may_delete_what_only_retention_keeps() -> None:
     protected = {Need.IN_USE, Need.CHANGE, Need.WAY_BACK, Need.BACK_MERGE, Need.HOLD, Need.BASE}
     assert {each for each in Need if each.forbids_deletion} == protected
+
+
+@pytest.mark.parametrize(
+    ("expected", "objects"),
+    [
+        case("an ordinary build", None, ONE),
+        case("it has reached UAT", Need.IN_USE.value, build(1, was_in("uat")), place("uat")),
+        case("a change names it", Need.IN_USE.value, ONE, change_for(1, ChangePhase.ASSESS)),
+        case(
+            "a bulk change lists it",
+            Need.IN_USE.value,
+            build(1, status={"bulk_changes": [{"name": "all", "environments": ["production"]}]}),
+        ),
+    ],
+)
+def test_only_an_ordinary_build_is_unprotected_while_an_environment_still_shows_it(
+    expected: str | None, objects: tuple[object, ...]
+) -> None:
+    stack = stack_of(*objects, place("integration", 1))
+    assert mark_after_use(stack.releases[named(1)], stack) == expected

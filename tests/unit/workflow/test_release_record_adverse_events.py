@@ -11,6 +11,7 @@ from lockflight.api.changerequest import ChangePhase
 from lockflight.api.common import Tier
 from lockflight.api.promotion import Phase
 from lockflight.api.release_record import PrunedVersion
+from lockflight.policy.approvals.lasting import passages_of_pruned
 from lockflight.policy.retention.archived import ArchivedObjects, archived_file, pruned_record
 from lockflight.policy.retention.plan import Leaving
 from lockflight.policy.signatures.trust import content_digest
@@ -177,3 +178,10 @@ async def test_a_rejection_speaks_against_other_changes_than_its_own() -> None:
     hub = ArchivedHub(ONE, rejected := change_for(1, ChangePhase.REJECTED, status=decided))
     for change, count in ((None, 1), (change_for(1, name="again"), 1), (rejected, 0)):
         assert len(await release_record.adverse_events(hub.deps, ONE, change)) == count
+
+
+def test_a_release_that_is_pruned_a_second_time_hands_on_the_proofs_that_it_was_brought_back_with() -> None:
+    first = build(1, *(was_in(name, verified_at=ago(90), digest=digest("1")) for name in ("uat", "production")))
+    again = was_in("uat", verified_at=ago(9), digest=digest("1"))
+    proofs = passages_of_pruned(build(1, again, status={"earlier_passages": passages_of_pruned(first)}))
+    assert {each.name: each.verified_at for each in proofs} == {"uat": ago(9), "production": ago(90)}

@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 
 from lockflight.api.auditrecord import AuditAction, AuditSubject
-from lockflight.policy.audit.chain import AuditEntry, Head, head_of, verify_records
+from lockflight.policy.audit.chain import AuditEntry, Head, genesis, head_of, verify_records
 from lockflight.ports.errors import UnreachableError
-from lockflight.workflow.audit.trail import AuditTrail
+from lockflight.workflow.audit.trail import AuditTrail, _Chain
 from tests.fakes import FakeClock, FakeCluster
 
 ROOT = "lockflight-system"
@@ -121,3 +121,13 @@ async def test_the_position_of_a_record_that_was_just_deleted_is_not_passed_over
     monkeypatch.setattr(cluster, "create", exists_already)
     with pytest.raises(UnreachableError, match="payments-0000000001 was deleted"):
         await trail(cluster).seal("payments", entry("p1"))
+
+
+async def test_a_record_that_is_seen_late_does_not_move_the_head_back(cluster: FakeCluster) -> None:
+    for name in ("p1", "p2"):
+        await trail(cluster).seal("payments", entry(name))
+    first, second = (one.spec for one in cluster.records())
+    chain = _Chain(genesis("payments"))
+    chain.add(second)
+    chain.add(first)
+    assert (chain.first, chain.head) == (1, head_of(second))
