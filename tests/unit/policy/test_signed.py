@@ -194,3 +194,9 @@ def test_a_stack_cannot_make_more_evidence_waivable_than_its_baseline(
     found = merge_baseline(where, base, (where,))
     assert found.spec.entry is not None
     assert (found.spec.entry.waivable, any("entry.waivable" in p for p in found.problems)) == (kept, refused)
+
+
+def test_a_signature_is_only_asked_for_the_evidence_that_lacks_one() -> None:
+    where = environment(entry={"evidence": ["load"], "signed": [KIND], "trust": TRUST})
+    said = verdict(reasons.EVIDENCE, world(environment=where, release=attested(word())))
+    assert (said.reason, said.evidence) == (reasons.EVIDENCE_UNSIGNED, (KIND,))

@@ -15,9 +15,10 @@ from lockflight.api.reviews import ReviewedRange, ReviewException
 from lockflight.policy.approvals.ballot import Authority
 from lockflight.policy.approvals.decisions import change_approvals
 from lockflight.policy.changes import emergency as rules
+from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.gates import evaluate_all, evaluate_as_approved, may_read_secrets
-from lockflight.policy.gates.bypass import emergency_bypass, skips
+from lockflight.policy.gates.bypass import earlier_sign_offs, emergency_bypass, skips
 from lockflight.policy.terms.verdicts import NamedVerdict, SkippedGate, denied, not_applicable, passed, waiting
 from tests.unit.policy.builders import (
     EVERYBODY,
@@ -51,6 +52,7 @@ from tests.unit.policy.tables.cases import (
     needs,
     reading,
     seen_at,
+    stack,
     ticket,
     wave,
     with_spec,
@@ -542,3 +544,11 @@ def test_a_bypass_of_unreviewed_commits_owes_their_reviews(monkeypatch):
 def test_a_reviewer_is_not_told_to_accept_a_missing_ratification_or_review():
     owed = map(debt, ("Ratification", "Soak", "Review", "Soak"))
     assert rules.acceptance(owed) == " --accept Soak"
+
+
+@pytest.mark.parametrize(("name", "tier", "expected"), [("production", "Production", ["uat"]), ("uat", "UAT", [])])
+def test_only_the_rules_of_a_production_let_an_emergency_skip_earlier_sign_offs(name, tier, expected):
+    signing = environment("system-test", "SystemTest", exit={"signOffs": [{"role": "qa"}]})
+    stages = stack(signing, environment(name, tier, changeControl=lenient().spec.change_control))
+    found = earlier_sign_offs({each.metadata.name: merge_baseline(each, None, stages) for each in stages})
+    assert [each.entered.name for each in found] == expected

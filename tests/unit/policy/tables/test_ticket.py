@@ -5,7 +5,8 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.common import condition
-from lockflight.api.tickets import ConnectorProblem, TicketApprover
+from lockflight.api.tickets import ChangeSystemUse, ConnectorProblem, TicketApprover
+from lockflight.policy.account.request import request_statements
 from lockflight.policy.gates.rules import rule_digest
 from lockflight.policy.gates.ticket import last_reading, needs_reading
 from tests.unit.policy.builders import NOW, ROOT, approval, change, environment, hours, meta, promotion, world
@@ -176,3 +177,8 @@ NEEDS_CAB = with_status(change(), required_approvals=needs(cab=2))
 def test_a_role_that_anybody_could_claim_closes_the_gate(made, last, given, reason):
     anybody = system(type="Jira", defaultRole="cab")
     assert judge(reasons.TICKET, scene(last, made, change_system=anybody, **given)).reason == reason
+
+
+def test_the_account_of_a_change_names_a_ticket_that_only_its_status_knows():
+    made = with_status(change(), change_system=ChangeSystemUse(name="itsm", ticket="CHG0030001"))
+    assert "CHG0030001 in itsm" in [each.text for each in request_statements(made, None, None)]
