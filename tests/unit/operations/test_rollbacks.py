@@ -321,6 +321,7 @@ def test_a_caller_can_name_the_release_before():
 CARDS = row("7.0.0", application="cards", namespace="cards-production", release="cards-7.0.0", promotionUID="c")
 DEPLOYED = {"name": "app", "helmRelease": "payments-app", "revision": 3, "state": "Deployed"}
 TWO = [environment("production", row("2.0.0"), CARDS)]
+UNKNOWN = {"unknownTargets": [{"application": "cards"}]}
 CLUSTERS = environment(
     "production",
     row("2.0.0", 2, namespace="east/payments-production"),
@@ -343,6 +344,17 @@ CLUSTERS = environment(
             "3.0.0",
         ),
         "not what runs elsewhere": ([*FIRST, *ran("3.0.0", 1, place="uat")], None, "2.0.0"),
+        "the only one is unknown": ([environment(status=UNKNOWN)], None, Refused("cards in production is unknown")),
+        "one of two, of which the other is unknown": (
+            [environment("production", row("2.0.0"), status=UNKNOWN)],
+            None,
+            Refused("perhaps cards: choose the application"),
+        ),
+        "the named one, while another is unknown": (
+            [environment("production", row("2.0.0"), status=UNKNOWN)],
+            "payments",
+            "2.0.0",
+        ),
         "of two clusters, what came last": ([CLUSTERS], None, "2.0.0"),
     },
 )

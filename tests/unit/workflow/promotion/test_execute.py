@@ -378,3 +378,18 @@ async def test_the_time_from_the_approval_to_the_deployment_is_measured():
     site = await site_with(until=HALF, place="production")
     await site.step()
     assert site.deps.metrics.of("approval_to_applied_seconds") == [pytest.approx(600, abs=60)]
+
+
+async def test_a_stored_revision_that_cannot_be_read_fails():
+    site = await site_with(until=FIRST)
+    run, site.helm.recorded = await site.run(), AsyncMock(return_value=None)
+    failure = await execute._note_deployed(run, run.planned.plan.components[0], 2)
+    assert f"revision 2 of {API} cannot be read" in failure.message
+
+
+async def test_without_checks_there_is_no_verification_during_which_it_could_be_replaced():
+    site = await site_with(TESTED, "test")
+    run = await site.run()
+    site.helm.upgrade_by_hand(TARGET, API, replicaCount=7)
+    run.status = run.status.with_fields(verification=())
+    assert await execute._check_that_it_ran(run, run.snapshot, [""]) is None

@@ -11,7 +11,7 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.authorization import Authorization
 from lockflight.api.promotion import GateStatus, Outcome, Phase
 from lockflight.policy.promotion.decision import Finish, Wait
-from lockflight.policy.terms.plan import PlanProblem
+from lockflight.policy.terms.plan import PlannedStep, PlanProblem
 from lockflight.policy.terms.verdicts import NamedVerdict, Verdict
 from lockflight.ports.errors import ConflictError, GoneError, NotLeaderError, RefusedError, UnreachableError
 from lockflight.workflow.gather.gatherer import gather_fresh
@@ -397,3 +397,12 @@ async def test_a_rollback_to_an_irreversible_release_is_not_irreversible():
     release = (await (await site_with(until=HALF, release={"irreversible": ["api"]})).run()).release
     await write_intent(site, release=release)
     assert site.state.irreversible is None
+
+
+@pytest.mark.parametrize(("spec", "pending"), [({}, ["migrate"]), (ROLLBACK, [])])
+async def test_a_rollback_does_not_list_the_external_steps_of_its_release(spec, pending):
+    site = await site_with(spec=spec)
+    read = await gather_fresh(site.deps, await site.seen())
+    plan = replace(read.planned.plan, steps=(PlannedStep("migrate", 0, "dba", "migrate the schema", HOUR),))
+    await module._write_intent(site.deps, read.snapshot, plan, (), 1, Authorization())
+    assert [each.name for each in site.state.steps] == pending
