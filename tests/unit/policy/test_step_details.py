@@ -102,10 +102,11 @@ def test_the_deadlines_are_those_of_the_production_that_the_change_names():
     assert DueDates(objects, NOW).dated(approve, objects.subject).by == NOW + hours(2)
 
 
-def test_with_automatic_routes_a_rollback_to_a_held_release_begins_with_its_hold():
+@pytest.mark.parametrize("is_automatic", [True, False])
+def test_a_rollback_that_the_hold_of_its_release_stops_begins_with_that_hold(is_automatic):
     held = release(hold=STOP, passed=[passage("production")])
-    objects = Objects(held, (change(),), stages=stack(environment(routes={"automatic": True})))
-    assert objects.entering(Action.ROLLBACK)[0].action is StepAction.UNHOLD
+    objects = Objects(held, (change(),), stages=stack(environment(routes={"automatic": is_automatic})))
+    assert [each.action for each in objects.entering(Action.ROLLBACK)] == [StepAction.UNHOLD, StepAction.PROMOTE]
 
 
 def test_an_ended_promotion_without_a_result_can_be_repeated():

@@ -54,6 +54,20 @@ async def test_the_new_change_of_a_hotfix_is_for_production_and_keeps_the_route(
     assert "--hotfix" in first["command"]
 
 
+async def test_the_way_back_to_a_held_release_is_a_rollback_and_not_the_end_of_its_hold(company):
+    await accepted_candidate(company)
+    await company.until("2027-02-23")
+    assert await company.running("production") == {"app": "1.1.0"}
+    await company.until("2027-03-01")
+    await company.run("jo", "hold payments-1.0.0 --reason Outdated")
+    await company.run("jo", f"{NEW} payments-1.0.0 --name back")
+    for person in ("carl", "cora"):
+        await company.run(person, "approve back --role cab")
+    first, *_ = await steps(company, "ChangeRequest", "back")
+    await company.run("jo", first["command"])
+    assert await company.running("production") == {"app": "1.0.0"}
+
+
 async def test_a_debt_does_not_end_the_test_of_the_release_that_will_settle_it(company):
     await company.until("2027-02-12")
     fix = await company.build("payments", "1.0.1", **HOTFIX)

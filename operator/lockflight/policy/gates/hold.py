@@ -28,7 +28,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     if inputs.effective.spec.tier is Tier.LOCAL:
         return not_applicable("in tier Local, only a hold on the environment counts")
     name, hold = inputs.release.metadata.name, inputs.release.hold
-    if hold is not None and not _is_way_out(inputs):
+    if hold is not None and not is_way_out(inputs):
         return waiting(
             reasons.RELEASE_HELD,
             f"release {name} is on hold ({hold.reason}): lockflight -n {inputs.snapshot.stack} unhold {name}",
@@ -106,7 +106,7 @@ def _train_hold(inputs: GateInput, now: datetime) -> Verdict | None:
     return waiting(reasons.TRAIN_HELD, message, waiting_for=list(dict.fromkeys(people))).because_of(*holds)
 
 
-def _is_way_out(inputs: GateInput) -> bool:
+def is_way_out(inputs: GateInput) -> bool:
     """Return whether the promotion removes the release, or returns to it from the deployment that replaced it."""
     if not inputs.rollback:
         return inputs.removal

@@ -24,6 +24,7 @@ from lockflight.policy.changes.strategies import advised_strategy, reversal_of
 from lockflight.policy.changes.two_lines import displaced_release
 from lockflight.policy.environments.queue import creation_order, superseded_by
 from lockflight.policy.forecast.path import is_promoted_automatically
+from lockflight.policy.gates.hold import is_way_out
 from lockflight.policy.promotion.refusals import change_refusal, release_refusal
 from lockflight.policy.snapshot import GateInput, Snapshot
 from lockflight.policy.steps.changes import cancel_step, reschedule_step
@@ -70,8 +71,8 @@ def _steps_to_promote(
 ) -> Iterator[NextStep]:
     s, release, name = inputs.snapshot, inputs.release, inputs.effective.name
     last = _last_attempt(s)
-    follows_later = _follows_once_complete(follower, unused, name, last)
-    if release.hold is not None and (s.promotion.spec.action is Action.DEPLOY or follows_later):
+    follows_later = s.promotion.spec.action is Action.DEPLOY and _follows_once_complete(follower, unused, name, last)
+    if release.hold is not None and not is_way_out(inputs):
         yield unhold_step(release)
     is_controlled = inputs.effective.spec.change_control is not None
     refusal = change_refusal(s, now)
