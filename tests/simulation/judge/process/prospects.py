@@ -189,6 +189,8 @@ class _Way:
                 yield f"it had {setback.what}, after which the team may build another version"
         if release.load_test == "Failed":
             yield "its load test has failed"
+        if self.goes_back and self.change and Reading(facts, self.now, is_strict=True).why_ended(self.change):
+            yield "its change may have expired, and without one, nobody is asked to go back"
         if "Emergency" in self.routes() and self.change is not None:
             return
         for other in (each for each in self._others() if each not in self.production.verified):
