@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import duration_field
 from lockflight.api.evidence import EvidenceWord
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
@@ -38,6 +39,7 @@ from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.approvals.replaced import describe_replacement
 from lockflight.policy.changes.route_status import describe_lateness, route_warnings, takes_train
 from lockflight.policy.environments.fates import Fate
+from lockflight.policy.environments.soak_time import soaked_time
 from lockflight.policy.terms.git_links import without_login
 from lockflight.policy.terms.status_text import no_tests_in
 from lockflight.policy.terms.verdicts import format_utc
@@ -216,12 +218,13 @@ def _beside(release: Release) -> Block | None:
 def _passages(release: Release, m: Material) -> Block:
     order = {e.metadata.name: (e.spec.tier.rank, e.metadata.name) for e in m.environments}
     rows = [
-        (m.where(p.name), p.deployed_at, verified, passed, since_then, p.longest_soak, p.running_since, p.digest)
+        (m.where(p.name), p.deployed_at, verified, passed, since_then, longest, p.running_since, p.digest)
         for p in sorted(release.status.environments, key=lambda p: order.get(p.name, (99, p.name)))
         for verified in ["no: adopted" if release.spec.adopts else no_tests_in(p.no_tests) or p.verified_at]
         for passed in ["no: it failed its watch period" if p.unhealthy else p.signed_off_at]
         for fate in [m.fates.of_release(m.stack, release.metadata.name, p.name)]
         for since_then in [fate.describe(m.zone) if fate else None]
+        for longest in [duration_field(soaked_time(p, m.now))]
     ]
     headers = (
         "Environment", "Deployed", "Verified", "Passed", "Since then", "Longest time in operation", "Running since",
