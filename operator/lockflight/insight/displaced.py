@@ -72,6 +72,7 @@ def find_displaced(
     by_name = {each.metadata.name: each for each in releases}
     own = [each for each in promotions if each.spec.release_ref.name in by_name]
     fates = Fates((*environments, *releases, *own))
+    production = [each.metadata.name for each in environments if each.spec.tier is Tier.PRODUCTION]
     for environment in ordered(environments):
         name = environment.metadata.name
         if environment.spec.tier is Tier.PRODUCTION or environment.spec.retired:
@@ -79,7 +80,7 @@ def find_displaced(
         there = [each for each in own if each.spec.environment_ref.name == name]
         following = (each for each in environments if name in upstream_environments(each, environments))
         soaks = {each.metadata.name: _required_soak(each, baselines) for each in following if not each.spec.retired}
-        if (displaced := _Place(environment, by_name, there, soaks, fates, now).displaced()) is not None:
+        if (displaced := _Place(environment, by_name, there, soaks, production, fates, now).displaced()) is not None:
             yield displaced
 
 
@@ -101,6 +102,7 @@ class _Place:
     promotions: Sequence[Promotion]
     soaks: Mapping[str, timedelta]
     """What each of the following environments requires."""
+    production: Sequence[str]
     fates: Fates
     now: datetime
 
@@ -118,7 +120,7 @@ class _Place:
         return Displaced(self.environment.metadata.name, release, fix, self._obstacle(fix), is_promoted)
 
     def _made_way(self) -> Iterator[Release]:
-        """What was displaced, unless it or something newer has been here since, or it has failed here."""
+        """What was displaced, unless it or something newer has been here since, or it has failed."""
         passages = [(each, passage) for each in self.releases.values() if (passage := self._passage(each))]
         for _, passage in passages:
             release = self.releases.get(passage.displaced or "")
@@ -140,10 +142,12 @@ class _Place:
         return max((each for each in own if each.status.execution), key=start_order, default=None)
 
     def _has_failed(self, release: Release) -> bool:
+        """Whether it was rejected here, or taken back here or in production."""
         meta, last = self.environment.metadata, self._last_promotion(release)
-        fate = self.fates.of_release(meta.namespace, release.metadata.name, meta.name)
+        places = (meta.name, *self.production)
+        fates = (self.fates.of_release(meta.namespace, release.metadata.name, name) for name in places)
         is_rejected = last is not None and last.status.phase is Phase.REJECTED
-        return is_rejected or (fate is not None and fate.is_taken_back)
+        return is_rejected or any(fate is not None and fate.is_taken_back for fate in fates)
 
     def _is_unfinished(self, release: Release) -> bool:
         passage = self._passage(release)
