@@ -95,6 +95,7 @@ SLOW = (
     "tests/unit/web/test_pipelines.py",
     "tests/unit/web/test_same_steps.py",
     "tests/unit/web/test_train_next_steps.py",
+    "tests/workflow/histories/test_advice_on_leaving.py",
     "tests/workflow/histories/test_emergencies_get_through.py",
     "tests/workflow/histories/test_loose_ends.py",
     "tests/workflow/histories/test_next_steps_after_setbacks.py",

@@ -97,6 +97,13 @@ async def test_a_rollback_needs_a_release_that_was_verified_there(fake: FakeWorl
     assert await fake.gate(await back(fake, "1.1.0"), "Order") == "NeverVerifiedInEnvironment"
 
 
+async def test_a_removal_opens_no_way_back_across_an_irreversible_release(fake: FakeWorld) -> None:
+    await ran(fake, "1.0.0", "1.1.0", irreversible="1.1.0")
+    await fake.promote("payments-1.1.0", "integration", name="remove", action="Remove")
+    await fake.settle()
+    assert await fake.gate(await back(fake, "1.0.0"), "RollbackPlan") == "Irreversible"
+
+
 async def test_a_rollback_after_a_removal_installs_again(fake: FakeWorld) -> None:
     await ran(fake, "1.0.0", "1.1.0")
     await fake.promote("payments-1.1.0", "integration", name="remove", action="Remove")

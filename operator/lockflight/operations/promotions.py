@@ -269,7 +269,9 @@ def _check_same_values(app: Session, existing: Promotion, *, current_values: boo
 
 def _check_same_change(existing: Promotion, change: str | None) -> None:
     current_change = change_of(existing)
-    if change and change != current_change:
+    # A removal that was written as YAML without a change finds the one that the command has just raised.
+    finds_it = existing.spec.action is Action.REMOVE and current_change is None and not has_ended(existing)
+    if change and change != current_change and not finds_it:
         if has_ended(existing):
             environment, release = existing.spec.environment_ref.name, existing.spec.release_ref.name
             change_text = f" under change {current_change}" if current_change else ""

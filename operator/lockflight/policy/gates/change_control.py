@@ -30,6 +30,7 @@ from lockflight.policy.environments.absence import service_in, why_change_has_en
 from lockflight.policy.environments.effective import DEFAULT_ATTEMPTS, accepted_change_types, normal_change_approvals
 from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
 from lockflight.policy.snapshot import PLANNED_UID, GateInput, Snapshot, needs_release_and_environment
+from lockflight.policy.terms.commands import remove_command
 from lockflight.policy.terms.digests import change_digest
 from lockflight.policy.terms.plan import Plan, PlanProblem
 from lockflight.policy.terms.verdicts import Verdict, denied, not_applicable, passed, waiting
@@ -112,10 +113,14 @@ def _no_change(inputs: GateInput) -> Verdict:
         )
         return waiting(reasons.CHANGE_MISSING, message)
     release, environment = inputs.release.metadata.name, inputs.effective.name
-    # Each cluster is judged alone, and without a plan, Helm's history may not have been read.
-    is_known = not inputs.environment.clusters and isinstance(inputs.snapshot.plan, Plan)
-    strategy = advised_strategy([reversal_of(inputs.snapshot)]) if is_known else None
-    command = change_command(inputs.release, environment, strategy)
+    if inputs.removal:
+        options = inputs.snapshot.promotion.spec.removal
+        command = remove_command(stack, inputs.release.spec.application, environment, options, raises_change=True)
+    else:
+        # Each cluster is judged alone, and without a plan, Helm's history may not have been read.
+        is_known = not inputs.environment.clusters and isinstance(inputs.snapshot.plan, Plan)
+        strategy = advised_strategy([reversal_of(inputs.snapshot)]) if is_known else None
+        command = change_command(inputs.release, environment, strategy)
     requester = WaitingFor(who="requester", what=f"create a change for {release} in {environment}")
     return waiting(
         reasons.NO_MATCHING_CHANGE,

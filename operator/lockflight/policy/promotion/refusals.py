@@ -22,6 +22,7 @@ from lockflight.policy.approvals.decisions import pattern_approvals
 from lockflight.policy.changes.back_out import back_out, back_out_until
 from lockflight.policy.changes.risk import failed_watch_in
 from lockflight.policy.changes.standard import PatternTarget, check_pattern
+from lockflight.policy.environments.absence import service_in
 from lockflight.policy.gates import evaluate, evaluate_one
 from lockflight.policy.plans.difference import PlanDifference, VersionChange, running_version, version_step
 from lockflight.policy.plans.values import missing_overlay
@@ -97,8 +98,12 @@ def _release_refusals(s: Snapshot, now: datetime) -> Iterator[NamedVerdict]:
     if action is Action.ROLLBACK:
         # The status has only the last revision. Without any, the way back is judged by promotions and proofs.
         yield from _denials(OF_TARGET, replace(s, revisions=()), now)
+        yield from _denials((reasons.BINDING,), s, now, reasons.NO_LONGER_MANAGED)
     elif s.revisions:
         yield from _denials(OF_TARGET, s, now)
+    elif (service := service_in(s)) is not None and service.absence is not None:
+        # Of a service that has left, the status still has the last version.
+        yield from _denials(OF_TARGET, s, now, reasons.DOWNGRADE)
 
 
 def _without_overlay(release: Release, effective: EffectiveEnvironment) -> NamedVerdict | None:
@@ -106,8 +111,10 @@ def _without_overlay(release: Release, effective: EffectiveEnvironment) -> Named
     return NamedVerdict(reasons.BINDING, denied(missing.reason, missing.message)) if missing is not None else None
 
 
-def _denials(gates: tuple[str, ...], s: Snapshot, now: datetime) -> Iterator[NamedVerdict]:
-    return (each for each in evaluate(gates, s, now) if each.verdict.outcome is Outcome.DENIED)
+def _denials(gates: tuple[str, ...], s: Snapshot, now: datetime, reason: str | None = None) -> Iterator[NamedVerdict]:
+    """With a ``reason``, only those for that reason."""
+    denials = (each for each in evaluate(gates, s, now) if each.verdict.outcome is Outcome.DENIED)
+    return (each for each in denials if reason in (None, each.verdict.reason))
 
 
 def _has_succeeded_here(s: Snapshot) -> bool:

@@ -29,7 +29,7 @@ from lockflight.policy.promotion.refusals import change_refusal, release_refusal
 from lockflight.policy.snapshot import GateInput, Snapshot
 from lockflight.policy.steps.changes import cancel_step, reschedule_step
 from lockflight.policy.steps.stops import unhold_step
-from lockflight.policy.terms.commands import create_release_command, promote_command
+from lockflight.policy.terms.commands import create_release_command, promote_command, remove_command
 from lockflight.policy.terms.progress import failed_watch
 from lockflight.policy.terms.steps import create_change, create_object, patch_spec, rollback_plan, step, under_way
 
@@ -172,11 +172,8 @@ def _promote_step(s: Snapshot, last: Promotion | None, unused: Sequence[ChangeRe
     elif last is not None and last.status.phase in (Phase.FAILED, Phase.ROLLED_BACK):
         what = f"remove the cause of the failure, and {what}"
     if change is not None and (is_rollback or len(s.changes) > 1):
-        meta = change.metadata
         command += f" --change {change_name_in_stack(change, s.stack)}"
-        fields["changeRequestRef"] = {"name": meta.name} | (
-            {} if meta.namespace == s.stack else {"namespace": meta.namespace}
-        )
+        fields["changeRequestRef"] = _reference_to(change, s.stack)
     higher = displaced_release(s)
     displaced = next((name for name, _ in tests_for_changes(s, now)), higher.metadata.name if higher else None)
     return step(
@@ -189,6 +186,28 @@ def _promote_step(s: Snapshot, last: Promotion | None, unused: Sequence[ChangeRe
         command=command,
         kubectl=create_object("Promotion", s.stack, f"{release}-{environment}", fields),
     )
+
+
+def removal_step(release: Release, environment: str, change: ChangeRequest) -> NextStep:
+    """Carrying out a change that removes the release, which the operator never does by itself."""
+    stack, name = release.metadata.namespace, release.metadata.name
+    command = remove_command(stack, release.spec.application, environment, change.spec.removal, raises_change=False)
+    target = {"releaseRef": {"name": name}, "environmentRef": {"name": environment}}
+    fields = target | change.spec.dump({"action", "removal"}) | {"changeRequestRef": _reference_to(change, stack)}
+    return step(
+        StepAction.PROMOTE,
+        DELIVERY_TEAM,
+        f"carry out change {change.metadata.name} in {environment}",
+        release,
+        why=f"no promotion is open for this removal; if it is not wanted, run {cancel_step(change, None).command}",
+        command=f"{command} --change {change_name_in_stack(change, stack)}",
+        kubectl=create_object("Promotion", stack, f"{name}-{environment}", fields),
+    )
+
+
+def _reference_to(change: ChangeRequest, stack: str) -> dict[str, str]:
+    meta = change.metadata
+    return {"name": meta.name} | ({} if meta.namespace == stack else {"namespace": meta.namespace})
 
 
 def _why_to_promote(s: Snapshot, last: Promotion | None, change: ChangeRequest | None) -> str:

@@ -27,6 +27,7 @@ from lockflight.policy.changes.review import review_command_for, reviewing_role
 from lockflight.policy.changes.route_status import leads_its_train, train_gone_by
 from lockflight.policy.environments.remedies import causes, change_key, remedy
 from lockflight.policy.gates.evidence import evidence_steps
+from lockflight.policy.gates.hold import is_way_out
 from lockflight.policy.gates.together import obstacle_in_group
 from lockflight.policy.gates.way_ahead import environments_ahead
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput
@@ -48,7 +49,7 @@ from lockflight.policy.steps.destinations import (
     unused_in,
 )
 from lockflight.policy.steps.due_dates import DueDates
-from lockflight.policy.steps.entering import end_step, raise_step, steps_to_enter, steps_without_place
+from lockflight.policy.steps.entering import end_step, raise_step, removal_step, steps_to_enter, steps_without_place
 from lockflight.policy.steps.objects import Objects, environments_of, look_up
 from lockflight.policy.steps.order import in_order
 from lockflight.policy.steps.started import sign_off_step, steps_while_running, work_of
@@ -235,7 +236,12 @@ class _Walk:
         if is_unrecorded(follower, destination, self._now):
             yield catching_up(release, destination)
             return
-        if any(each.spec.removes for each in unused) or not (unused or self._may_be_wanted(follower)):
+        if removals := [each for each in unused if each.spec.removes]:
+            # Without a plan, there is nothing to remove, and the change says so.
+            planned = (each for each in removals if each.status.plan_digest)
+            yield from (self._dates.dated(removal_step(release, destination, each), release) for each in planned)
+            return
+        if not (unused or self._may_be_wanted(follower)):
             return
         inputs = self._objects.planned(release, destination)
         if inputs is None:
@@ -408,7 +414,10 @@ class _Walk:
         effective = self._objects.environments(promotion.metadata.namespace).get(name)
         if release and effective and gate.reason in (reasons.ENVIRONMENT_HELD, reasons.APPLICATION_HELD):
             # The gate names only one hold.
-            holds = (with_end_of_hold(general, effective, release), *([unhold_step(release)] if release.hold else ()))
+            holds = [with_end_of_hold(general, effective, release)]
+            inputs = self._objects.planned(release, name, promotion.spec.action) if release.hold else None
+            if inputs is not None and not is_way_out(inputs):
+                holds.append(unhold_step(release))
             return [self._dates.dated(each, release, name, is_entry=True) for each in holds]
         if effective and gate.name == reasons.FREEZE:
             change = next(iter(self._changes_behind(promotion, release)), None)
