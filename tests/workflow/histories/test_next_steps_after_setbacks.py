@@ -359,3 +359,13 @@ async def test_of_two_changes_for_a_rollback_the_step_names_the_approved_one(com
     (promoting,) = (each for each in await steps(company, "ChangeRequest", "back-2") if each["action"] == "Promote")
     assert promoting["command"].endswith("--rollback --change back-2")
     await company.run("jo", promoting["command"].removeprefix("lockflight -n payments "))
+
+
+async def test_no_change_is_advised_for_a_build_from_a_branch_that_production_refuses(company):
+    await company.edit_rule("Environment", "production", entry={"branches": ["stable"]})
+    await company.approve_rules()
+    release = await company.build("payments", "1.1.0")
+    await company.run("quinn", f"sign-off {release}-system-test --role qa")
+    actions = {each["action"]: each.get("why") for each in await steps(company, "Release", release)}
+    assert "RaiseChange" not in actions
+    assert "only stable may enter" in actions["End"]

@@ -30,6 +30,7 @@ from lockflight.policy.gates.evidence import evidence_steps
 from lockflight.policy.gates.hold import is_way_out
 from lockflight.policy.gates.together import obstacle_in_group
 from lockflight.policy.gates.way_ahead import environments_ahead
+from lockflight.policy.promotion.refusals import content_refusal
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput
 from lockflight.policy.steps.changes import (
     is_settled_by_decisions,
@@ -264,10 +265,10 @@ class _Walk:
             steps = self._pass(follower, first, destination, inputs)
         else:
             steps = () if is_moving else self._pass(follower, first, destination)
-        yield from steps
         has_prospects = all(each.action not in (StepAction.END, StepAction.RAISE_CHANGE) for each in steps)
         if not unused and has_prospects and inputs.effective.spec.change_control and is_candidate(follower):
-            yield self._dates.dated(raise_step(inputs, destination, follower.changes, self._now), release)
+            steps = (*steps, self._dates.dated(raise_step(inputs, destination, follower.changes, self._now), release))
+        yield from _unless_refused(steps, inputs, unused, self._now)
 
     def _may_be_wanted(self, follower: Follower) -> bool:
         """Without a change, nobody is asked for a build that has given way to others, or that the rules keep back."""
@@ -598,6 +599,18 @@ def _without_ends(steps: Sequence[NextStep]) -> list[NextStep]:
     """The end of a release is not the end of those that require it, and another version may be on its way."""
     others = [each for each in steps if each.action is not StepAction.END]
     return others or [each.with_fields(action=StepAction.REPAIR) for each in steps]
+
+
+def _unless_refused(
+    steps: Sequence[NextStep], inputs: GateInput, unused: Sequence[ChangeRequest], now: datetime
+) -> Sequence[NextStep]:
+    """Nobody can raise a change for a release that its destination, that of ``inputs``, refuses for its content."""
+    if inputs.rollback or all(each.action is not StepAction.RAISE_CHANGE for each in steps):
+        return steps
+    release, effective = inputs.release, inputs.effective
+    if (refusal := content_refusal(release, inputs.environment, effective, now)) is None:
+        return steps
+    return (end_step(release, unused, f"{effective.name} refuses it: {refusal.verdict.message}"),)
 
 
 def _postponed(found: NextStep) -> NextStep:
