@@ -217,6 +217,8 @@ def _beside(release: Release) -> Block | None:
 
 def _passages(release: Release, m: Material) -> Block:
     order = {e.metadata.name: (e.spec.tier.rank, e.metadata.name) for e in m.environments}
+    # The time in the subtitle has no seconds, and documents with the same subtitle agree.
+    as_of = m.now.replace(second=0, microsecond=0)
     rows = [
         (m.where(p.name), p.deployed_at, verified, passed, since_then, longest, p.running_since, p.digest)
         for p in sorted(release.status.environments, key=lambda p: order.get(p.name, (99, p.name)))
@@ -224,7 +226,7 @@ def _passages(release: Release, m: Material) -> Block:
         for passed in ["no: it failed its watch period" if p.unhealthy else p.signed_off_at]
         for fate in [m.fates.of_release(m.stack, release.metadata.name, p.name)]
         for since_then in [fate.describe(m.zone) if fate else None]
-        for longest in [duration_field(soaked_time(p, m.now))]
+        for longest in [duration_field(soaked_time(p, as_of))]
     ]
     headers = (
         "Environment", "Deployed", "Verified", "Passed", "Since then", "Longest time in operation", "Running since",
