@@ -97,6 +97,14 @@ async def test_edited_objects_keep_their_generation_and_approvals(old: Hub) -> N
     assert await in_production(new) == ["1.0.0", "1.1.0"]
 
 
+async def test_a_second_backup_in_the_same_second_is_not_taken_for_tampering(old: Hub) -> None:
+    await old.back_up()
+    await old.edit("ChangeRequest", CHANGE, title="second")
+    assert "in the same second, so the name is taken: try again" in (await old.back_up()).message
+    await old.advance(seconds=1)
+    assert (await old.back_up()).state is State.DONE
+
+
 async def test_a_restored_hub_can_be_lost_again(old: Hub) -> None:
     second, _ = await restored(old)
     await second.back_up()

@@ -26,7 +26,7 @@ from lockflight.policy.backup.orders import (
 )
 from lockflight.policy.backup.schedule import RETRY, SOON, Schedule, backup_age
 from lockflight.ports.backup import Manifests, SigningKey
-from lockflight.ports.errors import PortError
+from lockflight.ports.errors import PortError, TamperedError
 from lockflight.workflow.audit.archive import Archiver
 from lockflight.workflow.audit.continuity import find_gaps
 from lockflight.workflow.backup.old_backups import OldBackups
@@ -144,7 +144,13 @@ class BackupOrders:
         backup = await store.collect(spans)
         await archiver.round(check_now=True)
         await store.check_archived(backup)
-        self.last_bytes = await store.save(backup)
+        try:
+            self.last_bytes = await store.save(backup)
+        except TamperedError as error:
+            if backup.name != self._last:
+                raise
+            msg = f"backup {backup.name} was made in the same second, so the name is taken: try again"
+            raise BackupError(msg) from error
         if gaps := list(archiver.gaps(backup.chains)):
             # It was saved all the same: with the loss accepted, it is the best that a restore can get.
             self.schedule.postpone(self.deps.clock.now())
