@@ -81,6 +81,7 @@ class MemoryStage(HubStage):
         self.error_rates: list[tuple[datetime, str | None, float | None]] = []
         """Since when, in which cluster (None: everywhere), and which value (None: no data)."""
         self.has_backup = False
+        self._backed_up_in: datetime | None = None
         self._applied_by_tools: dict[tuple[str, str], tuple[int, list[Manifest]]] = {}
         """By address and name, with the number of revisions at that time."""
         self._archive, self._manifests = FakeArchive(), FakeManifests(self.cluster)
@@ -230,6 +231,10 @@ class MemoryStage(HubStage):
         return orders.parse_answer(self.cluster.annotations[ROOT][answer_key])
 
     async def back_up(self) -> orders.Answer:
+        if self._backed_up_in == self.now().replace(microsecond=0):
+            # Each backup is named after its second.
+            self.world.clock.advance(timedelta(seconds=1))
+        self._backed_up_in = self.now().replace(microsecond=0)
         self.world.faults.strike, self.has_backup = None, True
         return await self._order(orders.BACKUP_ORDER, orders.BACKUP_ANSWER, restoring=False)
 

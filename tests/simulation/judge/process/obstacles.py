@@ -327,6 +327,8 @@ class Case:
                 yield Obstacle(28, "a later removal", f"{removal.name} has removed the service while it waited")
             elif self.change and self.change.words and self.change.words[-1].moment < removal.created:
                 yield Obstacle(28, "approvals from before a removal", f"{removal.name} came after its approvals")
+        if self.is_strict and any(promotion.created < each.started for each in target.removals):
+            yield Obstacle(17, "doubt", "the service has left while it waited, if only under a later name")
         if left is not None and left.release.called == release.called and promotion.is_automatic:
             yield Obstacle(29, "an automatic return", "nobody has asked for the service to return")
         is_plain = not (self.is_urgent or release.base or self.routes or release in target.verified)
