@@ -2,6 +2,8 @@
 
 from typing import Any
 
+import pytest
+
 from lockflight.api.promotion import Promotion
 from tests.workflow.world import INTEGRATION, FakeWorld
 
@@ -112,3 +114,37 @@ async def test_a_rollback_after_a_removal_installs_again(fake: FakeWorld) -> Non
     assert await fake.running("integration") == {"api": "1.0.0", "web": "1.0.0"}
     found = [obj for obj in await fake.objects() if isinstance(obj, Promotion)]
     assert len(found) == 4
+
+
+async def after_a_deleted_rollback(fake: FakeWorld, minutes: int = 0) -> str:
+    """1.1.0 was rolled back to 1.0.0, and Git has pruned that promotion. Returns the next release."""
+    await ran(fake, "1.0.0", "1.1.0")
+    await fake.advance(minutes=minutes)
+    await fake.delete("Promotion", await back(fake, "1.0.0"))
+    await fake.advance(minutes=minutes)
+    return await fake.release("1.2.0", values=PAIR)
+
+
+@pytest.mark.parametrize(("minutes", "is_deployment_deleted"), [(0, False), (5, True)])
+async def test_what_a_deleted_rollback_had_restored_is_still_what_ran_before(fake, minutes, is_deployment_deleted):
+    deployment = await fake.promote(await after_a_deleted_rollback(fake, minutes), "integration")
+    await fake.settle()
+    if is_deployment_deleted:
+        await fake.delete("Promotion", deployment)
+    for version in ("1.0.0", "1.1.0"):
+        await fake.edit("Release", f"payments-{version}", hold={"reason": "Outdated"})
+    # A hold does not stop the return to the release that ran before.
+    wrong = await fake.promote("payments-1.1.0", "integration", name="wrong", action="Rollback")
+    await fake.settle()
+    assert await fake.gate(wrong, "Hold") == "ReleaseHeld"
+    await fake.edit("Promotion", wrong, abort=True)
+    assert await fake.phase(await back(fake, "1.0.0")) == "Succeeded"
+
+
+async def test_a_back_out_returns_to_what_a_deleted_rollback_had_restored(fake: FakeWorld) -> None:
+    release = await after_a_deleted_rollback(fake)
+    fake.helm.fail("payments-web")
+    failing = await fake.promote(release, "integration")
+    await fake.settle()
+    assert await fake.phase(failing) == "RolledBack"
+    assert await fake.running("integration") == {"api": "1.0.0", "web": "1.0.0"}

@@ -74,6 +74,10 @@ def revision_ledger(promotions: Iterable[Promotion], targets: Iterable[TargetSta
                     contents.pop((component.helm_release, number), None)
             if component.contents is not None:
                 contents[component.helm_release, component.revision] = component.contents
+    # What a promotion would return to was verified when it began. So it stays known if its own promotion is deleted.
+    for component in (c for p in in_order if p.spec.action is not Action.REMOVE for c in p.status.components):
+        if component.previous_revision:
+            plans.setdefault(component.helm_release, {}).setdefault(component.previous_revision, "")
     shown = set()
     for target in targets:
         shown.add(target.promotion_uid)

@@ -176,8 +176,8 @@ def _ran_before(history: TargetHistory, to: Release, undoing: Collection[str] | 
         deployed = {top.promotion_uid for top in history.newest() if top.release_digest != wanted}
         undoing = deployed - history.promotions.rollbacks - {""}
     undone = [top for top in history.newest() if top.promotion_uid in undoing]
-    before = (_verified_before(history, top, undoing, wanted) for top in undone)
-    if digests := {each.release_digest for each in before if each is not None}:
+    before = ((top, _verified_before(history, top, undoing, wanted)) for top in undone)
+    if digests := {_digest_before(history, top, each) for top, each in before if each is not None}:
         return digests == {wanted}
     # The deployment may have replaced all Helm releases, and their history with them.
     deployments = filter(None, (history.promotions.by_uid.get(top.promotion_uid) for top in undone))
@@ -216,6 +216,22 @@ def _verified_before(history: TargetHistory, top: Revision, undoing: Collection[
         and (each.release_digest == wanted or not _missed_clusters(history, each))
     )
     return _newest(earlier, top.helm_release)
+
+
+def _digest_before(history: TargetHistory, top: Revision, verified: Revision) -> str:
+    """The short digest of the release that ran before ``top``, given the last revision known to be ``verified``.
+
+    A revision of unknown origin between the two may be a rollback whose promotion was deleted. Its release then still
+    shows that it arrived later.
+    """
+    own = (each for each in history.revisions if each.helm_release == top.helm_release)
+    has_unknown = any(verified.revision < each.revision < top.revision and not each.promotion_uid for each in own)
+    since = history.last_arrival(verified.release_digest) if has_unknown else None
+    if since is None:
+        return verified.release_digest
+    digests = (short_digest(each.status.digest or "") for each in history.verified_releases())
+    later = (each for each in digests if each != top.release_digest and (history.last_arrival(each) or since) > since)
+    return next(later, verified.release_digest)
 
 
 def _missed_clusters(history: TargetHistory, revision: Revision) -> bool:
