@@ -64,6 +64,23 @@ async def test_a_fix_on_the_day_before_keeps_the_train_but_needs_its_own_sign_of
     assert (status["train"], status["route"]["replaces"]) == ("2027.02", REPLACES)
 
 
+@pytest.mark.parametrize("is_hotfix", [False, True])
+async def test_the_approval_of_a_deputy_lets_a_fix_into_its_tests(company, is_hotfix):
+    if is_hotfix:
+        await extend_baseline(company, "routes", testBeforeApproval=False)
+        await company.tested("1.1.0")
+        fix = await company.build("payments", "1.0.1", type="Hotfix", basedOn={"name": "payments-1.0.0"})
+        await company.ask("late", fix, "HelmRollback", hotfix={"defect": "PAY-1"})
+        await company.promote(fix, "system-test")
+    else:
+        fix = await late_fix(company)
+    environment = "system-test" if is_hotfix else "uat"
+    await company.run("carl", "delegate to dan --role cab --reason Vacation --end 2w")
+    assert await company.phase(f"{fix}-{environment}") == "Waiting"
+    await company.run("dan", "approve late --role cab --on-behalf-of carl")
+    assert f"payments-{await runs(company, environment)}" == fix
+
+
 async def test_a_replaced_candidate_does_not_go_live_on_its_earlier_approval(company):
     await late_fix(company)
     await company.accept("payments-1.1.0", "business")

@@ -217,9 +217,7 @@ async def _read_objects(deps: Deps, promotion: Promotion) -> Objects:
     if not isinstance(current, Promotion) or current.metadata.uid != promotion.metadata.uid:
         msg = f"promotion {stack}/{promotion.metadata.name} was deleted"
         raise GoneError(msg)
-    delegations = await _read_delegations(deps, stack, changes)
-    read = (current, release, *changes, *environments, *baselines, *freezes, *root_freezes, *delegations, *before)
-    for obj in read:
+    for obj in (current, release, *changes, *environments, *baselines, *freezes, *root_freezes, *before):
         # The watch may not have delivered this state yet.
         if obj is not None:
             deps.store.put(obj)
@@ -229,10 +227,12 @@ async def _read_objects(deps: Deps, promotion: Promotion) -> Objects:
         environments=tuple(e for e in environments if isinstance(e, Environment)),
         baselines=tuple(e for e in baselines if isinstance(e, Environment)),
         changes=tuple(c for c in changes if isinstance(c, ChangeRequest)),
-        delegations=delegations,
+        delegations=(),
         freezes=_freezes_as_cached(deps, stack, (*root_freezes, *freezes)),
     )
-    objects = replace(objects, hotfix_changes=await _read_route_changes(deps, objects))
+    route_changes = await _read_route_changes(deps, objects)
+    delegations = await _read_delegations(deps, stack, (*objects.changes, *route_changes))
+    objects = replace(objects, hotfix_changes=route_changes, delegations=delegations)
     environment = next((e for e in objects.environments if e.metadata.name == current.spec.environment_ref.name), None)
     if environment is not None:
         effective = apply_baseline(deps, environment, objects.baselines, objects.environments)
@@ -304,13 +304,16 @@ async def _refresh_standard_changes(deps: Deps, changes: Iterable[ChangeRequest]
             deps.store.remove(key)
 
 
-async def _read_delegations(deps: Deps, stack: str, changes: Iterable[AnyObject | None]) -> tuple[Delegation, ...]:
+async def _read_delegations(deps: Deps, stack: str, changes: Iterable[ChangeRequest]) -> tuple[Delegation, ...]:
     """The delegations of the stack and the root namespace, read only if somebody approved on behalf of another."""
-    if not any(isinstance(c, ChangeRequest) and any(a.on_behalf_of for a in c.status.approvals) for c in changes):
+    if not any(approval.on_behalf_of for change in changes for approval in change.status.approvals):
         return ()
     namespaces = dict.fromkeys((deps.options.root_namespace, stack))
     lists = await asyncio.gather(*(deps.shared_reads.of(deps.hub.list)("Delegation", each) for each in namespaces))
-    return tuple(d for rows in lists for d in rows if isinstance(d, Delegation))
+    delegations = tuple(each for listed in lists for each in listed if isinstance(each, Delegation))
+    for each in delegations:
+        deps.store.put(each)
+    return delegations
 
 
 def _freezes_as_cached(deps: Deps, stack: str, read: Iterable[AnyObject]) -> tuple[FreezeWindow, ...]:
