@@ -21,7 +21,7 @@ from lockflight.api.standardchange import StandardChange
 from lockflight.insight.stack_objects import StackObjects
 from lockflight.operations.builds import Scope, application_of, read_builds
 from lockflight.operations.errors import CliError, ForbiddenError, NotFoundError
-from lockflight.operations.objects import LEASE, list_all
+from lockflight.operations.objects import LEASE, get, list_all
 from lockflight.operations.reading import readable_release
 from lockflight.operations.session import Session
 from lockflight.operations.stacks import read_stack
@@ -119,6 +119,8 @@ class Foresight:
         """The change that the promotion has to name. Raises CliError if it would never start."""
         prospect = self.prospect(change)
         self.refuse(prospect.refusal)
+        if change is not None and not (prospect.usable or prospect.spent):
+            self._note_if_missing(change)
         if prospect.usable or not prospect.spent:
             return change or prospect.change_to_name
         waiting = [name for name, refusal in prospect.spent.items() if only_waits(refusal)]
@@ -129,6 +131,16 @@ class Foresight:
             self._app.note(f"! it will wait under change {name}: {prospect.spent[name].verdict.message}")
         has_spent_others = len(waiting) == 1 and len(prospect.spent) > 1
         return waiting[0] if has_spent_others else change
+
+    def _note_if_missing(self, change: str) -> None:
+        """A change may be created after its promotion, so this is no error. Few people may read a bulk change."""
+        if "/" in change:
+            return
+        try:
+            with suppress(ForbiddenError):
+                get(self._app, ChangeRequest, change)
+        except NotFoundError as error:
+            self._app.note(f"! it will wait for its change: {error}")
 
     def refuse(self, refusal: NamedVerdict | None) -> None:
         """Raise CliError for a refusal."""

@@ -35,9 +35,9 @@ async def approve(company: Company, change: str) -> None:
 
 
 async def steps(company: Company, change: str) -> list[dict]:
-    """Without the reviews of earlier changes."""
+    """Without its own review."""
     found = (await company.status("ChangeRequest", change)).get("nextSteps", ())
-    return [each for each in found if each["action"] != "Review"]
+    return [each for each in found if (each["action"], each["object"]["name"]) != ("Review", change)]
 
 
 async def is_removed(company: Company) -> bool:
@@ -78,6 +78,13 @@ async def test_a_removal_that_was_written_without_a_change_is_told_how_to_raise_
     await approve(company, REMOVAL)
     await company.until(AFTER_LEAD_TIME)
     assert (await company.phase("gone"), await is_removed(company)) == ("Succeeded", True)
+
+
+@pytest.mark.parametrize("command", ["remove payments", "promote payments-1.0.0 --rollback"])
+async def test_whoever_names_a_change_that_does_not_exist_is_told_so(company, command):
+    printed = await company.run("jo", f"{command} --env production --change chg2")
+    assert "! it will wait for its change:" in printed
+    assert "payments has chg-2" in printed
 
 
 async def test_a_removal_waits_for_the_hold_of_the_environment_and_not_for_that_of_its_release(company):

@@ -69,7 +69,7 @@ def next_steps(subject: Subject, objects: Objects, now: datetime) -> tuple[NextS
     """What has to happen so that the subject goes on; nothing if it has ended, or nobody wants it to go further.
 
     A change for one release has the steps of that release, because it cannot be carried out without them, nor make up
-    for what it has skipped.
+    for what it has skipped. It does not have those of other changes that have been carried out.
     """
     walk = _Walk(objects, now)
     if isinstance(subject, Promotion):
@@ -78,7 +78,7 @@ def next_steps(subject: Subject, objects: Objects, now: datetime) -> tuple[NextS
         steps = walk.release(subject)
     else:
         release = walk.release_of(subject) if unused_in(subject) or open_debts(subject) else None
-        steps = (*(walk.release(release) if release else ()), *walk.change(subject))
+        steps = (*(walk.release(release, subject) if release else ()), *walk.change(subject))
     return in_order((_for_readers_of(subject.metadata.namespace, each) for each in steps), now)
 
 
@@ -135,8 +135,8 @@ class _Walk:
         self._dates = DueDates(objects, now)
         self.debts = DebtSteps(objects, now, self._dates, self._pass)
 
-    def release(self, release: Release) -> tuple[NextStep, ...]:
-        return self._once(release, self._release(release))
+    def release(self, release: Release, asked_about: ChangeRequest | None = None) -> tuple[NextStep, ...]:
+        return self._once(release, self._release(release, asked_about))
 
     def promotion(self, promotion: Promotion) -> tuple[NextStep, ...]:
         return self._once(promotion, self._promotion(promotion))
@@ -193,7 +193,7 @@ class _Walk:
 
     # Releases
 
-    def _release(self, release: Release) -> Iterator[NextStep]:
+    def _release(self, release: Release, asked_about: ChangeRequest | None) -> Iterator[NextStep]:
         """The steps of its promotions, of the way to each destination that has none, and of its changes.
 
         What leads to the destination comes first. Once the release is ahead of its other promotions, as on a route that
@@ -225,6 +225,8 @@ class _Walk:
         yield from self._hold_ahead(follower)
         in_use = {each.spec.change_request_ref.name for each in leading if each.spec.change_request_ref}
         for change in follower.changes:
+            if asked_about and change.metadata.uid != asked_about.metadata.uid and not unused_in(change):
+                continue
             is_spare = bool(in_use) and change.metadata.name not in in_use and unused_in(change) == destinations
             yield from (_postponed(each) if is_spare else each for each in self.change(self._whole(change)))
 
