@@ -141,6 +141,21 @@ async def test_what_a_deleted_rollback_had_restored_is_still_what_ran_before(fak
     assert await fake.phase(await back(fake, "1.0.0")) == "Succeeded"
 
 
+async def test_a_held_release_does_not_return_if_its_deleted_rollback_came_in_the_same_second(fake: FakeWorld) -> None:
+    deployment = await fake.promote(await after_a_deleted_rollback(fake), "integration")
+    await fake.settle()
+    await fake.delete("Promotion", deployment)
+    ((restored,), (undone,)) = [
+        (await fake.status("Release", f"payments-{v}"))["environments"] for v in ("1.0.0", "1.1.0")
+    ]
+    same_second = {**restored, "deployedAt": undone["deployedAt"]}
+    await fake.write_status("Release", "payments-1.0.0", {"environments": [same_second]})
+    await fake.edit("Release", "payments-1.1.0", hold={"reason": "Broken"})
+    wrong = await fake.promote("payments-1.1.0", "integration", name="wrong", action="Rollback")
+    await fake.settle()
+    assert await fake.gate(wrong, "Hold") == "ReleaseHeld"
+
+
 async def test_a_back_out_returns_to_what_a_deleted_rollback_had_restored(fake: FakeWorld) -> None:
     release = await after_a_deleted_rollback(fake)
     fake.helm.fail("payments-web")

@@ -222,7 +222,7 @@ def _digest_before(history: TargetHistory, top: Revision, verified: Revision) ->
     """The short digest of the release that ran before ``top``, given the last revision known to be ``verified``.
 
     A revision of unknown origin between the two may be a rollback whose promotion was deleted. Its release then still
-    shows that it arrived later.
+    shows that it arrived later. If both arrived in the same second, nothing tells, and the result is empty.
     """
     own = (each for each in history.revisions if each.helm_release == top.helm_release)
     has_unknown = any(verified.revision < each.revision < top.revision and not each.promotion_uid for each in own)
@@ -230,8 +230,11 @@ def _digest_before(history: TargetHistory, top: Revision, verified: Revision) ->
     if since is None:
         return verified.release_digest
     digests = (short_digest(each.status.digest or "") for each in history.verified_releases())
-    later = (each for each in digests if each != top.release_digest and (history.last_arrival(each) or since) > since)
-    return next(later, verified.release_digest)
+    other = next((each for each in digests if each not in (top.release_digest, verified.release_digest)), "")
+    arrived = history.last_arrival(other) if other else None
+    if arrived is None or arrived < since:
+        return verified.release_digest
+    return other if arrived > since else ""
 
 
 def _missed_clusters(history: TargetHistory, revision: Revision) -> bool:
