@@ -1520,6 +1520,10 @@ spec:
                           description: 'For a condition: who confirmed that it is met.'
                           maxLength: 253
                           type: string
+                        deputy:
+                          description: Who entered the decision in their name, unless a ticket did.
+                          maxLength: 253
+                          type: string
                         emergency:
                           description: 'true: the rollback or removal had an emergency change.'
                           type: boolean

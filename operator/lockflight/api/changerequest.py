@@ -453,6 +453,11 @@ class Approval(Decision):
         None, description="With Approved, on a change: the fixes in status.undoes that production may lose."
     )
 
+    @property
+    def deputy(self) -> str | None:
+        """Who entered it in somebody else's name, unless that was decided in a ticket."""
+        return self.by if self.on_behalf_of and not self.ticket else None
+
 
 class Observed(Schema):
     """When the operator first saw the approval at ``index``. Its validity starts then."""

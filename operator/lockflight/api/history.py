@@ -54,6 +54,7 @@ class HistoryEvent(Schema):
     promotion: ObjectName | None = Field(None, description="The Promotion in which it happened. It may be deleted.")
     at: Time | None = Field(None, description="When, if that is known.")
     by: ObjectName | None = Field(None, description="Person who decided, if known.")
+    deputy: ObjectName | None = Field(None, description="Who entered the decision in their name, unless a ticket did.")
     role: Label | None = Field(None, description="The role in which they decided.")
     comment: Comment | None = Field(None, description="Their reason, their condition, or what failed.")
     plan_digest: Digest | None = Field(None, description="For a decision on a change: the plan that was decided on.")
@@ -66,6 +67,11 @@ class HistoryEvent(Schema):
     predecessor: bool | None = Field(
         None, description="true: it happened to an earlier release, whose changes the release of this change contains."
     )
+
+    @property
+    def who(self) -> str | None:
+        """Such as ``alice``, or ``dan for alice``. A rejection counts even if she has never appointed him."""
+        return f"{self.deputy} for {self.by}" if self.deputy else self.by
 
 
 class CheckResult(Schema):

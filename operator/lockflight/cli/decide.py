@@ -525,7 +525,7 @@ def delegate_to(
 @command_options
 @pass_app
 def revoke_delegation(app: App, name: str, reason: str) -> None:
-    """End a delegation. Approvals by the deputy that were not used yet no longer count."""
+    """End a delegation. That withdraws the deputy's approvals, and so also stops a deployment that relies on them."""
     manifest = app.api.get(DELEGATION, app.namespace, name)
     if parse(Delegation, manifest).spec.revoke:
         output.show_object(app, manifest, DELEGATION.plural, "unchanged")

@@ -18,6 +18,7 @@ from lockflight.api.ballots import signed
 from lockflight.api.change_records import ReviewOutcome
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import CANARY
+from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import DriftStatus
 from lockflight.api.kinds import PROMOTION, RELEASE, Kind
@@ -49,6 +50,7 @@ from lockflight.operations.matters import (
 from lockflight.operations.objects import get, list_all, parse
 from lockflight.operations.permissions import may
 from lockflight.operations.session import Session
+from lockflight.policy.approvals.ballot import appoints, is_in_force
 from lockflight.policy.approvals.required import same_person, why_barred
 from lockflight.policy.changes.review import owes_security_impact
 from lockflight.policy.terms.persons import BUILT_IN, persons_of
@@ -212,6 +214,8 @@ class Decider:
             raise ForbiddenError(msg, advice=f"ask somebody with the role {' or '.join(roles)}")
         for index in vote.confirms:
             conditions_to_confirm(matter, vote.role, index)
+        if vote.choice == APPROVED and vote.on_behalf_of and not self.is_program(matter):
+            self._check_delegation(matter, vote.on_behalf_of, vote.role)
         return vote
 
     def confirming_role(self, matter: Matter, on_behalf_of: str | None, index: int | None) -> str:
@@ -279,11 +283,45 @@ class Decider:
             msg = f"four eyes: {on_behalf_of} is {reason}, so nobody can {action} on their behalf"
             raise ForbiddenError(msg)
 
+    def _check_delegation(self, matter: Matter, person: str, role: str) -> None:
+        """Warn a deputy whose approval will not count. They may not be able to read all delegations."""
+        app, delegations, unread = self._app, list[Delegation](), list[str]()
+        for namespace in dict.fromkeys((app.namespace, app.root)):
+            try:
+                delegations += list_all(app, Delegation, namespace)
+            except ForbiddenError:
+                unread.append(namespace)
+        own = (each for each in delegations if appoints(each, person, self.name, role, matter.persons or BUILT_IN))
+        if not any(is_in_force(each, app.now()) for each in own):
+            command = app.command(f"delegate to {self.name} --role {role} --reason WHY --end 2w")
+            unless = f", unless there is one in {' or '.join(unread)}" if unread else ""
+            problem = f"this approval will not count: you have no delegation from {person} for {role} now{unless}"
+            app.note(f"! {problem}. {person} can give you one, before you approve: {command}")
+
+    def _check_withdrawal(self, matter: Matter, role: str) -> None:
+        """Say if it would take nothing back. Raises CliError if the person probably means another of their entries."""
+        same = (matter.persons or BUILT_IN).same
+        entries = [(each, getattr(each, "on_behalf_of", None)) for each in matter.entries]
+        if any(same(person or each.by or "", self.name) and role in ("", each.role) for each, person in entries):
+            return
+        problem = f"there is no decision of {self.name}{f' as {role}' if role else ''} on {matter.name} to withdraw"
+        options = dict.fromkeys(
+            f"--role {each.role} --on-behalf-of {person}" if person else f"--role {each.role}"
+            for each, person in entries
+            if same(each.by or "", self.name)
+        )
+        if options:
+            raise CliError(problem, advice=f"to withdraw the one that you entered, give {' or '.join(options)}")
+        if role:
+            self._app.note(f"! {problem}, and those of others stand: to stop it, reject it or put it on hold")
+
     def _role(self, matter: Matter, vote: Vote) -> str:
         """The role of the vote, or the only one that fits. Raises ForbiddenError and InputError."""
         verb = matter.policy.verb
         if vote.on_behalf_of:
             verb = RELAY if self.is_program(matter) else DEPUTIZE
+        if vote.choice == WITHDRAWN and not vote.on_behalf_of:
+            self._check_withdrawal(matter, vote.role)
         candidates = [[vote.role]] if vote.role else _candidates(matter, vote, self.name)
         held = next(filter(None, (self._held(verb, roles) for roles in candidates)), [])
         all_roles = list(dict.fromkeys(role for roles in candidates for role in roles))

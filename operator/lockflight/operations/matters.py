@@ -191,10 +191,8 @@ def review_warning(change: ChangeRequest, user: str) -> str | None:
     counted = {
         n for use in change.status.used_by for n in (range(len(approvals)) if use.approvals is None else use.approvals)
     }
-    approvers = {
-        each.on_behalf_of or each.by for n, each in enumerate(approvals) if n in counted and each.choice == APPROVED
-    }
-    if user not in approvers:
+    given = (each for n, each in enumerate(approvals) if n in counted and each.choice == APPROVED)
+    if all(user not in (each.by, each.on_behalf_of) for each in given):
         return None
     reviewer = "another approver" if lacked_approval(change) else "a release manager"
     return f"you approved this change, so the audit lists your review as an exception: leave it to {reviewer}"

@@ -1645,6 +1645,11 @@ spec:
                             met.'
                           maxLength: 253
                           type: string
+                        deputy:
+                          description: Who entered the decision in their name, unless
+                            a ticket did.
+                          maxLength: 253
+                          type: string
                         emergency:
                           description: 'true: the rollback or removal had an emergency
                             change.'

@@ -24,6 +24,7 @@ from lockflight.insight.ratifications import REFUSED, Ratifications
 from lockflight.insight.recorded_fates import is_back_out
 from lockflight.insight.views.audit import Scope, describe_outcome, ticket_exceptions
 from lockflight.insight.views.wording import Fact
+from lockflight.policy.changes.counted import people_behind
 from lockflight.policy.changes.route_status import describe_lateness
 
 
@@ -342,9 +343,10 @@ class _Trail:
     def reviewed_by_approvers(self) -> Iterable[ExceptionEntry]:
         """Changes whose reviewer's approval had counted for a start. A ratification is no such approval."""
         approvers = {
-            (spec.subject.uid, decider({**spec.facts, "by": spec.by}))
+            (spec.subject.uid, person)
             for spec in self._all(AuditAction.APPROVED, "ChangeRequest")
             if self._has_counted(spec)
+            for person in people_behind({**spec.facts, "by": spec.by})
         }
         found = {}
         for spec in self._in_period(AuditAction.REVIEWED):

@@ -392,7 +392,7 @@ class Ballot(Generic[E]):
             return None if author in self.authority.relays else "is not among the relay accounts (changeControl.relays)"
         objection = "has no delegation for this role and time"
         for delegation in self._delegations(entry, rights.persons):
-            if seen_at is None or not _in_force(delegation, seen_at):
+            if seen_at is None or not is_in_force(delegation, seen_at):
                 continue
             # A deputy decides while whoever delegated still could.
             lacking = self.authority.objection(*_principal(delegation), entry.role, self.authority.verb, rights)
@@ -404,14 +404,18 @@ class Ballot(Generic[E]):
     def _delegations(self, entry: E, persons: Persons) -> Iterator[Delegation]:
         """Delegations from the person named in the entry to its author, in force or not."""
         name, author = _on_behalf_of(entry), entry.by or ""
-        if name is None or not is_person(author, persons):
-            return
-        for delegation in self.authority.delegations:
-            spec, people = delegation.spec, (delegation.metadata.creator or "", delegation.spec.from_)
-            # The creator is stamped by the API server; spec.from is only a claim.
-            is_own = all(is_certainly(person, name, persons) for person in people)
-            if is_own and is_certainly(spec.to, author, persons) and entry.role in spec.roles:
-                yield delegation
+        if name is not None and is_person(author, persons):
+            yield from (
+                each for each in self.authority.delegations if appoints(each, name, author, entry.role, persons)
+            )
+
+
+def appoints(delegation: Delegation, person: str, deputy: str, role: str, persons: Persons) -> bool:
+    """Whether it is from ``person`` to ``deputy`` for that role, in force or not."""
+    spec = delegation.spec
+    # The creator is stamped by the API server; spec.from is only a claim.
+    is_own = all(is_certainly(name, person, persons) for name in (delegation.metadata.creator or "", spec.from_))
+    return is_own and is_certainly(spec.to, deputy, persons) and role in spec.roles
 
 
 def _release_questions(namespace: str, user: str, groups: tuple[str, ...]) -> Iterator[Question]:
@@ -423,7 +427,7 @@ def _principal(delegation: Delegation) -> tuple[str, tuple[str, ...]]:
     return delegation.metadata.creator or "", delegation.metadata.creator_groups
 
 
-def _in_force(delegation: Delegation, when: datetime) -> bool:
+def is_in_force(delegation: Delegation, when: datetime) -> bool:
     """Whether the delegation existed and was valid at ``when``."""
     spec, created = delegation.spec, delegation.metadata.creation_timestamp
     return spec.revoke is None and created is not None and max(created, spec.start) <= when < spec.end
@@ -493,12 +497,18 @@ def _describe_ignored(
 
 
 def _counted_before(entries: Sequence[Entry], valid: Sequence[int], persons: Persons) -> dict[int, Objection]:
-    """Objections to the valid approvals whose person may have approved in that role under another name."""
+    """Objections to the valid approvals whose person has approved in that role: under another name, or as a deputy."""
     repeated: dict[int, Objection] = {}
+    voter = _voters([entries[index] for index in valid], persons)
     for first, second in combinations(valid, 2):
-        name, is_same_role = _decider(entries[first]), entries[first].role == entries[second].role
-        if is_same_role and first not in repeated and persons.same(name, _decider(entries[second])):
+        name, other = _decider(entries[first]), _decider(entries[second])
+        if first in repeated or entries[first].role != entries[second].role:
+            continue
+        if persons.same(name, other):
             text = f"may be the same person as {name}, and one person counts once: ask somebody else"
+            repeated[second] = Objection(UncountedReason.SAME_PERSON, text)
+        elif voter[name] == voter[other] and any(_on_behalf_of(entries[index]) for index in valid):
+            text = f"counts as one person with {_author(entries[first])}, because of a deputy: ask somebody else"
             repeated[second] = Objection(UncountedReason.SAME_PERSON, text)
     return repeated
 

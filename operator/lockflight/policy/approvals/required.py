@@ -114,6 +114,10 @@ class Count:
         missing = (n.with_fields(count=max(n.count - self._have(n), 1)) for n in self.needs if n.role in roles)
         return tuple(missing)[:MAX_ROLES]
 
+    def given_toward(self, needs: Iterable[RoleCount]) -> tuple[RoleCount, ...]:
+        """As much of ``needs`` as has been given, whether or not by different people."""
+        return tuple(need.with_fields(count=min(self._have(need), need.count)) for need in needs if self._have(need))
+
     def _have(self, need: RoleCount) -> int:
         return len(self.by_role.get(need.role, ()))
 

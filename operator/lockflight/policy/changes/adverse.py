@@ -119,8 +119,8 @@ def _pauses(change: ChangeRequest) -> Iterator[tuple[HistoryEvent, int | None, b
     for index, text in enforced_conditions(change).items():
         entry, is_met = status.approvals[index], _is_met(change, index)
         if is_met is not None:
-            event = event_in_change(change, EventType.CONDITION)
-            yield event.with_fields(by=entry.on_behalf_of or entry.by, role=entry.role, comment=text), index, is_met
+            event = event_in_change(change, EventType.CONDITION).with_fields(role=entry.role, comment=text)
+            yield event.with_fields(by=entry.on_behalf_of or entry.by, deputy=entry.deputy), index, is_met
 
 
 def _is_met(change: ChangeRequest, index: int) -> bool | None:

@@ -78,6 +78,11 @@ def standing_approvals(change: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     ]
 
 
+def people_behind(entry: Mapping[str, Any]) -> frozenset[str]:
+    """The IDs of the person whose decision an entry is, and of the deputy who entered it."""
+    return frozenset({decider(entry), decider({**entry, "onBehalfOf": None})})
+
+
 def decider(entry: Mapping[str, Any]) -> str:
     """The ID of the person whose decision an entry is: as it was recorded, or else by the built-in forms of names."""
     name, fact = (entry["onBehalfOf"], REPRESENTED_PERSON) if entry.get("onBehalfOf") else (entry.get("by"), PERSON)

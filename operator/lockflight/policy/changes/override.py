@@ -1,7 +1,7 @@
 """Decides which promotions a freeze does not stop: exempt ones, and those whose change has an approved override."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 
 from lockflight.api.auditrecord import AuditAction, AuditSubject
@@ -12,7 +12,7 @@ from lockflight.api.freezewindow import FreezeWindow, OnRunning, versions_in_for
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.approvals.decisions import change_approvals_for_target
-from lockflight.policy.approvals.required import Count
+from lockflight.policy.approvals.required import Count, merge_role_counts
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.calendar.freezes import FreezeStatus, freeze_key, freeze_name, freezes_for_target
 from lockflight.policy.calendar.windows import Target, critical_freezes
@@ -124,7 +124,13 @@ def freeze_override(s: Snapshot, freeze: FreezeWindow, now: datetime) -> FreezeO
             f"change {name} requests an override, but {effective.name} has no change control: have the freeze lifted"
         )
         return FreezeOverride(granted=False, reason=problem)
-    count = change_approvals_for_target(s, change, needs, change.status.plan_digest, now=now).count(s.rights, now)
+    ballot = change_approvals_for_target(s, change, needs, change.status.plan_digest, now=now)
+    count = ballot.count(s.rights, now)
+    if count.complete:
+        # One person fills one role, so the same approvals must also go around for all else that the change requires.
+        required = merge_role_counts([needs, change.status.required_approvals or ()])
+        together = replace(ballot, needs=count.given_toward(required)).count(s.rights, now)
+        count = count if together.complete else together
     if count.complete:
         return FreezeOverride(granted=True, count=count)
     state = f"rejected by {count.rejected_by}" if count.rejected_by else f"needs {count.missing}"

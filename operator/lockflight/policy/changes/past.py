@@ -212,6 +212,7 @@ def decision_events(change: ChangeRequest) -> list[HistoryEvent]:
             event = event_in_change(change, event_type).with_fields(
                 at=seen_at.get(index),
                 by=_decider(entry),
+                deputy=entry.deputy,
                 role=entry.role,
                 comment=condition or entry.comment,
                 plan_digest=entry.plan_digest,
@@ -376,10 +377,12 @@ def recorded_rejections(
     plans = {plan_digest, first.facts.get("planDigest") if first else None} - {None}
     for refusal in refusals:
         if refusal is first or refusal.facts.get("planDigest") in plans:
+            is_by_deputy = refusal.facts.get("onBehalfOf") and not refusal.facts.get("ticket")
             event = unnamed.with_fields(
                 change=refusal.subject.name,
                 at=refusal.instant,
                 by=refusal.facts.get("onBehalfOf") or refusal.by,
+                deputy=refusal.by if is_by_deputy else None,
                 role=refusal.facts.get("role"),
                 comment=refusal.facts.get("comment"),
                 plan_digest=refusal.facts.get("planDigest"),

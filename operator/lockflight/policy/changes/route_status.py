@@ -68,13 +68,17 @@ def places_behind(release: Release, wanted: Replacement, releases: Mapping[str, 
 
 
 def held_candidates(release: Release, wanted: Replacement, releases: Mapping[str, Release]) -> list[Release]:
-    """The releases whose hold a late fix inherits: those that it replaces, and the earlier late fixes of those."""
+    """The releases whose hold a late fix inherits."""
+    return [each for each in earlier_candidates(release, wanted, releases) if each.hold is not None]
+
+
+def earlier_candidates(release: Release, wanted: Replacement, releases: Mapping[str, Release]) -> list[Release]:
+    """The releases that a late fix replaces, and the earlier late fixes of those."""
     replaced = {each.release for each in places_behind(release, wanted, releases)}
     return [
         each
         for name, each in releases.items()
-        if each.hold is not None
-        and version_order(each.spec.version) < version_order(release.spec.version)
+        if version_order(each.spec.version) < version_order(release.spec.version)
         and not replaced.isdisjoint((name, *(place.release for place in each.status.late_for or ())))
     ]
 

@@ -68,13 +68,13 @@ class Concern:
             fate = replace(fate, by=event.by, is_automatic=bool(event.automatic), is_emergency=bool(event.emergency))
             return fate.describe(zone, now)
         if event.type is EventType.CONDITION:
-            return f"Condition of {event.by or 'an unknown user'}"
+            return f"Condition of {event.who or 'an unknown user'}"
         title = _TITLES[event.type].format(train=event.train, release=event.release)
         if event.outcome in _OUTCOMES:
             title += f" {_OUTCOMES[event.outcome]}"
         elif event.type is EventType.REJECTED and self.is_ratification:
             title = "Ratification refused"
-        title = f"{title} by {event.by}" if event.by else title
+        title = f"{title} by {event.who}" if event.by else title
         return f"No longer on hold. {title}" if event.ended else title
 
     @property

@@ -12,7 +12,9 @@ from lockflight.api.next_steps import DELIVERY_TEAM, REQUESTER, NextStep, StepAc
 from lockflight.api.obstacles import BlockingFreeze
 from lockflight.api.promotion import GateStatus
 from lockflight.api.release import Release
+from lockflight.policy.calendar.freezes import freeze_key
 from lockflight.policy.changes.obstacles import describe_freeze, describe_people, ways_to_lift
+from lockflight.policy.changes.override import freezes_to_override, override_approvals
 from lockflight.policy.environments.settings import hold_in_force
 from lockflight.policy.promotion.after_approval import approvals_for_lifting
 from lockflight.policy.snapshot import EffectiveEnvironment
@@ -72,6 +74,14 @@ def past_freezes(
     if change is not None and (firm := next((each for each in blocking if not each.override), None)):
         return general.with_fields(why=f"{general.why}. It cannot be overridden. {next(ways_to_lift(change, firm))}")
     return general
+
+
+def awaits_override(gate: GateStatus, freezes: Iterable[FreezeWindow], change: ChangeRequest | None) -> bool:
+    """Whether the change asks to override each freeze that closes the gate, and only lacks approvals for that."""
+    if change is None or not change.status.missing_approvals or not gate.freezes:
+        return False
+    asked = (each for each in freezes_to_override(change, tuple(freezes)) if override_approvals(change, each))
+    return set(gate.freezes) <= set(map(freeze_key, asked))
 
 
 def _override_step(change: ChangeRequest, freezes: Sequence[BlockingFreeze]) -> NextStep:

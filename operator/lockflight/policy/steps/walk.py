@@ -54,7 +54,13 @@ from lockflight.policy.steps.entering import end_step, raise_step, removal_step,
 from lockflight.policy.steps.objects import Objects, environments_of, look_up
 from lockflight.policy.steps.order import in_order
 from lockflight.policy.steps.started import sign_off_step, steps_while_running, work_of
-from lockflight.policy.steps.stops import approvals_that_open, past_freezes, unhold_step, with_end_of_hold
+from lockflight.policy.steps.stops import (
+    approvals_that_open,
+    awaits_override,
+    past_freezes,
+    unhold_step,
+    with_end_of_hold,
+)
 from lockflight.policy.terms.companions import has_ended
 from lockflight.policy.terms.debts import in_working_order, open_debts
 from lockflight.policy.terms.internal_errors import internal_error_of
@@ -424,8 +430,9 @@ class _Walk:
             return [self._dates.dated(each, release, name, is_entry=True) for each in holds]
         if effective and gate.name == reasons.FREEZE:
             change = next(iter(self._changes_behind(promotion, release)), None)
-            past = past_freezes(general, self._objects.freezes(promotion.metadata.namespace), effective, change)
-            if past is None and of_changes:
+            freezes = self._objects.freezes(promotion.metadata.namespace)
+            past = past_freezes(general, freezes, effective, change)
+            if of_changes and (past is None or awaits_override(gate, freezes, change)):
                 return of_changes
             general = past or general
         if (

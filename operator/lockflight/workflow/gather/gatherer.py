@@ -29,6 +29,7 @@ from lockflight.policy.approvals.lasting import rejected_change, rejection_subje
 from lockflight.policy.audit.facts import UnreadableRecordError
 from lockflight.policy.changes.adverse import was_deployed_since, with_voiding_events
 from lockflight.policy.changes.risk import running_digest
+from lockflight.policy.changes.route_status import earlier_candidates
 from lockflight.policy.environments.handovers import is_unwatched
 from lockflight.policy.environments.revisions import rollback_targets
 from lockflight.policy.environments.settings import drift_mode
@@ -231,7 +232,10 @@ async def _read_objects(deps: Deps, promotion: Promotion) -> Objects:
         freezes=_freezes_as_cached(deps, stack, (*root_freezes, *freezes)),
     )
     route_changes = await _read_route_changes(deps, objects)
-    delegations = await _read_delegations(deps, stack, (*objects.changes, *route_changes))
+    all_changes = (*objects.changes, *route_changes)
+    delegations, _ = await asyncio.gather(
+        _read_delegations(deps, stack, all_changes), _refresh_what_can_stop_it(deps, objects, all_changes)
+    )
     objects = replace(objects, hotfix_changes=route_changes, delegations=delegations)
     environment = next((e for e in objects.environments if e.metadata.name == current.spec.environment_ref.name), None)
     if environment is not None:
@@ -285,6 +289,23 @@ async def _read_route_changes(deps: Deps, objects: Objects) -> tuple[ChangeReque
     read_changes = await asyncio.gather(*(get("ChangeRequest", m.namespace, m.name) for m in unread))
     changes = [*(read[meta.name] for meta in route_changes if meta.name in read), *read_changes]
     return tuple(change for change in changes if isinstance(change, ChangeRequest))
+
+
+async def _refresh_what_can_stop_it(deps: Deps, objects: Objects, changes: Iterable[ChangeRequest]) -> None:
+    """Update in the store the change that the promotion follows, and the releases whose hold a late fix inherits."""
+    stack, follows, release = objects.promotion.metadata.namespace, objects.promotion.spec.follows, objects.release
+    keys: set[Key] = set()
+    if follows is not None:
+        namespace, _, name = follows.change.rpartition("/")
+        keys.add(Key("ChangeRequest", namespace or stack, name))
+    for change in changes:
+        if release is not None and (wanted := change.spec.replaces) is not None:
+            candidates = earlier_candidates(release, wanted, deps.store.siblings(stack, release.spec.application))
+            keys.update(Key("Release", stack, each.metadata.name) for each in candidates)
+    get = deps.shared_reads.of(deps.hub.get)
+    for obj in await asyncio.gather(*(get(key.kind, key.namespace, key.name) for key in sorted(keys, key=str))):
+        if obj is not None:
+            deps.store.put(obj)
 
 
 async def _refresh_standard_changes(deps: Deps, changes: Iterable[ChangeRequest]) -> None:
