@@ -39,6 +39,7 @@ _OF_ONE_WORLD = re.compile(
 )
 _COVERED_VERSIONS = re.compile(r"(, \d[\w.+-]*)+( and \d+ more)?(?= \(\S+ \S+ was )")
 """What a service brings along when it returns. Builds that were pruned while it was in production are not listed."""
+_FURTHER_VERSIONS = re.compile(r"(, \d[\w.+-]*)+( and \d+ more)?(?= \(since )")
 _CAVEAT = "| those of pruned builds that a rollback took back are only in the archive |"
 """Only a world with retention says this of work items. That none is really missing is compared in the statuses."""
 
@@ -98,7 +99,7 @@ class Twin:
 
     async def read_reports(self, lines: Iterable[str], folder: Path, run: Callable[[str], Awaitable[str]]) -> None:
         for line in lines:
-            output = (await run(f"{line} --archive {folder}")).replace(_CAVEAT, "| - |")
+            output = await run(f"{line} --archive {folder}")
             self.reports[line] = _COVERED_VERSIONS.sub("", _OF_ONE_WORLD.sub("", output.replace(str(folder), "")))
 
     def reports_about_pruned(self, stack: str, start: str, end: str) -> list[str]:
@@ -133,9 +134,19 @@ def differences(whole: Twin, pruned: Twin) -> Iterator[tuple[str, str]]:
         if differing:
             return
     for line, expected in whole.reports.items():
-        if (found := pruned.reports.get(line, "")) != expected:
-            lines = islice(unified_diff(expected.splitlines(), found.splitlines(), n=1, lineterm=""), 2, 20)
+        found = _apart_from_caveats(pruned.reports.get(line, "").splitlines(), expected.splitlines())
+        if found != expected.splitlines():
+            lines = islice(unified_diff(expected.splitlines(), found, n=1, lineterm=""), 2, 20)
             yield " ".join(line.split()[:2]), "\n".join((f"{line} without and with retention:", *lines))
+
+
+def _apart_from_caveats(found: Iterable[str], expected: Iterable[str]) -> list[str]:
+    """A row that says that builds are only in the archive may lack their versions."""
+    whole = {_FURTHER_VERSIONS.sub("", each): each for each in expected}
+    return [
+        whole.get(_FURTHER_VERSIONS.sub("", each.replace(_CAVEAT, "| - |")), each) if _CAVEAT in each else each
+        for each in found
+    ]
 
 
 def _in_both_worlds(manifest: Manifest) -> Name:
