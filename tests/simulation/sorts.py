@@ -66,7 +66,7 @@ COVERING = seeds_in(
 )
 """What ``make test-core`` plays. Each reaches a situation, or a reason of a gate, that none of the others does."""
 FURTHER = seeds_in(
-    "advice:228771625473,long:335498533458,process:997206485967,"
+    "advice:228771625473,long:335498533458,process:355265270143,997206485967,"
     "adoption:261408732475,past:1,3,4,6,791061774438,"
     "obedient:8002,9041,11054,11211,11250,12003,12024,21009,22003,25062,41032,42060,"
     "42154,43213,44125,92810022292,539669401392,mixed:476462006319,849637828473,791061774509,"

@@ -98,6 +98,18 @@ async def test_a_removal_waits_for_the_hold_of_the_environment_and_not_for_that_
     assert await is_removed(company)
 
 
+async def test_an_emergency_whose_rollback_would_uninstall_production_is_told_which_strategy_to_set(company):
+    fix = await company.build("payments", "1.1.1", type="Hotfix", basedOn={"name": "payments-1.1.0"})
+    await company.emergency("inc", fix, "Uninstall")
+    await company.promote(fix, "production")
+    await company.settle()
+    first, *_ = await steps(company, "inc")
+    assert first["command"].endswith("change edit inc --strategy HelmRollback")
+    await company.run("jo", first["command"])
+    await company.run("erin", "approve inc --role ecab")
+    assert await company.running("production") == {"app": "1.1.1"}
+
+
 async def test_after_a_removal_nobody_is_told_to_promote_a_lower_version(company):
     await company.run("jo", REMOVE)
     await approve(company, REMOVAL)

@@ -184,6 +184,11 @@ def _edit(change: ChangeRequest, statements: Sequence[MissingStatement]) -> Next
     )
 
 
+def strategy_step(change: ChangeRequest, strategy: str, why: str) -> NextStep:
+    """Its rollback plan is impossible, and would not be with that ``strategy``."""
+    return _edit(change, [MissingStatement.model_construct(field="spec.rollbackPlan", message=why, proposal=strategy)])
+
+
 def schedule_step(change: ChangeRequest, start: datetime) -> NextStep:
     """Without a schedule, its approvals would expire before ``start``."""
     meta, at = change.metadata, start.isoformat(timespec="seconds")

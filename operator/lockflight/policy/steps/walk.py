@@ -25,6 +25,7 @@ from lockflight.policy.changes.replacement import replaced_by
 from lockflight.policy.changes.rest import waits_for_train
 from lockflight.policy.changes.review import review_command_for, reviewing_role
 from lockflight.policy.changes.route_status import leads_its_train, train_gone_by
+from lockflight.policy.changes.strategies import advised_strategy, reversal_of
 from lockflight.policy.environments.remedies import causes, change_key, remedy
 from lockflight.policy.gates.evidence import evidence_steps
 from lockflight.policy.gates.hold import is_way_out
@@ -38,6 +39,7 @@ from lockflight.policy.steps.changes import (
     rule_steps,
     schedule_step,
     steps_to_authorize,
+    strategy_step,
 )
 from lockflight.policy.steps.debts import DebtSteps
 from lockflight.policy.steps.destinations import (
@@ -420,6 +422,8 @@ class _Walk:
             destination = name if gate.name == reasons.CHANGE_CONTROL else next(iter(destinations_of(follower)), name)
             if inputs := self._objects.planned(release, destination, promotion.spec.action):
                 general = raise_step(inputs, destination, follower.changes, self._now)
+        if release is not None and gate.name == reasons.ROLLBACK_PLAN and general.action is StepAction.EDIT_CHANGE:
+            general = self._other_strategy(promotion, release, gate) or general
         effective = self._objects.environments(promotion.metadata.namespace).get(name)
         if release and effective and gate.reason in (reasons.ENVIRONMENT_HELD, reasons.APPLICATION_HELD):
             # The gate names only one hold.
@@ -447,6 +451,15 @@ class _Walk:
                 )
             ]
         return [self._dates.dated(general, release, name, is_entry=True)]
+
+    def _other_strategy(self, promotion: Promotion, release: Release, gate: GateStatus) -> NextStep | None:
+        """The status of an emergency proposes no rollback strategy. None if the target's status does not tell one."""
+        change = next(iter(self._changes_behind(promotion, release)), None)
+        inputs = self._objects.planned(release, promotion.spec.environment_ref.name, promotion.spec.action)
+        if change is None or change.spec.rollback_plan is None or inputs is None or inputs.environment.clusters:
+            return None
+        strategy = advised_strategy([reversal_of(inputs.snapshot)])
+        return strategy_step(change, strategy, gate.message) if strategy != change.spec.rollback_plan.strategy else None
 
     def _of_blocker(
         self, name: StepObject, gate: GateStatus, promotion: Promotion, release: Release | None
