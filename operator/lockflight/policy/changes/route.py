@@ -181,9 +181,13 @@ def returns_without_lead_time(s: Snapshot) -> bool:
     return last is not None and history.releases.is_build(s.release, last.status.digest or "", last.spec.version)
 
 
+def _returns_without_train(s: Snapshot, release: Release) -> bool:
+    return s.enables(RouteKind.ROLLBACK) and goes_back(s, release)
+
+
 def _without_change(s: Snapshot, release: Release, refused: Sequence[RouteRequest]) -> Route:
     """The route if no change permits a special one."""
-    if s.enables(RouteKind.ROLLBACK) and goes_back(s, release):
+    if _returns_without_train(s, release):
         return Route(kind=RouteKind.ROLLBACK, authority="it returns to an earlier version", needs_train=False)
     if not refused and release.spec.type is ReleaseType.HOTFIX:
         problem = f"no open change confirms that {release.metadata.name} is a hotfix"
@@ -263,7 +267,7 @@ def _emergency(request: _Request, now: datetime) -> Route | RouteRequest:
         return request.refused(request.not_enabled)
     terms = emergency_terms((request.destination or request).effective.spec.change_control)
     may_skip_train = request.destination is not None and terms is not None and Bypass.CADENCE in terms.bypass
-    needs_train = request.is_own or not may_skip_train
+    needs_train = (request.is_own or not may_skip_train) and not _returns_without_train(request.s, request.release)
     # Recording the use marks all decisions as seen, but leaves the condition Approved as it was.
     has_started = any(use.promotion_uid == request.s.promotion.metadata.uid for use in request.change.status.used_by)
     if request.is_own and terms is not None and (has_started or _has_unseen_decision(request.change)):

@@ -106,6 +106,8 @@ def _train(inputs: GateInput, route: Route, place: Place, schedule: Trains, now:
     assignment = f"{inputs.release.metadata.name} is on train {place.train_name}"
     if route.replaces is not None:
         assignment = f"{inputs.release.metadata.name} {route}"
+    elif row.missed and inputs.rollback:
+        assignment = f"the rollback to {inputs.release.metadata.name} takes train {row.name}"
     elif row.missed:
         assignment = f"{inputs.release.metadata.name} missed train {row.missed[-1]} and takes the next one, {row.name}"
     elif assigned.late_for is not None:
@@ -126,7 +128,8 @@ def _train(inputs: GateInput, route: Route, place: Place, schedule: Trains, now:
         step = how_to_replace(inputs.snapshot, now)
     step = step or how_to_go_as_standard(inputs.snapshot)
     message += f"; {step}" if step else ""
-    return waiting(reasons.TRAIN_MISSED if row.missed else reasons.TRAIN_NOT_DUE, message, opens)
+    has_missed = row.missed and not inputs.rollback
+    return waiting(reasons.TRAIN_MISSED if has_missed else reasons.TRAIN_NOT_DUE, message, opens)
 
 
 def _lead_time(inputs: GateInput, calendar: ReleaseCalendar, schedule: Trains, now: datetime) -> Verdict | None:

@@ -15,7 +15,7 @@ from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.governance import Governance
 from lockflight.api.in_force import InForce, as_approved, as_written, has_edit
 from lockflight.api.kinds import Rule
-from lockflight.api.promotion import Promotion
+from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Boarded, Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange, StandardUse
@@ -419,13 +419,14 @@ async def assign_trains(
 ) -> tuple[tuple[Boarded, ...], datetime | None]:
     """The trains of ``release``, and when to assign them again.
 
-    A new release gets a train. It moves to the next one only if its train departs while a promotion is waiting.
+    A new release gets a train. It moves to the next one only if its train departs while a deployment is waiting.
     Where rules need approval, a calendar without an approved version changes nothing.
     """
     if release.spec.adopts is not None:
         return (), None
     stack, now = release.metadata.namespace, deps.clock.now()
     rows = {row.calendar: row for row in release.status.trains}
+    deployments = [p for p in promotions if is_open(p) and p.spec.action is Action.DEPLOY]
     times: list[datetime] = []
     needs = merge_role_counts(map(required_rule_approvals, effective_environments.values()))
     # One that was brought back is only asked about once it is promoted.
@@ -433,7 +434,7 @@ async def assign_trains(
     for calendar, names in _calendars_in_use(deps, stack, effective_environments):
         if calendar.spec.sprint is None:
             continue
-        waits = any(is_open(p) and p.spec.environment_ref.name in names for p in promotions)
+        waits = any(p.spec.environment_ref.name in names for p in deployments)
         boarded = rows.get(calendar_key(calendar))
         if boarded is not None and boarded.replaces is not None:
             # Its route gives and takes this place. Assigned here, the place would outlast the change that permits it.

@@ -1,0 +1,45 @@
+"""After an emergency or a rollback, the records are true, and the steps work when they are followed literally."""
+
+import pytest
+
+from tests.workflow.company import Company, live
+from tests.workflow.fixes import candidate_is_live
+
+ROLL_BACK = "rollback payments --env production"
+
+
+@pytest.fixture
+async def company(tmp_path):
+    return await live(tmp_path)
+
+
+async def owed(company: Company, change: str) -> set[str]:
+    return {
+        each["gate"] for each in (await company.status("ChangeRequest", change))["debts"] if "settledBy" not in each
+    }
+
+
+@pytest.mark.parametrize(
+    ("release", "command"),
+    [("payments-1.0.0", ROLL_BACK), ("payments-1.1.0", "remove payments --env production")],
+)
+async def test_a_release_misses_no_train_while_a_rollback_or_a_removal_waits(company, release, command):
+    await candidate_is_live(company)
+    await company.until("2027-03-01")
+    trains = (await company.status("Release", release))["trains"]
+    await company.run("olga", f"{command} --reason Broken --assessment Small")
+    assert (await company.status("Release", release))["trains"] == trains
+
+
+@pytest.mark.parametrize("has_route", [True, False])
+async def test_an_emergency_rollback_owes_a_train_only_where_rollbacks_need_one(company, has_route):
+    await candidate_is_live(company)
+    await company.until("2027-03-01")
+    if not has_route:
+        await company.edit_rule("Environment", "production", routes={"enabled": ["Train", "Emergency"]})
+        await company.approve_rules()
+    await company.run("olga", f"emergency {ROLL_BACK} --incident INC-1 --name back")
+    await company.run("erin", "approve back --role ecab")
+    assert await company.running("production") == {"app": "1.0.0"}
+    assert ("Cadence" in await owed(company, "back")) is not has_route
+    assert "missed train" not in await company.run("jo", "report change back")
