@@ -3,7 +3,7 @@
 import pytest
 
 from tests.workflow.company import Company, live
-from tests.workflow.fixes import candidate_is_live
+from tests.workflow.fixes import candidate_approved, candidate_is_live
 
 ROLL_BACK = "rollback payments --env production"
 
@@ -43,3 +43,22 @@ async def test_an_emergency_rollback_owes_a_train_only_where_rollbacks_need_one(
     assert await company.running("production") == {"app": "1.0.0"}
     assert ("Cadence" in await owed(company, "back")) is not has_route
     assert "missed train" not in await company.run("jo", "report change back")
+
+
+async def steps(company: Company, action: str) -> list[dict]:
+    return [each for each in (await company.status("ChangeRequest", "inc"))["nextSteps"] if each["action"] == action]
+
+
+@pytest.mark.parametrize("spec", [{"type": "Hotfix", "basedOn": {"name": "payments-1.0.0"}}, {}])
+async def test_no_debt_waits_for_a_candidate_that_lacks_the_fix(company, spec):
+    await candidate_approved(company)
+    fix = await company.build("payments", "1.0.1", **spec)
+    await company.run("olga", f"emergency deploy {fix} --env production --incident INC-1 --name inc")
+    await company.run("erin", "approve inc --role ecab")
+    await company.run("quinn", f"sign-off {fix}-system-test --role qa")
+    assert [each for each in await steps(company, "Wait") if "to go live" in each["what"]] == []
+    for person, action in (("jo", "Promote"), ("bea", "SignOff")):
+        (only,) = await steps(company, action)
+        await company.run(person, only["command"])
+    await company.advance(hours=25)
+    assert await owed(company, "inc") <= {"Cadence", "Ratification", "Review"}

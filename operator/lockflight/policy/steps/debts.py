@@ -10,11 +10,13 @@ from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import Debt
 from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.release import Release
+from lockflight.policy.changes.fixes.acceptance import undone_fixes
 from lockflight.policy.changes.following import Follower
 from lockflight.policy.changes.lapses import same_debts
 from lockflight.policy.gates import soak
 from lockflight.policy.gates.evidence import evidence_steps
 from lockflight.policy.gates.way_ahead import environments_ahead
+from lockflight.policy.promotion.refusals import release_refusal
 from lockflight.policy.steps.destinations import (
     catching_up,
     runs_signed_off,
@@ -37,8 +39,8 @@ class DebtSteps:
     def making_up(self, debt: Debt, change: ChangeRequest) -> Sequence[NextStep]:
         """The steps that make up for a skipped gate; none if only a reviewer can accept the debt.
 
-        If a higher version runs by now, its steps count instead. If making up would displace a candidate from its test
-        environment, the step is to wait for that candidate, until the debt is due.
+        If a higher version runs by now, its steps count instead. If making up would displace a candidate that can go
+        live, the step is to wait for that candidate, until the debt is due.
         """
         release = look_up(self._objects, "Release", change.metadata.namespace, debt.release or change.spec.release)
         if not isinstance(release, Release) or debt.environment is None:
@@ -59,8 +61,9 @@ class DebtSteps:
             steps = self._soaking(release, debt.environment, change)
         if any(each.action is StepAction.END for each in steps):
             return ()
-        if candidate := next((each.displaces for each in steps if each.displaces), None):
-            # Its test settles the debt if it contains the fix, and must not be cut short for that.
+        candidate = next((each.displaces for each in steps if each.displaces), None)
+        if candidate and self._can_go_live(release.metadata.namespace, candidate, debt.environment):
+            # Its test settles the debt, and must not be cut short for that.
             what = f"{candidate} to go live, whose tests can settle what change {change.metadata.name} owes"
             steps = [step(StepAction.WAIT, None, what, change, why=why, at=debt.due_by)] * (self._now < debt.due_by)
         return [
@@ -68,6 +71,14 @@ class DebtSteps:
             for each in steps
             if each.action is not StepAction.RAISE_CHANGE
         ]
+
+    def _can_go_live(self, stack: str, name: str, environment: str) -> bool:
+        """Whether the environment neither refuses that release, nor holds it back for what it would undo."""
+        candidate = look_up(self._objects, "Release", stack, name)
+        inputs = self._objects.planned(candidate, environment) if isinstance(candidate, Release) else None
+        if inputs is None or release_refusal(inputs.snapshot, self._now) is not None:
+            return False
+        return not any(each.blocks for each in undone_fixes(inputs.snapshot, self._now))
 
     def _successor(self, release: Release, name: str) -> Release | None:
         """The higher version that runs in the environment instead."""
