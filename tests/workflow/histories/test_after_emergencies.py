@@ -2,8 +2,9 @@
 
 import pytest
 
+from tests.pasts.people import ByCommand
 from tests.workflow.company import Company, live
-from tests.workflow.fixes import candidate_approved, candidate_is_live
+from tests.workflow.fixes import candidate_approved, candidate_is_live, emergency_is_live
 
 ROLL_BACK = "rollback payments --env production"
 
@@ -62,3 +63,38 @@ async def test_no_debt_waits_for_a_candidate_that_lacks_the_fix(company, spec):
         await company.run(person, only["command"])
     await company.advance(hours=25)
     assert await owed(company, "inc") <= {"Cadence", "Ratification", "Review"}
+
+
+async def refuse_to_ratify(company: Company) -> None:
+    await emergency_is_live(company)
+    await company.run("carl", "reject inc --role cab --reason Needless")
+
+
+@pytest.mark.parametrize("is_covered", [True, False])
+async def test_the_steps_of_a_refused_ratification_lead_to_a_rollback_and_close_the_change(company, is_covered):
+    await refuse_to_ratify(company)
+    await company.advance(days=0 if is_covered else 2)
+    (rollback,) = await steps(company, "Repair")
+    assert "carl refused to ratify" in rollback["why"]
+    await company.run("jo", rollback["command"].replace("WHY", "Refused").replace("RISK", "Small"))
+    if not is_covered:
+        await ByCommand(company).approve("payments-1.0.0-production-back")
+    assert await company.running("production") == {"app": "1.0.0"}
+    assert await steps(company, "Repair") == []
+    assert "roll it back, then" not in await company.run("jo", "report change inc")
+    (review,) = await steps(company, "Review")
+    assert "BackedOut" in review["why"]
+    await company.run("chris", review["command"].replace("OUTCOME", "BackedOut").replace("SUMMARY", "Undone"))
+    assert (await company.status("ChangeRequest", "inc"))["phase"] == "Closed"
+
+
+async def test_nobody_is_told_to_roll_back_what_has_replaced_a_refused_emergency(company):
+    await refuse_to_ratify(company)
+    fix = await company.build("payments", "1.0.2", type="Hotfix", basedOn={"name": "payments-1.0.1"})
+    await company.run("olga", f"emergency deploy {fix} --env production --incident INC-2 --name next")
+    await company.run("erin", "approve next --role ecab")
+    assert await company.running("production") == {"app": "1.0.2"}
+    assert await steps(company, "Repair") == []
+    assert "roll it back, then" not in await company.run("jo", "report change inc")
+    (review,) = await steps(company, "Review")
+    assert '"outcome":"Failed"' in review["kubectl"]

@@ -244,6 +244,8 @@ class Ratification:
     """The state of the CAB's ratification of an emergency."""
 
     count: Count
+    can_roll_back: bool = True
+    """Whether a rollback would still undo the emergency."""
 
     @property
     def uncounted(self) -> tuple[UncountedDecision, ...]:
@@ -255,14 +257,34 @@ class Ratification:
     def missing(self) -> str:
         """What is missing, as a message."""
         if self.count.rejected_by:
-            return f"{self.count.rejected_by} refused to ratify it: roll it back, then review it with outcome BackedOut"
+            return describe_refusal(self.count.rejected_by, can_roll_back=self.can_roll_back)
         uncounted = [each.message for each in self.uncounted]
         ignored = f"; not counted: {', '.join(uncounted)}" if uncounted else ""
         return f"its ratification needs {self.count.missing}{ignored}"
 
 
+def describe_refusal(person: str, *, can_roll_back: bool) -> str:
+    """Return who has refused to ratify an emergency, and what settles that."""
+    if can_roll_back:
+        return f"{person} refused to ratify it: roll it back, then review it with outcome BackedOut"
+    return f"{person} refused to ratify it: review it with outcome BackedOut or Failed"
+
+
+def environments_to_roll_back(change: ChangeRequest, release: Release | None) -> list[str]:
+    """Return where a rollback would undo the change, because nothing has followed its deployment."""
+    if release is None or release.spec.irreversible():
+        return []
+    deployments = {use.promotion_uid for use in change.status.used_by if not use.rollback}
+    passages = release.status.environments
+    return [each.name for each in passages if each.promotion_uid in deployments and each.replaced_at is None]
+
+
 def ratification_state(
-    change: ChangeRequest, rules: Sequence[EmergencyTerms], approvals: Ballot[Approval], rights: Rights
+    change: ChangeRequest,
+    rules: Sequence[EmergencyTerms],
+    approvals: Ballot[Approval],
+    rights: Rights,
+    release: Release | None = None,
 ) -> Ratification | None:
     """Return the state of the ratification; None if none is required.
 
@@ -276,7 +298,7 @@ def ratification_state(
     ballot = replace(
         approvals, needs=needs, barred={**approvers, **approvals.barred}, valid_for=None, closes=None, conditions={}
     )
-    return Ratification(ballot.count(rights))
+    return Ratification(ballot.count(rights), can_roll_back=bool(environments_to_roll_back(change, release)))
 
 
 def _ratifying_roles(change: ChangeRequest, rule: EmergencyTerms | None) -> Sequence[RoleCount]:
@@ -288,6 +310,13 @@ def _ratifying_roles(change: ChangeRequest, rule: EmergencyTerms | None) -> Sequ
 def owes_ratification(change: ChangeRequest) -> bool:
     """Return whether the change still has to be ratified."""
     return any(row.gate == RATIFICATION for row in open_debts(change))
+
+
+def ratification_refused_by(change: ChangeRequest) -> str | None:
+    """Return who has refused the ratification that the change still owes, according to its status."""
+    refusal = ("Rejected", change.metadata.generation, change.status.plan_digest)
+    entries = change.status.approvals if owes_ratification(change) else ()
+    return next((each.by for each in entries if (each.decision, each.generation, each.plan_digest) == refusal), None)
 
 
 def missing_ratifying_roles(change: ChangeRequest, ratification: Ratification | None) -> tuple[RoleCount, ...]:

@@ -6,6 +6,7 @@ from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.ballots import MissingStatement
+from lockflight.api.change_records import ReviewOutcome
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import find
 from lockflight.api.environment_rules import RATIFICATION, REVIEW, Debt
@@ -19,7 +20,12 @@ from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.asked import roles_asked, roles_required
 from lockflight.policy.changes.back_out import review_waits_until
 from lockflight.policy.changes.decision_request import DecisionRequest
-from lockflight.policy.changes.emergency import owes_ratification
+from lockflight.policy.changes.emergency import (
+    describe_refusal,
+    environments_to_roll_back,
+    owes_ratification,
+    ratification_refused_by,
+)
 from lockflight.policy.changes.lifecycle import asked_to_accept, asked_to_approve, asked_to_confirm
 from lockflight.policy.changes.outcome import actual_outcome
 from lockflight.policy.changes.readiness import why_not_ready
@@ -80,6 +86,7 @@ def steps_to_authorize(change: ChangeRequest, release: Release | None) -> Iterat
     if status.phase is not ChangePhase.REVIEW:
         yield from _answers(change)
     yield from _decisions(change, release)
+    yield from _rollbacks_after_refusal(change, release)
     if change.spec.activity is not None and change.spec.schedule is not None and status.phase is ChangePhase.SCHEDULED:
         what, start = f"the schedule of change {name}", change.spec.schedule.start
         yield step(StepAction.WAIT, None, what, change, why=status.waits_for, at=start)
@@ -295,6 +302,22 @@ def _decisions(change: ChangeRequest, release: Release | None) -> Iterator[NextS
         yield decision(StepAction.ACCEPT_LOSS, request, what, command, why=why, kubectl=patch, later=would_be_void)
 
 
+def _rollbacks_after_refusal(change: ChangeRequest, release: Release | None) -> Iterator[NextStep]:
+    """The command uses the assessment only if the change no longer covers the rollback."""
+    if release is None or (person := ratification_refused_by(change)) is None:
+        return
+    command = f"lockflight -n {release.metadata.namespace} rollback {release.spec.application}"
+    for name in environments_to_roll_back(change, release):
+        yield step(
+            StepAction.REPAIR,
+            DELIVERY_TEAM,
+            f"roll back {release.metadata.name} in {name}, because its ratification was refused",
+            change,
+            why=describe_refusal(person, can_roll_back=True),
+            command=f"{command} --env {name} --reason WHY --assessment RISK",
+        )
+
+
 def review_step(
     change: ChangeRequest, release: Release | None, role: str, accepted: Sequence[Debt], now: datetime
 ) -> NextStep:
@@ -307,12 +330,16 @@ def review_step(
     by = min((each.due_by for each in owed), default=None)
     covered_until = review_waits_until(change)
     titles, why = ", ".join(debt_title(each) for each in accepted), "somebody who was not involved has to close it"
+    outcome = actual_outcome(change)
+    if (person := ratification_refused_by(change)) is not None:
+        why = describe_refusal(person, can_roll_back=bool(environments_to_roll_back(change, release)))
+        outcome = outcome if outcome is ReviewOutcome.BACKED_OUT else ReviewOutcome.FAILED
     if covered_until is not None and now < covered_until:
         why += "; a review ends the time in which it covers a rollback"
     review = how_to_review(
         change,
         role,
-        actual_outcome(change),
+        outcome,
         with_security_impact=owes_security_impact(change),
         accepts=[each.gate for each in accepted],
     )

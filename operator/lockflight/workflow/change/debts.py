@@ -60,7 +60,7 @@ async def settle_debts(
     if not emergency.open_debts(change_with_debts):
         return change_with_debts.status.debts, None, None
     ratification = emergency.ratification_state(
-        change_with_debts, rules if change.spec.unauthorized is None else (), approvals, rights
+        change_with_debts, rules if change.spec.unauthorized is None else (), approvals, rights, release
     )
     progress = await _read_progress(deps, change_with_debts, now)
     debts = emergency.settle_debts(
