@@ -46,6 +46,19 @@ async def test_an_emergency_rollback_owes_a_train_only_where_rollbacks_need_one(
     assert "missed train" not in await company.run("jo", "report change back")
 
 
+async def test_a_rollback_that_needs_a_train_goes_with_the_next_one(company):
+    await candidate_is_live(company)
+    await company.until("2027-03-01")
+    await company.edit_rule("Environment", "production", routes={"enabled": ["Train", "Emergency"]})
+    await company.approve_rules()
+    await company.run("olga", f"{ROLL_BACK} --reason Broken --assessment Small")
+    await company.until("2027-03-17")
+    await ByCommand(company).approve("payments-1.0.0-production-back")
+    assert await company.running("production") == {"app": "1.1.0"}
+    await company.until("2027-03-23")
+    assert await company.running("production") == {"app": "1.0.0"}
+
+
 async def steps(company: Company, action: str) -> list[dict]:
     return [each for each in (await company.status("ChangeRequest", "inc"))["nextSteps"] if each["action"] == action]
 
@@ -80,7 +93,7 @@ async def test_the_steps_of_a_refused_ratification_lead_to_a_rollback_and_close_
     if not is_covered:
         await ByCommand(company).approve("payments-1.0.0-production-back")
     assert await company.running("production") == {"app": "1.0.0"}
-    assert await steps(company, "Repair") == []
+    assert await steps(company, "Repair") == await steps(company, "SignOff") == []
     assert "roll it back, then" not in await company.run("jo", "report change inc")
     (review,) = await steps(company, "Review")
     assert "BackedOut" in review["why"]

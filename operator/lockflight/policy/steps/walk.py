@@ -18,7 +18,7 @@ from lockflight.api.routes import RouteKind
 from lockflight.policy.changes.back_out import back_out_until
 from lockflight.policy.changes.base_release import has_reached_production, is_behind_production
 from lockflight.policy.changes.decision_request import DecisionRequest
-from lockflight.policy.changes.emergency import is_emergency
+from lockflight.policy.changes.emergency import is_emergency, ratification_refused_by
 from lockflight.policy.changes.following import Follower
 from lockflight.policy.changes.lifecycle import asked_to_sign_off, needs_no_review
 from lockflight.policy.changes.replacement import replaced_by
@@ -85,7 +85,9 @@ def next_steps(subject: Subject, objects: Objects, now: datetime) -> tuple[NextS
     elif isinstance(subject, Release):
         steps = walk.release(subject)
     else:
-        release = walk.release_of(subject) if unused_in(subject) or open_debts(subject) else None
+        owes_tests = not all(map(is_settled_by_decisions, open_debts(subject)))
+        needs_release = unused_in(subject) or (owes_tests and not ratification_refused_by(subject))
+        release = walk.release_of(subject) if needs_release else None
         steps = (*(walk.release(release, subject) if release else ()), *walk.change(subject))
     return in_order((_for_readers_of(subject.metadata.namespace, each) for each in steps), now)
 
@@ -553,7 +555,7 @@ class _Walk:
         elif phase is ChangePhase.REVIEW:
             is_reviewed = approved is not None and approved.reason == reasons.REVIEW_OUTSTANDING
             is_owed = any(each.gate != RATIFICATION and is_settled_by_decisions(each) for each in open_debts(change))
-            if is_reviewed and not (accepted or is_owed):
+            if is_reviewed and not (accepted or is_owed or ratification_refused_by(change)):
                 return
             if (role := reviewing_role(each for _, each in environments_of(self._objects, change))) is not None:
                 yield dated(review_step(change, release, role, accepted, self._now))
