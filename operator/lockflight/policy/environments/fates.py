@@ -3,12 +3,14 @@
 A promotion's phase stays Succeeded whatever happens later. So pages, commands, and reports ask here.
 """
 
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, tzinfo
 from enum import StrEnum
+from operator import attrgetter
 from typing import Final, Self
 
 from lockflight.api.address import cluster_of
@@ -197,9 +199,9 @@ class Fates:
         self._known: dict[tuple[str, str, str], _Known] = {}
 
     def _without_promotion(self, release: Release) -> list[Passage]:
-        """Where it was replaced, and the promotion that had deployed it was deleted."""
-        replaced = (each for each in release.status.environments if each.replaced_at is not None)
-        return [each for each in replaced if each.promotion_uid not in self._by_uid]
+        """Where it was replaced or rolled back, and the promotion that had deployed it was deleted."""
+        ended = (each for each in release.status.environments if _left_at(each) != _NEVER)
+        return [each for each in ended if each.promotion_uid not in self._by_uid]
 
     def with_release(self, release: Release) -> Self:
         """The same with all that this release knows, if it was given without its passages."""
@@ -244,7 +246,8 @@ class Fates:
         promoted = (
             each for target, own in self._promotions.items() if target[:2] == (stack, environment) for each in own
         )
-        releases = sorted({each.spec.release_ref.name for each in promoted})
+        orphaned = (name for target, own in self._orphans.items() if target[:2] == (stack, environment) for name in own)
+        releases = sorted({*orphaned, *(each.spec.release_ref.name for each in promoted)})
         setbacks = (fate for release in releases for fate in self.setbacks(stack, release, environment))
         return sorted(setbacks, key=lambda fate: fate.at)
 
@@ -296,13 +299,16 @@ class Fates:
             self._environments.get((stack, name)),
         )
         tier = environment.spec.tier if environment is not None else None
-        replay = _Replay(stack, self._releases, self._orphans.get((stack, name, application), {}), tier)
+        orphans = self._orphans.get((stack, name, application), {})
+        replay = _Replay(stack, self._releases, orphans, tier)
         replaced_at = self._replaced_by_deleted(stack, name, promotions)
         steps = (step for each in in_start_order(promotions) for step in _steps(each))
         for step in sorted(steps, key=lambda step: step.order):
             replay.apply(step, replaced_at)
         if environment is not None:
             replay.compare_with(environment, application)
+        replay.note_deleted_rollbacks(name)
+        replay.add_remaining(orphans)
         return tuple(self._fate(stay, stack, name, environment) for stay in replay.stays)
 
     def _replaced_by_deleted(self, stack: str, name: str, promotions: Sequence[Promotion]) -> dict[str, datetime]:
@@ -396,6 +402,11 @@ def _version(release: Release | None, name: str) -> str:
     return release.spec.version if release is not None else name
 
 
+def _left_at(passage: Passage) -> datetime:
+    """Only a release that was verified has a ``replaced_at``."""
+    return passage.replaced_at or passage.rolled_back_at or _NEVER
+
+
 def _is_same(one: Promotion | None, other: Promotion) -> bool:
     return one is not None and one.metadata.name == other.metadata.name
 
@@ -465,6 +476,11 @@ class _Stay:
     def is_unverified(self) -> bool:
         status = self.promotion.status if self.promotion is not None else None
         return status is not None and status.verified_at is None and not any(wave.verified_at for wave in status.waves)
+
+    @property
+    def known_since(self) -> datetime:
+        """When its promotion began. Without one, the first time that is known of it."""
+        return _order(self.promotion)[0] if self.promotion else min(each.at for each in self.places.values())
 
     def clusters_in(self, state: State) -> tuple[str, ...]:
         return tuple(cluster for cluster, place in self.places.items() if place.state is state)
@@ -590,6 +606,31 @@ class _Replay:
                 self._end([(stay, cluster)], _Place(State.UNKNOWN, since))
         for target in targets:
             self._add_if_missing(target, cluster_of(target.namespace) if environment.clusters else _EVERYWHERE)
+
+    def note_deleted_rollbacks(self, environment: str) -> None:
+        """The passage of a release knows whether the deleted promotion that has replaced it was a rollback."""
+        for name, stay in {each.release: each for each in self.stays}.items():
+            release = self._releases.get((self._stack, name))
+            passages = (each for each in release.status.environments if each.name == environment) if release else ()
+            for passage in (each for each in passages if each.rolled_back_at is not None):
+                unexplained = [each for each in stay.clusters_in(State.REPLACED) if not stay.places[each].promotion]
+                stay.places |= dict.fromkeys(unexplained, _Place(State.ROLLED_BACK, _left_at(passage)))
+
+    def add_remaining(self, orphans: Mapping[str, Passage]) -> None:
+        """Add the deployments of which only a passage tells. One that nothing has followed may have been removed."""
+        told = {
+            stay.release
+            for stay in self.stays
+            if stay.release in orphans
+            for place in stay.places.values()
+            if place.state is State.RUNS or place.at >= orphans[stay.release].deployed_at
+        }
+        for release in sorted(orphans.keys() - told, key=lambda name: (_left_at(orphans[name]), name), reverse=True):
+            passage = orphans[release]
+            index = bisect_left(self.stays, _left_at(passage), key=attrgetter("known_since"))
+            state = State.REPLACED if index < len(self.stays) else State.UNKNOWN
+            end = _Place(State.ROLLED_BACK if passage.rolled_back_at else state, _left_at(passage))
+            self.stays.insert(index, _Stay(release, None, {_EVERYWHERE: end}))
 
     def _came_after(self, target: TargetStatus, at: datetime) -> bool:
         """Whether the target was deployed after ``at``. If its promotion is gone, that was the last of its second."""

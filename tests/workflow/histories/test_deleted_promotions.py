@@ -1,0 +1,39 @@
+"""A team may delete finished promotions. Commands and reports then still tell what has happened."""
+
+import pytest
+
+from tests.workflow.company import Company, beginning, live
+from tests.workflow.fixes import candidate_is_live, hotfix_in_uat
+
+RELEASE = "payments-1.1.0"
+
+
+@pytest.fixture
+async def company(tmp_path):
+    return await live(tmp_path)
+
+
+async def delete(company: Company, *promotions: str) -> None:
+    for name in promotions:
+        assert not (await company.status("Promotion", name)).get("inUse")
+        await company.delete("Promotion", name)
+    await company.settle()
+
+
+@beginning
+async def hotfix_follows_rollback(company: Company) -> None:
+    await candidate_is_live(company)
+    await company.run("olga", "rollback payments --env production --reason Broken")
+    fix = await hotfix_in_uat(company)
+    await company.run("cora", f"approve {fix}-production --role cab")
+    await company.run("bea", f"sign-off {fix}-uat --role business")
+    await company.advance(hours=25)
+
+
+@pytest.mark.parametrize("deployment", [[], [f"{RELEASE}-production"]], ids=["stays", "is deleted"])
+async def test_a_release_stays_rolled_back_without_the_promotion_of_its_rollback(company, deployment):
+    await hotfix_follows_rollback(company)
+    await delete(company, "payments-1.0.0-production-rollback", *deployment)
+    assert "bring-back" not in await company.run("jo", f"why {RELEASE}")
+    for report in (f"release {RELEASE}", "environment production"):
+        assert "Rolled back on 2027-02-23" in await company.run("jo", f"report {report}")
