@@ -1,5 +1,6 @@
 """Release: an immutable, versioned set of Helm charts by digest, with configuration and evidence."""
 
+from datetime import datetime
 from enum import StrEnum
 from typing import Annotated, Final, Literal
 
@@ -587,6 +588,11 @@ class Passage(Schema):
     def signed(self) -> bool:
         """Whether it is signed off, and neither a withdrawal nor a failed watch period has taken that back."""
         return self.signed_off_at is not None and self.withdrawn is None and self.unhealthy is None
+
+    @property
+    def promoted_at(self) -> datetime:
+        """About when its promotion ran. A rollback to the release moves ``deployed_at``, but not the sign-off."""
+        return min(self.deployed_at, self.signed_off_at or self.deployed_at)
 
 
 class EarlierPassage(Schema):

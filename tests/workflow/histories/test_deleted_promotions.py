@@ -37,3 +37,23 @@ async def test_a_release_stays_rolled_back_without_the_promotion_of_its_rollback
     assert "bring-back" not in await company.run("jo", f"why {RELEASE}")
     for report in (f"release {RELEASE}", "environment production"):
         assert "Rolled back on 2027-02-23" in await company.run("jo", f"report {report}")
+
+
+async def test_a_train_rolls_back_a_release_whose_promotion_was_deleted(company):
+    await candidate_is_live(company)
+    await company.advance(hours=2)
+    await delete(company, f"{RELEASE}-production")
+    assert "1 of 1 release went live" in await company.run("jo", "train")
+    await company.run("jo", "train rollback --reason Broken --yes")
+    assert await company.running("production") == {"app": "1.0.0"}
+
+
+async def test_releases_that_went_live_have_not_missed_their_trains(company):
+    await candidate_is_live(company)
+    await company.until("2027-03-01")
+    await delete(company, "payments-1.0.0-production", f"{RELEASE}-production")
+    shown = await company.run("jo", "train 2027.01")
+    assert "1 of 1 release went live" in shown
+    assert "Replaced on 2027-02-23" in shown
+    await company.run("chris", "train review --train 2027.02 --summary Fine --yes")
+    assert (await company.status("ChangeRequest", "chg-2"))["outcome"] == "Successful"

@@ -1,7 +1,7 @@
 """A release train: whether each application is ready for it, what is missing, who has to act, and by when."""
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Sized
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, date, datetime, timedelta
@@ -358,7 +358,9 @@ class StackContent:
     steps_of: Callable[[Release], Sequence[NextStep]] = field(
         default=lambda release: release.status.next_steps or (), kw_only=True
     )
-    passages_of: Callable[[Release], Sized] = field(default=attrgetter("status.environments"), kw_only=True)
+    passages_of: Callable[[Release], Collection[str]] = field(
+        default=lambda release: [each.name for each in release.status.environments], kw_only=True
+    )
     """Where a release has been. The outline of a release does not say that itself."""
 
     @cached_property
@@ -517,7 +519,7 @@ def _is_overtaken(train: TrainStatus, content: StackContent, place: Place) -> bo
     running = [target for each in environments for target in each.targets_of(application)]
     if not running or any(version_order(each.version) <= own for each in running):
         return False
-    if any(each.status.execution for each in _into(content, name, production)):
+    if _has_started(content, release, production):
         return False
     changes = content.changes_by_release.get(name, ())
     if _is_meant(release, content, production) and not _may_go_before(release, changes):
@@ -534,14 +536,14 @@ def _with_progress(train: TrainStatus, content: StackContent, place: Place, envi
     row, release, now = _passenger(train, content, place, environment), place.release, place.now
     environments, last = content.gates.effective_environments, row.promotion
     promotions = {each.spec.environment_ref.name: each for each in _into(content, row.release, [*environments])}
-    has_started = last is not None and last.status.execution is not None
+    is_past = row.standing is Standing.LIVE or row.standing in _AFTERWARDS.values()
+    has_started = is_past or (last is not None and last.status.execution is not None)
     changes = [each for each in content.changes_by_release.get(row.release, ()) if not each.spec.removes]
     change = last_change([each for each in changes if environment in each.spec.environments], row.change)
     undone = change.status.undoes if change is not None and has_started else None
     if row.path is not None and row.path.release == row.release:
         s = (row.path.stages[-1].outlook or content.gates.outlook(release, environment)).snapshot
         change, undone = s.bulk_change or change, undone_fixes(s, now)
-    is_past = row.standing is Standing.LIVE or row.standing in _AFTERWARDS.values()
     state = row.standing.headline if is_past else state_of_promotion(last, now)
     is_controlled = environments[environment].spec.change_control is not None
     own_list = (change.spec.together if change is not None and row.change else None) or ()
@@ -617,8 +619,13 @@ def _listed(
 
 def _was_tried(content: StackContent, release: Release, production: Sequence[str]) -> bool:
     """Whether it is no fix, and its deployment to production has begun."""
-    promotions = _into(content, release.metadata.name, production)
-    return _is_scheduled(release) and any(each.status.execution for each in promotions)
+    return _is_scheduled(release) and _has_started(content, release, production)
+
+
+def _has_started(content: StackContent, release: Release, production: Sequence[str]) -> bool:
+    """Whether its deployment to production has begun. Its passage outlasts the promotion."""
+    has_passage = any(name in production for name in content.passages_of(release))
+    return has_passage or any(each.status.execution for each in _into(content, release.metadata.name, production))
 
 
 def _is_scheduled(release: Release) -> bool:
@@ -644,7 +651,7 @@ def _was_left_behind(content: StackContent, place: Place, production: Sequence[s
     """Whether it was dropped or was on its way to production, and has neither been tried there nor rejected."""
     release, environments = place.release, content.gates.effective_environments
     name, late_tiers = release.metadata.name, (Tier.UAT, Tier.PRODUCTION)
-    if any(each.status.execution for each in _into(content, name, production)) or any(_rejections(content, release)):
+    if _has_started(content, release, production) or any(_rejections(content, release)):
         return False
     if place.recorded is not None and place.drop_from(place.recorded) is not None:
         return True
@@ -684,7 +691,7 @@ def _gives_way(release: Release, places: Sequence[Place], content: StackContent,
     def lacks_hotfix(candidate: Release) -> bool:
         return any(each.gate == VERSION and not each.waits for each in candidate.status.obstacles or ())
 
-    if not lacks_hotfix(release) or any(p.status.execution for p in _into(content, release.metadata.name, production)):
+    if not lacks_hotfix(release) or _has_started(content, release, production):
         return False
     own = version_order(release.spec.version)
     return any(version_order(each.release.spec.version) > own and not lacks_hotfix(each.release) for each in places)
@@ -692,7 +699,9 @@ def _gives_way(release: Release, places: Sequence[Place], content: StackContent,
 
 def _is_meant(release: Release, content: StackContent, production: Sequence[str]) -> bool:
     name = release.metadata.name
-    promoted = any(p.status.phase not in (Phase.SUPERSEDED, Phase.ABORTED) for p in _into(content, name, production))
+    promotions = _into(content, name, production)
+    has_only_passage = not promotions and _has_started(content, release, production)
+    promoted = has_only_passage or any(p.status.phase not in (Phase.SUPERSEDED, Phase.ABORTED) for p in promotions)
     changes = content.changes_by_release.get(name, ())
     return promoted or any(_covers(change, release, environment) for change in changes for environment in production)
 
@@ -711,14 +720,14 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
     spec, promotions = release.spec, _into(content, release.metadata.name, [environment])
     target = content.name, release.metadata.name, environment
     fate, is_on_later_train = content.fates.of_release(*target), place.has_missed(train)
-    last_promotion = _decisive_promotion(promotions, fate)
-    status = last_promotion.status if last_promotion is not None else PromotionStatus()
+    last_promotion, status = _decisive_deployment(release, environment, promotions, fate)
+    has_started = status.execution is not None or status.phase in _DEPLOYED
     changes = [
         each
         for each in content.changes_by_release.get(release.metadata.name, ())
         if _covers(each, release, environment)
     ]
-    challengers = _challengers(content, release) if status.execution is None else []
+    challengers = [] if has_started else _challengers(content, release)
     viable = [each for each in challengers if each.rejection is None]
     rejections = (*_rejections(content, release), *filter(None, (each.rejection for each in challengers)))
 
@@ -735,7 +744,7 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
             fate=told,
             replaces=row.replaces,
             challengers=tuple(each.change.metadata.name for each in viable),
-            rejections=rejections if status.execution is None else (),
+            rejections=() if has_started else rejections,
             earlier=_other_setbacks(content.fates.setbacks(*target), told),
             left_behind=None if is_on_later_train or place.has_boarded(train) else _why_left_behind(place, row),
             **more,
@@ -915,6 +924,20 @@ def _without_deadlines(tasks: Iterable[Task]) -> tuple[Task, ...]:
 
 def _standing_with(tasks: Iterable[Task]) -> Standing:
     return Standing.AT_RISK if any(task.late for task in tasks) else Standing.ON_TRACK
+
+
+def _decisive_deployment(
+    release: Release, environment: str, promotions: Sequence[Promotion], fate: Fate | None
+) -> tuple[Promotion | None, PromotionStatus]:
+    """The decisive promotion and its status. If that was deleted, the passage tells that it had succeeded."""
+    last, known = _decisive_promotion(promotions, fate), {each.metadata.uid for each in promotions}
+    is_last_word = last is not None and (
+        not has_ended(last) or last.status.phase in _DEPLOYED or (fate is not None and fate.promotion is last)
+    )
+    for passage in () if is_last_word else release.status.environments:
+        if passage.name == environment and passage.verified_at and passage.promotion_uid not in known:
+            return None, PromotionStatus(phase=Phase.SUCCEEDED, deployed_at=passage.promoted_at)
+    return last, last.status if last is not None else PromotionStatus()
 
 
 def _decisive_promotion(promotions: Sequence[Promotion], fate: Fate | None) -> Promotion | None:

@@ -163,6 +163,13 @@ def to_roll_back(train: Train, _answers: Answers) -> Iterator[Item]:
         for promotion in member.promotions
         if promotion.status.execution is not None and promotion.spec.environment_ref.name in member.production
     ]
+    # A passage outlasts its promotion.
+    deployed += [
+        (passage.promoted_at, member, passage.name)
+        for member in on_board(train)
+        for passage in member.release.status.environments
+        if passage.name in member.production
+    ]
     deployed.sort(key=lambda each: each[0], reverse=True)
     targets = {(member.app.namespace, member.name, environment): member for _, member, environment in deployed}
     for (_, _, environment), member in targets.items():
