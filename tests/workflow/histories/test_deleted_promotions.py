@@ -3,7 +3,7 @@
 import pytest
 
 from tests.workflow.company import Company, beginning, live
-from tests.workflow.fixes import candidate_is_live, hotfix_in_uat
+from tests.workflow.fixes import candidate_approved, candidate_is_live, hotfix_in_uat
 
 RELEASE = "payments-1.1.0"
 
@@ -57,3 +57,17 @@ async def test_releases_that_went_live_have_not_missed_their_trains(company):
     assert "Replaced on 2027-02-23" in shown
     await company.run("chris", "train review --train 2027.02 --summary Fine --yes")
     assert (await company.status("ChangeRequest", "chg-2"))["outcome"] == "Successful"
+
+
+async def test_a_deployment_that_has_backed_out_on_its_day_has_started_in_time(company):
+    await candidate_approved(company)
+    company.helm.fail("payments-app")
+    await company.until("2027-02-23")
+    await company.until("2027-02-26")
+    shown = await company.run("jo", "train 2027.02")
+    assert "Rolled back after a failure on 2027-02-23" in shown
+    assert "2027-03-23" not in shown
+
+    await company.run("chris", "train review payments --train 2027.02 --summary Failed --yes")
+    await delete(company, f"{RELEASE}-production")
+    assert "started, but did not go live" in await company.run("jo", "train 2027.02")

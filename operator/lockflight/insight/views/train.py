@@ -773,7 +773,12 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
     if has_missed:
         # Its steps are for the later train, which shows them.
         later_train = f"; it is on train {place.train_name} now" if is_on_later_train else ""
-        return forecast(Standing.MISSED, f"did not start in time{later_train}")
+        has_failed = _started_with(train, content, release, environment)
+        return (
+            passenger(*_since_failure(calendar, fate, later_train))
+            if has_failed
+            else forecast(Standing.MISSED, f"did not start in time{later_train}")
+        )
     tasks = way.tasks(content.steps_of(release))
     was_replaced = bool(viable) and not changes and _was_replaced(content, release, promotions)
     if was_replaced and (late := _way_of_late_fix(train, content, place, environment, viable)) is not None:
@@ -790,6 +795,15 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
     if setback := "; ".join(map(describe_stop, place.holds)) or _setback(content, way, tasks):
         return forecast(Standing.AT_RISK, setback, tasks=tasks)
     return forecast(_standing_with(tasks), "", tasks=tasks) if tasks else forecast(Standing.READY, "nothing is missing")
+
+
+def _started_with(train: TrainStatus, content: StackContent, release: Release, environment: str) -> bool:
+    """Whether a deployment began in the train's time. A change remembers those whose promotions were deleted."""
+    name = release.metadata.name
+    starts = [each.status.execution.started_at for each in _into(content, name, [environment]) if each.status.execution]
+    uses = (use for change in content.changes_by_release.get(name, ()) for use in change.status.used_by)
+    starts += (use.at for use in uses if use.environment == environment)
+    return any(train.production <= each < train.production_until for each in starts)
 
 
 def _way(
@@ -911,6 +925,13 @@ def _since_deployment(
         return _AFTERWARDS.get(fate.state, Standing.LIVE), fate.explain(load_time_zone(calendar.spec.time_zone)), fate
     waits = f"; {status.waits_for}" if status.phase is not Phase.SUCCEEDED and status.waits_for else ""
     return Standing.LIVE, f"runs in {environment}{waits}", None
+
+
+def _since_failure(calendar: ReleaseCalendar, fate: Fate | None, later_train: str) -> tuple[Standing, str, Fate | None]:
+    """The same for one that has started with the train and has not gone live, once the train's time is over."""
+    if fate is not None and fate.is_taken_back and not later_train:
+        return _AFTERWARDS[fate.state], fate.explain(load_time_zone(calendar.spec.time_zone)), fate
+    return Standing.MISSED, f"started, but did not go live{later_train}", None
 
 
 def _other_setbacks(setbacks: Iterable[Fate], told: Fate | None) -> tuple[Fate, ...]:
