@@ -71,3 +71,12 @@ async def test_a_deployment_that_has_backed_out_on_its_day_has_started_in_time(c
     await company.run("chris", "train review payments --train 2027.02 --summary Failed --yes")
     await delete(company, f"{RELEASE}-production")
     assert "started, but did not go live" in await company.run("jo", "train 2027.02")
+
+
+@pytest.mark.parametrize("report", ["release payments-1.0.0", "environment production"])
+async def test_a_report_says_that_promotions_were_deleted_and_does_not_deny_what_they_did(company, report):
+    await delete(company, *(f"payments-1.0.0-{name}" for name in ("integration", "system-test", "uat", "production")))
+    printed = await company.run("jo", f"report {report}")
+    assert "This document is incomplete, because promotions were deleted" in printed
+    for denial in ("It was not deployed", "Nothing was deployed", "Nothing was verified", "There are no sign-offs"):
+        assert denial not in printed

@@ -13,7 +13,7 @@ from lockflight.api.environment import Environment, Item, TargetStatus
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Action, Promotion
 from lockflight.insight.documents.coverage import covered_table
-from lockflight.insight.documents.gaps import gaps_of_environment
+from lockflight.insight.documents.gaps import NOT_KNOWN, gaps_of_environment, passages_without_promotion
 from lockflight.insight.documents.model import (
     MEANING,
     Block,
@@ -74,6 +74,8 @@ def environment_history(environment: Environment, m: Material, start: datetime |
     rule_records = [r for r in in_period if r.spec.subject.uid in rules]
     of_changes = (r for r in in_period if name in (r.spec.facts.get("environments") or ()))
     gaps = gaps_of_environment(m, environment, (start, end), promotions, [*(records or ()), *of_changes])
+    sealed = _sealed(name, m, promotions, start, end)
+    unknown = NOT_KNOWN if sealed or passages_without_promotion(m, m.releases, name, (start, end)) else None
     return document(
         f"Environment {name}",
         f"{m.subtitle}; {period_text(start, end, m.zone)}",
@@ -85,11 +87,16 @@ def environment_history(environment: Environment, m: Material, start: datetime |
         _taken_back(name, m, inside),
         section("Figures", _figures(name, m, inside)),
         section(
-            "Deployments", deployments(m, promotions, "Nothing was deployed in this period."), artifacts(promotions)
+            "Deployments",
+            deployments(m, promotions, unknown or "Nothing was deployed in this period."),
+            artifacts(promotions),
         ),
-        _sealed(name, m, promotions, start, end),
+        sealed,
         section(
-            "Verification and sign-offs", verification(promotions), attestations(promotions), sign_offs(promotions)
+            "Verification and sign-offs",
+            verification(promotions, unknown),
+            attestations(promotions),
+            sign_offs(promotions, unknown),
         ),
         section(
             "Changes", _changes(changes), covered_table(changes, m.stack), involved(m, changes), decisions(changes)

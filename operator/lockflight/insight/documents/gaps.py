@@ -19,6 +19,8 @@ from lockflight.policy.audit.losses import Gap, describe_gaps, describe_losses, 
 from lockflight.policy.record_comparison import ActualState, compare
 
 WITH_ARCHIVE: Final = "--archive ARCHIVE"
+NOT_KNOWN: Final = "Not known here, because promotions were deleted or archived."
+"""In place of an empty table that is made from promotions."""
 _OBJECTS: Final = "releases, promotions, or changes that belong in it have moved to the archive"
 
 
@@ -37,6 +39,7 @@ def gaps_of_release(m: Material, release: Release) -> list[str]:
         f"lockflight -n {m.stack} report release {name}",
         release.metadata.creation_timestamp,
         lacks_objects=lacks_objects,
+        orphans=passages_without_promotion(m, [release]),
     )
 
 
@@ -92,7 +95,27 @@ def gaps_of_environment(
         lacks_objects = _lacks_subjects(m, own_records) or _lacks_deployments(m, releases, [name])
     options = [*([f"--from {_time(start)}"] if start else []), *([f"--to {_time(end)}"] if end <= m.now else [])]
     command = f"lockflight -n {m.stack} report environment {name}"
-    return _gaps(m, " ".join([command, *options]), start, lacks_objects=lacks_objects)
+    orphans = passages_without_promotion(m, m.releases, name, period)
+    return _gaps(m, " ".join([command, *options]), start, lacks_objects=lacks_objects, orphans=orphans)
+
+
+def passages_without_promotion(
+    m: Material,
+    releases: Iterable[Release],
+    environment: str | None = None,
+    period: tuple[datetime | None, datetime | None] = (None, None),
+) -> list[Passage]:
+    """The deployments of these releases whose promotions the document lacks, whoever has deleted them."""
+    if f"the promotions in {m.stack}" in m.unread:
+        return []
+    (start, end), known = period, {each.metadata.uid for each in _objects(m)}
+    return [
+        passage
+        for release in releases
+        for passage in release.status.environments
+        if passage.promotion_uid and passage.promotion_uid not in known and environment in (None, passage.name)
+        if (start is None or start <= passage.promoted_at) and (end is None or passage.promoted_at < end)
+    ]
 
 
 def with_pruned_changes(environments: Iterable[Environment], since: datetime) -> list[str]:
@@ -123,13 +146,18 @@ def lost_since(stack: str, records: Sequence[AuditRecord], gaps: Sequence[Gap], 
     return [f"This document may be incomplete, because {cause}." for cause in causes]
 
 
-def _gaps(m: Material, command: str, since: datetime | None, *, lacks_objects: bool) -> list[str]:
+def _gaps(
+    m: Material, command: str, since: datetime | None, *, lacks_objects: bool, orphans: Iterable[Passage] = ()
+) -> list[str]:
     problems = [_OBJECTS] if lacks_objects else []
     begin = archived_before(m.records or (), m.stack)
     if begin is not None and (since is None or since < begin):
         problems.append(f"the audit records before {begin:%Y-%m-%d} are only in the archive")
     stacks = sorted({record.spec.stack for record in m.records or ()})
     lost = [text for stack in stacks or [m.stack] for text in lost_since(stack, m.records or (), m.archive_gaps, since)]
+    may_be_archived = lacks_objects and not m.has_archive
+    if not may_be_archived and (places := ", ".join(sorted({each.name for each in orphans}))):
+        lost.append(f"This document is incomplete, because promotions were deleted that had deployed to {places}.")
     return lost if m.has_archive or not problems else [describe_gap(", and ".join(problems), command), *lost]
 
 

@@ -428,7 +428,7 @@ def deployments(material: Material, promotions: Iterable[Promotion], empty: str)
     return table(headers, rows, empty)
 
 
-def verification(promotions: Iterable[Promotion]) -> Block:
+def verification(promotions: Iterable[Promotion], empty: str | None = None) -> Block:
     """The results of verifications and external steps."""
     ordered = in_order(promotions)
     rows: list[tuple[object, ...]] = [
@@ -442,7 +442,7 @@ def verification(promotions: Iterable[Promotion]) -> Block:
         for s in p.status.steps
     ]
     headers = ("Environment", "Promotion", "Verification", "Result", "Ended", "Message")
-    return table(headers, rows, "Nothing was verified.")
+    return table(headers, rows, empty or "Nothing was verified.")
 
 
 def _result(promotion: Promotion, state: str) -> str:
@@ -468,7 +468,7 @@ def _attested(entry: Attestation) -> str | None:
     return f"{entry.canary}: skip the analysis" if entry.skip else f"{entry.canary}: resume {entry.pause}"
 
 
-def sign_offs(promotions: Iterable[Promotion]) -> Block:
+def sign_offs(promotions: Iterable[Promotion], empty: str | None = None) -> Block:
     """A table of sign-offs."""
     rows = [
         (p.spec.environment_ref.name, p.metadata.name, s.role, s.choice, s.by, s.comment, s.plan_digest)
@@ -476,7 +476,7 @@ def sign_offs(promotions: Iterable[Promotion]) -> Block:
         for s in p.status.sign_offs
     ]
     headers = ("Environment", "Promotion", "Role", "Decision", "By", "Comment", "Plan")
-    return table(headers, rows, "There are no sign-offs.")
+    return table(headers, rows, empty or "There are no sign-offs.")
 
 
 def involved(material: Material, changes: Iterable[ChangeRequest]) -> Block | None:

@@ -8,7 +8,7 @@ from lockflight.api.evidence import EvidenceWord
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.insight.documents.coverage import covered_table
-from lockflight.insight.documents.gaps import gaps_of_release
+from lockflight.insight.documents.gaps import NOT_KNOWN, gaps_of_release, passages_without_promotion
 from lockflight.insight.documents.measurements import measurements
 from lockflight.insight.documents.model import (
     MEANING,
@@ -52,6 +52,7 @@ def release_note(release: Release, m: Material) -> Document:
     subjects = {p.metadata.uid for p in promotions} | {c.metadata.uid for c in changes} | {release.metadata.uid}
     subjects |= {r.metadata.uid for r in m.others if (r.kind, r.metadata.name) == (release.kind, release.metadata.name)}
     records = None if m.records is None else [r for r in m.records if r.spec.subject.uid in subjects]
+    unknown = NOT_KNOWN if passages_without_promotion(m, [release]) else None
     return document(
         f"Release {release.spec.application} {release.spec.version}",
         m.subtitle,
@@ -69,12 +70,15 @@ def release_note(release: Release, m: Material) -> Document:
             decisions(changes),
         ),
         section(
-            "Verification and sign-offs", verification(promotions), attestations(promotions), sign_offs(promotions)
+            "Verification and sign-offs",
+            verification(promotions, unknown),
+            attestations(promotions),
+            sign_offs(promotions, unknown),
         ),
         measurements(m, [release.metadata.name], promotions),
         section(
             "Deployments",
-            deployments(m, promotions, "It was not deployed."),
+            deployments(m, promotions, unknown or "It was not deployed."),
             artifacts(promotions),
             _images(promotions),
         ),
