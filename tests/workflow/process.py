@@ -26,6 +26,13 @@ class Cluster(Hub, Target, Protocol):
     """A cluster that is both hub and target."""
 
 
+class _OrderedEnqueuer(Enqueuer):
+    """The order of a set differs from run to run, and with it the second in which the operator notices something."""
+
+    def _add(self, keys: Iterable[Key], at_once: Key | None, *, started: bool = False) -> None:
+        super()._add(sorted(keys), at_once, started=started)
+
+
 class Process:
     """``settle`` reconciles until nothing is due within a second."""
 
@@ -65,7 +72,7 @@ class Process:
             options=options,
             artifact_signatures=artifact_signatures or NoArtifactSignatures(),
         )
-        self._enqueuer = Enqueuer(self.deps, cast("Any", self))
+        self._enqueuer = _OrderedEnqueuer(self.deps, cast("Any", self))
         self._ready: dict[Key, None] = {}
         self._due: dict[Key, datetime] = {}
         self.worked: list[Key] = []

@@ -303,7 +303,7 @@ async def _refresh_what_can_stop_it(deps: Deps, objects: Objects, changes: Itera
             candidates = earlier_candidates(release, wanted, deps.store.siblings(stack, release.spec.application))
             keys.update(Key("Release", stack, each.metadata.name) for each in candidates)
     get = deps.shared_reads.of(deps.hub.get)
-    for obj in await asyncio.gather(*(get(key.kind, key.namespace, key.name) for key in sorted(keys, key=str))):
+    for obj in await asyncio.gather(*(get(key.kind, key.namespace, key.name) for key in sorted(keys))):
         if obj is not None:
             deps.store.put(obj)
 
