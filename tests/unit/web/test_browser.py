@@ -180,7 +180,8 @@ def test_behind_a_proxy_that_holds_news_back_a_page_looks_again_every_minute(
     background.loop.call_soon_threadsafe(api.put, approved_by_bob(api))
     page.clock.run_for(61_000)
     page.get_by_text("cab: Approved by bob: fine").wait_for()
-    # The proxy ends the stream again and again.
+    # The proxy ends the stream again and again, until the page is closed.
+    page.close()
     said[:] = [line for line in said if "htmx:sse:error" not in line]
 
 
