@@ -4,7 +4,7 @@ import pytest
 
 from tests.pasts.people import ByCommand
 from tests.workflow.company import Company, live
-from tests.workflow.fixes import candidate_approved, candidate_is_live, emergency_is_live
+from tests.workflow.fixes import NEW, candidate_approved, candidate_is_live, emergency_is_live
 
 ROLL_BACK = "rollback payments --env production"
 
@@ -30,6 +30,24 @@ async def test_a_release_misses_no_train_while_a_rollback_or_a_removal_waits(com
     trains = (await company.status("Release", release))["trains"]
     await company.run("olga", f"{command} --reason Broken --assessment Small")
     assert (await company.status("Release", release))["trains"] == trains
+
+
+async def test_a_live_release_has_not_missed_its_train_because_new_values_take_the_next_one(company):
+    await candidate_is_live(company)
+    await company.until("2027-03-01")
+    await company.edit_rule("Environment", "production", routes={"enabled": ["Train", "Emergency"]})
+    await company.edit("Environment", "production", values={"app": {"replicas": 7}})
+    await company.settle()
+    await company.approve_rules()
+    await company.run("jo", f"{NEW} payments-1.1.0 --name again")
+    await company.run("jo", "promote payments-1.1.0 --env production")
+    assert "1 of 1 release went live" in await company.run("jo", "train 2027.02")
+    await company.until("2027-03-17")
+    await ByCommand(company).approve("again")
+    assert await company.gate("payments-1.1.0-production-2", "Cadence") == "TrainNotDue"
+    await company.until("2027-03-23")
+    assert await company.phase("payments-1.1.0-production-2") == "Succeeded"
+    assert "Missed trains" not in await company.run("jo", "report release payments-1.1.0")
 
 
 @pytest.mark.parametrize("has_route", [True, False])

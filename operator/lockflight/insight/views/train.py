@@ -951,6 +951,9 @@ def _decisive_deployment(
     release: Release, environment: str, promotions: Sequence[Promotion], fate: Fate | None
 ) -> tuple[Promotion | None, PromotionStatus]:
     """The decisive promotion and its status. If that was deleted, the passage tells that it had succeeded."""
+    if fate is not None and _simply_runs(fate):
+        # What waits to deploy it again, such as with new values, does not change that it is live.
+        promotions = [each for each in promotions if has_ended(each) or each.status.execution]
     last, known = _decisive_promotion(promotions, fate), {each.metadata.uid for each in promotions}
     is_last_word = last is not None and (
         not has_ended(last) or last.status.phase in _DEPLOYED or (fate is not None and fate.promotion is last)

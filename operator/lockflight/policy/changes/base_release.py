@@ -1,6 +1,6 @@
 """How a release relates to what production runs: whether it is based on that, is that, or is older."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from datetime import datetime
 
 from lockflight.api.release import Passage, Release
@@ -92,6 +92,12 @@ def all_passages(release: Release) -> Iterator[Passage]:
     """Its own, and then those of a deleted release with its version and content, which only permit rollbacks."""
     yield from release.status.environments
     yield from (each.as_passage() for each in release.status.earlier_passages or ())
+
+
+def is_live(release: Release, production: Collection[str]) -> bool:
+    """Whether it was verified in each of these environments, and still runs there."""
+    running = {each.name for each in release.status.environments if each.verified_at and each.running_since}
+    return bool(production) and running.issuperset(production)
 
 
 def has_reached_production(s: Snapshot, release: Release) -> bool:

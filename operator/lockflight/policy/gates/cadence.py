@@ -11,6 +11,7 @@ from lockflight.policy.calendar.boarding import UnknownTrain, calendar_key
 from lockflight.policy.calendar.meetings import end_of_lead_time
 from lockflight.policy.calendar.times import InvalidTime, local_and_utc
 from lockflight.policy.calendar.trains import Trains, trains
+from lockflight.policy.changes.base_release import is_live
 from lockflight.policy.changes.replacement import place_in, replaced_by
 from lockflight.policy.changes.route import Route, route_of
 from lockflight.policy.changes.route_advice import how_to_go_as_standard, how_to_permit, how_to_replace
@@ -104,10 +105,12 @@ def _train(inputs: GateInput, route: Route, place: Place, schedule: Trains, now:
     row, production = assigned.row, inputs.effective.spec.tier is Tier.PRODUCTION
     opens = row.production if production else row.candidate
     assignment = f"{inputs.release.metadata.name} is on train {place.train_name}"
+    is_repeated = inputs.rollback or is_live(inputs.release, inputs.snapshot.production_environments)
     if route.replaces is not None:
         assignment = f"{inputs.release.metadata.name} {route}"
-    elif row.missed and inputs.rollback:
-        assignment = f"the rollback to {inputs.release.metadata.name} takes train {row.name}"
+    elif row.missed and is_repeated:
+        what = "the rollback to" if inputs.rollback else "another deployment of"
+        assignment = f"{what} {inputs.release.metadata.name} takes train {row.name}"
     elif row.missed:
         assignment = f"{inputs.release.metadata.name} missed train {row.missed[-1]} and takes the next one, {row.name}"
     elif assigned.late_for is not None:
@@ -128,7 +131,7 @@ def _train(inputs: GateInput, route: Route, place: Place, schedule: Trains, now:
         step = how_to_replace(inputs.snapshot, now)
     step = step or how_to_go_as_standard(inputs.snapshot)
     message += f"; {step}" if step else ""
-    has_missed = row.missed and not inputs.rollback
+    has_missed = row.missed and not is_repeated
     return waiting(reasons.TRAIN_MISSED if has_missed else reasons.TRAIN_NOT_DUE, message, opens)
 
 

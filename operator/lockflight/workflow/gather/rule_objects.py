@@ -35,6 +35,7 @@ from lockflight.policy.calendar.aboard import place_of
 from lockflight.policy.calendar.boarding import UnknownTrain, calendar_key
 from lockflight.policy.calendar.freezes import approvals_to_lift
 from lockflight.policy.calendar.times import InvalidTime
+from lockflight.policy.changes.base_release import is_live
 from lockflight.policy.changes.standard_uses import with_uses
 from lockflight.policy.changes.tickets import required_system
 from lockflight.policy.environments.effective import merge_baseline
@@ -419,14 +420,16 @@ async def assign_trains(
 ) -> tuple[tuple[Boarded, ...], datetime | None]:
     """The trains of ``release``, and when to assign them again.
 
-    A new release gets a train. It moves to the next one only if its train departs while a deployment is waiting.
-    Where rules need approval, a calendar without an approved version changes nothing.
+    A new release gets a train. It moves to the next one only if its train departs while a deployment is waiting,
+    and not once it is live. Where rules need approval, a calendar without an approved version changes nothing.
     """
     if release.spec.adopts is not None:
         return (), None
     stack, now = release.metadata.namespace, deps.clock.now()
     rows = {row.calendar: row for row in release.status.trains}
+    production = [name for name, each in effective_environments.items() if each.spec.tier is Tier.PRODUCTION]
     deployments = [p for p in promotions if is_open(p) and p.spec.action is Action.DEPLOY]
+    deployments = [] if is_live(release, production) else deployments
     times: list[datetime] = []
     needs = merge_role_counts(map(required_rule_approvals, effective_environments.values()))
     # One that was brought back is only asked about once it is promoted.
