@@ -1,6 +1,7 @@
 """Where a history is played: an operator, an API server, and clusters, with the judge looking on."""
 
 from abc import ABC, abstractmethod
+from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from datetime import datetime, timedelta
 from typing import Any
@@ -14,7 +15,8 @@ from tests.workflow.world import ProcessWorld
 
 Manifest = dict[str, Any]
 
-_MAX_PASSES = 300
+_MAX_PASSES = 100
+"""For each key, because a release that goes live can end a year's worth of waiting promotions."""
 _DUE_WITHIN = timedelta(seconds=2)
 """The operator collects changes for this long before it updates a status."""
 
@@ -128,11 +130,11 @@ class Stage(ABC):
 
     async def work(self) -> None:
         """Reconcile what is due. The order does not depend on hashes, so a history always takes the same course."""
-        process, keys = self.world.process, []
-        for _ in range(_MAX_PASSES):
-            if (key := await self._next_key()) is None:
-                return
-            keys.append(key)
+        process, passes = self.world.process, Counter[Key]()
+        while (key := await self._next_key()) is not None:
+            passes[key] += 1
+            if passes[key] > _MAX_PASSES:
+                raise RestlessError(", ".join(str(each) for each, _ in passes.most_common(4)))
             self.passes += 1
             self.witness.key = key
             try:
@@ -140,7 +142,6 @@ class Stage(ABC):
             finally:
                 self.witness.key = None
             process.worked.clear()
-        raise RestlessError(", ".join(map(str, keys[-4:])))
 
     async def reconcile(self, key: Key) -> None:
         await self.world.process.process_key(key)
