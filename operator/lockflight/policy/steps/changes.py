@@ -306,7 +306,7 @@ def _rollbacks_after_refusal(change: ChangeRequest, release: Release | None) -> 
     """The command uses the assessment only if the change no longer covers the rollback."""
     if release is None or (person := ratification_refused_by(change)) is None:
         return
-    command = f"lockflight -n {release.metadata.namespace} rollback {release.spec.application}"
+    stack, application = release.metadata.namespace, release.spec.application
     for name in environments_to_roll_back(change, release):
         yield step(
             StepAction.REPAIR,
@@ -314,7 +314,7 @@ def _rollbacks_after_refusal(change: ChangeRequest, release: Release | None) -> 
             f"roll back {release.metadata.name} in {name}, because its ratification was refused",
             change,
             why=describe_refusal(person, can_roll_back=True),
-            command=f"{command} --env {name} --reason WHY --assessment RISK",
+            command=f"lockflight -n {stack} rollback {application} --env {name} --reason WHY --assessment RISK",
         )
 
 
