@@ -75,7 +75,11 @@ def _read_targets(stage: Stage) -> None:
 def _shown(stage: Stage, target: Manifest | None, on_board: str) -> statements.Shown | None:
     if target is None:
         return None
-    components = {stage.without_stack(each["helmRelease"]): each["version"] for each in target.get("components", ())}
+    # Where a deployment was left halfway, people are shown the versions of the live objects.
+    components = {
+        stage.without_stack(each["helmRelease"]): (each.get("liveVersions") or [each["version"]])[-1]
+        for each in target.get("components", ())
+    }
     return statements.Shown(target["version"], components, on_board)
 
 
