@@ -39,6 +39,8 @@ _OF_ONE_WORLD = re.compile(
 )
 _COVERED_VERSIONS = re.compile(r"(, \d[\w.+-]*)+( and \d+ more)?(?= \(\S+ \S+ was )")
 """What a service brings along when it returns. Builds that were pruned while it was in production are not listed."""
+_ENDED_HOLD = re.compile(r"^\| History \| Was on hold, and was resumed .*\n", re.MULTILINE)
+"""A record Archived names no hold that has ended, so a change that is raised later does not tell of it."""
 _FURTHER_VERSIONS = re.compile(r"(, \d[\w.+-]*)+( and \d+ more)?(?= \(since )")
 _CAVEAT = "| those of pruned builds that a rollback took back are only in the archive |"
 """Only a world with retention says this of work items. That none is really missing is compared in the statuses."""
@@ -99,7 +101,7 @@ class Twin:
 
     async def read_reports(self, lines: Iterable[str], folder: Path, run: Callable[[str], Awaitable[str]]) -> None:
         for line in lines:
-            output = await run(f"{line} --archive {folder}")
+            output = _ENDED_HOLD.sub("", await run(f"{line} --archive {folder}"))
             self.reports[line] = _COVERED_VERSIONS.sub("", _OF_ONE_WORLD.sub("", output.replace(str(folder), "")))
 
     def reports_about_pruned(self, stack: str, start: str, end: str) -> list[str]:
