@@ -15,7 +15,7 @@ from tests.workflow.world import ProcessWorld
 
 Manifest = dict[str, Any]
 
-_MAX_PASSES = 100
+_MAX_PASSES = 300
 """For each key, because a release that goes live can end a year's worth of waiting promotions."""
 _DUE_WITHIN = timedelta(seconds=2)
 """The operator collects changes for this long before it updates a status."""
