@@ -206,6 +206,9 @@ async def test_nothing_is_decided_while_the_environment_is_missing(fake: FakeWor
     await attest(fake, promotion)
     assert await fake.phase(promotion) == "AwaitingVerification"
     assert "its environment was deleted" in await fake.succeeded_message(promotion)
+    # The operator has to come to rest, also after the time for the result is up.
+    await fake.advance(hours=73)
+    assert await fake.phase(promotion) == "AwaitingVerification"
 
 
 async def test_another_process_continues_to_wait(fake: FakeWorld) -> None:

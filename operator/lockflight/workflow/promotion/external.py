@@ -265,6 +265,9 @@ async def _keep_awaiting_verification(deps: Deps, s: Snapshot, rows: Rows, ignor
     await write_status(
         deps, promotion, _with_awaiting_conditions(status, message, now, generation=generation), guarded=True
     )
+    if s.release is None or s.effective is None:
+        # Nothing is decided without them, so the time for a result may be up already.
+        return now + RECHECK_INTERVAL
     times = [t for t in (_earliest_due(waiting), now + RECHECK_INTERVAL if ignored else None) if t is not None]
     return min(times, default=None)
 
