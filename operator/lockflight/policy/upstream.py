@@ -97,9 +97,17 @@ def revoked_evidence(release: Release, spec: EnvironmentSpec, persons: Persons =
     return None
 
 
+def _is_rejected(passage: Passage) -> bool:
+    return passage.rejected_in is not None and passage.signed_off_at is None
+
+
+def _has_to_pass_again(passage: Passage) -> bool:
+    return bool(passage.withdrawn or passage.unhealthy) or _is_rejected(passage)
+
+
 def may_have_withdrawn_results(release: Release) -> bool:
     """A quick check whether ``withdrawn_results`` could return anything."""
-    return any(row.withdrawn or row.unhealthy for row in release.status.environments) or any(
+    return any(map(_has_to_pass_again, release.status.environments)) or any(
         entry.result in _REVOKED_RESULTS for entry in release.status.evidence
     )
 
@@ -112,7 +120,7 @@ def withdrawn_results(
     exempt: Collection[str] = (),
     persons: Persons = BUILT_IN,
 ) -> Iterator[tuple[str, str]]:
-    """Withdrawn sign-offs and evidence, and failed watch periods, in ``start`` and all upstream: name and message.
+    """Name and message for each result in ``start`` and all upstream that was withdrawn, rejected, or has failed.
 
     ``rows`` are the valid proofs by environment. Sign-offs are not checked in the environments in ``exempt``.
     """
@@ -126,6 +134,8 @@ def withdrawn_results(
         row, environment = rows.get(name), effective_environments.get(name)
         if row is not None and row.withdrawn and name not in exempt:
             yield name, f"the sign-off of {release.metadata.name} in {name} was withdrawn: {row.withdrawn}"
+        if row is not None and _is_rejected(row) and name not in exempt:
+            yield name, f"the sign-off of {release.metadata.name} in {name} was rejected"
         if row is not None and row.unhealthy:
             yield name, f"{release.metadata.name} failed its watch period in {name} ({row.unhealthy})"
         reason = revoked_evidence(release, environment.spec, persons) if row and environment else None
@@ -301,7 +311,7 @@ def _check_nothing_withdrawn(inputs: GateInput, upstream: str) -> Verdict:
     withdrawn = next(withdrawn_results(inputs.release, [upstream], s.upstream, rows, persons=s.rights.persons), None)
     if withdrawn is not None:
         name, message = withdrawn
-        if rows[name].withdrawn or rows[name].unhealthy:
+        if _has_to_pass_again(rows[name]):
             return _to_pass_again(inputs, name, message)
         step = "add the evidence again, or promote another version"
         return waiting(reasons.UPSTREAM_RESULT_WITHDRAWN, f"{message}; {step}")
@@ -314,7 +324,7 @@ def _rejection(inputs: GateInput, row: Passage) -> Verdict | None:
     for promotion in inputs.snapshot.upstream_promotions:
         if promotion.metadata.uid == row.promotion_uid and promotion.status.phase is Phase.REJECTED:
             return denied(reasons.UPSTREAM_SIGN_OFF_REJECTED, f"{message} (promotion {promotion.metadata.name})")
-    if row.rejected_in is None or row.signed_off_at is not None:
+    if not _is_rejected(row):
         return None
     if row.rejected_in == row.promotion_uid:
         return denied(reasons.UPSTREAM_SIGN_OFF_REJECTED, message)

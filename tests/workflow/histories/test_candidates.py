@@ -3,6 +3,7 @@
 import pytest
 
 from tests.workflow.company import beginning, live
+from tests.workflow.fixes import candidate_approved
 from tests.workflow.world import ROOT
 
 REPLACES = {"release": "payments-1.1.0", "train": "2027.02"}
@@ -79,6 +80,20 @@ async def test_the_approval_of_a_deputy_lets_a_fix_into_its_tests(company, is_ho
     assert await company.phase(f"{fix}-{environment}") == "Waiting"
     await company.run("dan", "approve late --role cab --on-behalf-of carl")
     assert f"payments-{await runs(company, environment)}" == fix
+
+
+async def test_a_rejection_in_a_repeated_system_test_stops_a_candidate_that_has_passed_uat(company):
+    await candidate_approved(company)
+    again = await company.promote("payments-1.1.0", "system-test", name="again")
+    await company.settle()
+    await company.run("quinn", f"sign-off {again} --role qa --reject --comment Defect")
+    await approve(company, "chg-2", "carl", "cora", "chris")
+    await company.until("2027-02-23")
+    assert await company.gate("payments-1.1.0-production", "Order") == "UpstreamResultWithdrawn"
+    first, *_ = (await company.status("Promotion", "payments-1.1.0-production"))["nextSteps"]
+    await company.run("jo", first["command"])
+    await company.run("quinn", "sign-off payments-1.1.0-system-test-2 --role qa")
+    assert await runs(company, "production") == "1.1.0"
 
 
 async def test_a_replaced_candidate_does_not_go_live_on_its_earlier_approval(company):
