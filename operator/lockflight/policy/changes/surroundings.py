@@ -115,8 +115,11 @@ def predecessor_setbacks(
         if version not in covered or is_routine:
             continue
         event = each.event.with_fields(stack=stack, release=name, plan_digest=None)
-        is_rejection = event.type is EventType.REJECTED
-        yield event.with_fields(**{"type": EventType.PREDECESSOR_REJECTED} if is_rejection else {"predecessor": True})
+        if event.type is EventType.REJECTED:
+            # It may have been put on record before its change had a time for it.
+            yield event.with_fields(type=EventType.PREDECESSOR_REJECTED, at=event.at or each.at)
+        else:
+            yield event.with_fields(predecessor=True)
     others = [review for each in changes for review in bad_reviews(each)]
     for earlier in (each for each in siblings if each.spec.version in covered):
         others += [hold_event(earlier, earlier.hold)] if earlier.hold else []
