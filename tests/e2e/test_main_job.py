@@ -54,8 +54,12 @@ def test_a_release_reaches_production_through_every_environment(stack: Stack) ->
     assert status["change"] == change
     assert [use["finished"] for use in eventually(lambda: _used(stack, change), "the use to be finished")] == [True]
     assert f"{stack.name}-app" in stack.deployed(f"{stack.name}-production")
-    passed = {row["name"] for row in stack.status("lfrel", release)["environments"] if row.get("signedOffAt")}
-    assert {"integration", "system-test", "uat", "production"} <= passed
+
+    def passed() -> set[str]:
+        return {row["name"] for row in stack.status("lfrel", release)["environments"] if row.get("signedOffAt")}
+
+    # The status of a release follows that of its promotion.
+    eventually(lambda: {"integration", "system-test", "uat", "production"} <= passed(), "the release to pass all four")
 
 
 def test_a_failed_verification_rolls_back_all_components(stack: Stack) -> None:
