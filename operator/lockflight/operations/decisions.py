@@ -298,31 +298,39 @@ class Decider:
             problem = f"this approval will not count: you have no delegation from {person} for {role} now{unless}"
             app.note(f"! {problem}. {person} can give you one, before you approve: {command}")
 
-    def _check_withdrawal(self, matter: Matter, role: str) -> None:
-        """Say if it would take nothing back. Raises CliError if the person probably means another of their entries."""
-        same = (matter.persons or BUILT_IN).same
-        entries = [(each, getattr(each, "on_behalf_of", None)) for each in matter.entries]
-        if any(same(person or each.by or "", self.name) and role in ("", each.role) for each, person in entries):
-            return
-        problem = f"there is no decision of {self.name}{f' as {role}' if role else ''} on {matter.name} to withdraw"
-        options = dict.fromkeys(
-            f"--role {each.role} --on-behalf-of {person}" if person else f"--role {each.role}"
-            for each, person in entries
-            if same(each.by or "", self.name)
-        )
+    def _roles_to_withdraw(self, matter: Matter, vote: Vote) -> list[str]:
+        """The role of the withdrawal, or those that it may mean.
+
+        Raises CliError if it would take nothing back, and leave another of the user's entries standing. Without such an
+        entry, a withdrawal that names its role is only warned, because released scripts defer in that way.
+        """
+        same, person = (matter.persons or BUILT_IN).same, vote.on_behalf_of or self.name
+        last = {(getattr(each, "on_behalf_of", None) or each.by or "", each.role): each for each in matter.entries}
+        standing = {key: each for key, each in last.items() if getattr(each, "choice", None) != WITHDRAWN}
+        entries = last if vote.role else standing
+        if roles := [role for decider, role in entries if same(decider, person) and vote.role in ("", role)]:
+            return roles
+        in_role = f" as {vote.role}" if vote.role else ""
+        problem = f"there is no decision of {person}{in_role} on {matter.name} to withdraw"
+        options = [
+            f"--role {role}" if same(decider, self.name) else f"--role {role} --on-behalf-of {decider}"
+            for (decider, role), each in standing.items()
+            # A program relays the decisions of many people, none of which is its own.
+            if same(each.by or "", self.name) and not self.is_program(matter)
+        ]
         if options:
             raise CliError(problem, advice=f"to withdraw the one that you entered, give {' or '.join(options)}")
-        if role:
-            self._app.note(f"! {problem}, and those of others stand: to stop it, reject it or put it on hold")
+        if not vote.role:
+            raise CliError(problem)
+        self._app.note(f"! {problem}, and those of others stand: to stop it, reject it or put it on hold")
+        return [vote.role]
 
     def _role(self, matter: Matter, vote: Vote) -> str:
         """The role of the vote, or the only one that fits. Raises ForbiddenError and InputError."""
         verb = matter.policy.verb
         if vote.on_behalf_of:
             verb = RELAY if self.is_program(matter) else DEPUTIZE
-        if vote.choice == WITHDRAWN and not vote.on_behalf_of:
-            self._check_withdrawal(matter, vote.role)
-        candidates = [[vote.role]] if vote.role else _candidates(matter, vote, self.name)
+        candidates = [self._roles_to_withdraw(matter, vote)] if vote.choice == WITHDRAWN else _candidates(matter, vote)
         held = next(filter(None, (self._held(verb, roles) for roles in candidates)), [])
         all_roles = list(dict.fromkeys(role for roles in candidates for role in roles))
         if not all_roles:
@@ -365,16 +373,10 @@ class Decider:
         return self._rights[key]
 
 
-def _candidates(matter: Matter, vote: Vote, user: str) -> list[list[str]]:
-    """The roles for a vote that names none, in groups, the best first. Raises CliError."""
-    if vote.choice == WITHDRAWN:
-        decider = vote.on_behalf_of or user
-        own = (each for each in matter.entries if (getattr(each, "on_behalf_of", None) or each.by) == decider)
-        last = {entry.role: getattr(entry, "choice", None) for entry in own}
-        if roles := [role for role, choice in last.items() if choice != WITHDRAWN]:
-            return [roles]
-        msg = f"there is no decision of {decider} on {matter.name} to withdraw"
-        raise CliError(msg)
+def _candidates(matter: Matter, vote: Vote) -> list[list[str]]:
+    """The roles that a vote may mean, in groups, the best first. Raises CliError."""
+    if vote.role:
+        return [[vote.role]]
     if vote.confirms:
         return [[each.role for each in conditions_to_confirm(matter) if each.index in vote.confirms]]
     if vote.accepts_loss_of:

@@ -88,13 +88,19 @@ async def test_a_review_by_the_deputy_who_has_approved_is_an_exception(company):
 
 
 @pytest.mark.parametrize(
-    ("person", "options", "role"),
-    [("dan", FOR_CARL, "cab"), ("carl", "--role cab", "ecab")],
+    ("person", "options", "mistaken"),
+    [
+        ("dan", FOR_CARL, "--role cab"),
+        ("dan", FOR_CARL, "--role cab --on-behalf-of cora"),
+        ("dan", FOR_CARL, "--on-behalf-of cora"),
+        ("carl", "--role cab", "--role ecab"),
+        ("carl", "--role cab", "--role cab --on-behalf-of cora"),
+    ],
 )
-async def test_a_withdrawal_that_would_leave_the_approval_standing_is_refused(company, person, options, role):
+async def test_a_withdrawal_that_would_leave_the_approval_standing_is_refused(company, person, options, mistaken):
     await appoint_dan(company, "carl")
     await company.run(person, f"approve chg {options}")
-    assert options in await company.run(person, f"withdraw chg --role {role}", exit_code=1)
+    assert options in await company.run(person, f"withdraw chg {mistaken}", exit_code=1)
     await company.run(person, f"withdraw chg {options}")
     assert (await company.status("ChangeRequest", "chg"))["approvalsSummary"] == "0/2 cab"
 
