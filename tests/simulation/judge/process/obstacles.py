@@ -522,7 +522,10 @@ class Case:
         return not self.is_strict or (is_settled and not target.is_broken and target.started[-1].phase == "Succeeded")
 
     def _stands_in(self, release: Release, named: Release) -> bool:
-        """A higher version proves nothing if it was built from something else."""
+        """A higher version proves nothing if it was built from something else, as a fix may be, however late."""
+        is_fix = any(each.release is release for each in fixes.deployments(self.facts.target(release, PRODUCTION)))
+        if self.is_strict and is_fix and not fixes.declares(self.facts, release, named):
+            return False
         return release.order >= named.order and fixes.contains(self.facts, release, named, is_strict=self.is_strict)
 
     def _problem_with(self, named: Release) -> str:

@@ -157,7 +157,10 @@ class _Way:
                 asked = ordinary
         if self.change is not None:
             # The pattern allows none of production's own values to change, and these may not have been deployed yet.
-            may_exceed = self.facts.in_force(PRODUCTION).get("values") is not None
+            has_own_values = self.facts.in_force(PRODUCTION).get("values") is not None
+            # A failure there raises the risk of the next deployments, and the pattern only allows a low one.
+            has_failed = any(each.phase in ("Failed", "RolledBack") for each in self.production.started)
+            may_exceed = has_own_values or has_failed
             return {"Standard", *[asked] * may_exceed} if spec["type"] == "Standard" and fits else {asked}
         return {asked, ordinary, *["Standard"] * fits}
 
