@@ -37,6 +37,7 @@ class StepAction(StrEnum):
     REVIEW = "Review"
     RAISE_CHANGE = "RaiseChange"
     EDIT_CHANGE = "EditChange"
+    """Edit a change. If it is too late for that, cancel it to make way for another."""
     SUBMIT = "Submit"
     """Submit a change, or answer its deferrals."""
     PROMOTE = "Promote"

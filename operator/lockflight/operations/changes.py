@@ -38,6 +38,7 @@ from lockflight.operations.session import Session
 from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.automatic import draft_change
 from lockflight.policy.changes.review import review_command_for
+from lockflight.policy.changes.standard import can_become_normal as can_become_normal
 from lockflight.policy.changes.strategies import Reversal, advised_strategy, is_target_empty
 from lockflight.policy.changes.tickets import current_ticket
 from lockflight.policy.promotion.refusals import exceeded_by_plan, only_waits
@@ -171,11 +172,6 @@ def _difference(before: Mapping[str, Any], after: Mapping[str, Any]) -> dict[str
         if old != new and not is_default:
             patch[key] = _difference(old or {}, new) if isinstance(new, Mapping) else new
     return patch
-
-
-def can_become_normal(change: ChangeRequest) -> bool:
-    """The API server keeps the type of a change once somebody has decided on it."""
-    return change.spec.type is ChangeType.STANDARD and not change.status.approvals
 
 
 def as_normal(change: ChangeRequest) -> dict[str, Any]:

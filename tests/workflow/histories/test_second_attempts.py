@@ -54,6 +54,29 @@ async def test_a_change_that_was_canceled_after_a_failure_does_not_stand_in_the_
         assert [line.split()[3] for line in reader.ran] == ["change", "promote"]
 
 
+@pytest.mark.parametrize("past", ["used", "used, and promoted again", "decided"])
+async def test_a_standard_change_that_cannot_become_a_normal_one_gives_way_to_another(tmp_path, past):
+    company = await live(tmp_path)
+    values = {"app": {"greeting": "new" if past == "decided" else "1.0.0", "image": {"tag": "1.0.1"}}}
+    patch = await company.build("payments", "1.0.1", values=values)
+    await company.ask("chg-2", patch, "HelmRollback", type="Standard", standardChangeRef={"name": "patch-upgrade"})
+    await company.settle()
+    if past == "decided":
+        await company.approve("chg-2", "carl", role="cab")
+    else:
+        await company.run("quinn", f"sign-off {patch}-system-test --role qa")
+        await company.run("bea", f"sign-off {patch}-uat --role business")
+        company.helm.fail("payments-app")
+        await company.until("2027-02-09")
+        assert await company.phase(f"{patch}-production") == "RolledBack"
+    if past == "used, and promoted again":
+        await company.promote(patch, "production")
+    await company.settle()
+    reader = Reader(company, patch)
+    await reader.follow(until="change new")
+    assert [line.split()[4] for line in reader.ran] == ["cancel", "new"]
+
+
 async def _prune(company, release):
     """Delete a release and all its promotions, as Argo CD does once Lockflight allows it."""
     objects = await company.objects()

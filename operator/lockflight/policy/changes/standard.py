@@ -7,7 +7,7 @@ from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import RiskLevel, find
+from lockflight.api.common import ChangeType, RiskLevel, find
 from lockflight.api.environment import StandardControl
 from lockflight.api.in_force import as_approved
 from lockflight.api.promotion import WaitingFor
@@ -199,3 +199,8 @@ def is_unfit(change: ChangeRequest) -> bool:
     """
     approved = find(change.status.conditions, reasons.APPROVED)
     return approved is not None and approved.reason == reasons.PATTERN_EXCEEDED and change.spec.hold is None
+
+
+def can_become_normal(change: ChangeRequest) -> bool:
+    """The API server keeps the type of a change once somebody has decided on it, or has used it."""
+    return change.spec.type is ChangeType.STANDARD and not (change.status.approvals or change.status.used_by)

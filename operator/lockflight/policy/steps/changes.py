@@ -30,6 +30,7 @@ from lockflight.policy.changes.lifecycle import asked_to_accept, asked_to_approv
 from lockflight.policy.changes.outcome import actual_outcome
 from lockflight.policy.changes.readiness import why_not_ready
 from lockflight.policy.changes.review import owes_security_impact, review_command_for
+from lockflight.policy.changes.standard import can_become_normal
 from lockflight.policy.steps.deadlines import train_missed_by
 from lockflight.policy.terms.commands import schedule_command, step_option
 from lockflight.policy.terms.debts import SETTLED_BY_REVIEW, acceptance, debt_title, open_debts
@@ -106,6 +107,33 @@ def cancel_step(change: ChangeRequest, why: str | None) -> NextStep:
     )
 
 
+def unless_too_late(found: NextStep, change: ChangeRequest) -> NextStep:
+    """The step, unless it is an edit of a change that has been used, and therefore stays as it is."""
+    is_too_late = found.action is StepAction.EDIT_CHANGE and bool(change.status.used_by)
+    return _make_way(change, found.why) if is_too_late else found
+
+
+def _make_way(change: ChangeRequest, why: str | None) -> NextStep:
+    """Once the change is canceled, the steps ask for another one."""
+    cause = "it has been used" if change.status.used_by else "somebody has decided on it"
+    cancel = cancel_step(change, f"{why}; it is too late to edit this one, because {cause}")
+    return cancel.with_fields(action=StepAction.EDIT_CHANGE, what=f"{cancel.what}, to make way for another")
+
+
+def step_to_leave_pattern(change: ChangeRequest, reason: str, why: str) -> NextStep | None:
+    """The way from a standard change to a normal one; None if it can stay a standard one despite that ``reason``."""
+    if reason not in _NEEDS_NORMAL_CHANGE:
+        return None
+    if not can_become_normal(change):
+        return _make_way(change, why)
+    name, spec = change.metadata.name, AS_NORMAL_CHANGE
+    command = f"lockflight -n {change.metadata.namespace} change edit {name} --normal --assessment RISK"
+    if change.spec.impact is None or not change.spec.impact.security:
+        command, spec = f"{command} --security-impact IMPACT", {**spec, **SECURITY_IMPACT}
+    what, patch = f"make change {name} a normal one", patch_spec(change, spec)
+    return step(StepAction.EDIT_CHANGE, REQUESTER, what, change, why=why, command=command, kubectl=patch)
+
+
 def _steps_to_complete(change: ChangeRequest) -> Iterator[NextStep]:
     """An edit voids approvals and submissions, so all fields are asked for at once, and before those."""
     status, name = change.status, change.metadata.name
@@ -116,24 +144,13 @@ def _steps_to_complete(change: ChangeRequest) -> Iterator[NextStep]:
         yield cancel_step(change, overtaken.message)
         return
     problems: list[NextStep] = []
-    if reason in _NEEDS_NORMAL_CHANGE:
-        command = f"lockflight -n {change.metadata.namespace} change edit {name} --normal --assessment RISK"
-        spec = AS_NORMAL_CHANGE
-        if change.spec.impact is None or not change.spec.impact.security:
-            command, spec = f"{command} --security-impact IMPACT", {**spec, **SECURITY_IMPACT}
-        yield step(
-            StepAction.EDIT_CHANGE,
-            REQUESTER,
-            f"make change {name} a normal one",
-            change,
-            why=message,
-            command=command,
-            kubectl=patch_spec(change, spec),
-        )
+    if leaving := step_to_leave_pattern(change, reason, message):
+        yield leaving
     else:
         problems = list(_unfit(change, reason, message, is_submitted=submission is None))
         yield from problems
-        yield from [_edit(change, list(statements.values()))] if statements else ()
+        if statements:
+            yield unless_too_late(_edit(change, list(statements.values())), change)
     if submission is not None:
         why = "a program has created it, and a person has to be responsible"
         command = f"lockflight -n {change.metadata.namespace} change submit {name}"

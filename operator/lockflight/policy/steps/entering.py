@@ -27,7 +27,7 @@ from lockflight.policy.forecast.path import is_promoted_automatically
 from lockflight.policy.gates.hold import is_way_out
 from lockflight.policy.promotion.refusals import change_refusal, release_refusal
 from lockflight.policy.snapshot import GateInput, Snapshot
-from lockflight.policy.steps.changes import cancel_step, reschedule_step
+from lockflight.policy.steps.changes import cancel_step, reschedule_step, step_to_leave_pattern
 from lockflight.policy.steps.stops import unhold_step
 from lockflight.policy.terms.commands import create_release_command, promote_command, remove_command
 from lockflight.policy.terms.progress import failed_watch
@@ -81,6 +81,11 @@ def _steps_to_promote(
         if refused:
             yield cancel_step(refused[0], refusal.verdict.message)
             return
+    # The status of a used change no longer says whether its pattern still covers it.
+    used = s.change if s.change is not None and s.change.status.used_by else None
+    if refusal and used and (leaving := step_to_leave_pattern(used, refusal.verdict.reason, refusal.verdict.message)):
+        yield leaving
+        return
     lacks_change = is_controlled and (s.change is None or refusal is not None) and not unused
     if lacks_change or missing_change(follower, name) is not None:
         yield raise_step(inputs, name if is_controlled else production, follower.changes, now)

@@ -38,8 +38,10 @@ from lockflight.policy.steps.changes import (
     review_step,
     rule_steps,
     schedule_step,
+    step_to_leave_pattern,
     steps_to_authorize,
     strategy_step,
+    unless_too_late,
 )
 from lockflight.policy.steps.debts import DebtSteps
 from lockflight.policy.steps.destinations import (
@@ -377,7 +379,7 @@ class _Walk:
         forecast = promotion.status.forecast
         start = forecast.earliest_start if forecast else None
         if forecast is not None and forecast.needs_schedule and start is not None:
-            yield from (schedule_step(each, start) for each in changes)
+            yield from (unless_too_late(schedule_step(each, start), each) for each in changes)
         # As a normal change, it will wait for other things than it does as a standard one.
         leaves_pattern = any(each.reason == reasons.PATTERN_EXCEEDED for each in gates)
         if waits and not is_delayed_by_others and not leaves_pattern:
@@ -426,6 +428,8 @@ class _Walk:
                 general = raise_step(inputs, destination, follower.changes, self._now)
         if release is not None and gate.name == reasons.ROLLBACK_PLAN and general.action is StepAction.EDIT_CHANGE:
             general = self._other_strategy(promotion, release, gate) or general
+        if isinstance(edited := self._objects.find(general.object), ChangeRequest):
+            general = step_to_leave_pattern(edited, gate.reason, gate.message) or unless_too_late(general, edited)
         effective = self._objects.environments(promotion.metadata.namespace).get(name)
         if release and effective and gate.reason in (reasons.ENVIRONMENT_HELD, reasons.APPLICATION_HELD):
             # The gate names only one hold.
