@@ -180,4 +180,6 @@ def world(cluster: ClusterLike) -> Iterator[World]:
         yield World(cluster)
     finally:
         cluster.kubectl("delete", "--wait=false", "-f", "-", stdin=strict)
+        # The operators of later tests would try to pull their charts, for as long as the namespace is terminating.
+        cluster.kubectl("delete", "releases", "--all", "-n", STACK)
         cluster.kubectl("delete", "namespace", STACK, "--wait=false")
