@@ -22,10 +22,11 @@ from lockflight.cli.attestations import Attestation, read_attestation
 from lockflight.cli.commands import CliError
 from lockflight.cli.evidence import DEFAULT_TYPES, ParsedEvidence, ReportsCommand, from_reports, ignore_option
 from lockflight.cli.intent import warn_of_unused
-from lockflight.cli.objects import first_problem, get, signed_entry, wait_for
+from lockflight.cli.objects import first_problem, get, parse, signed_entry, wait_for
 from lockflight.cli.options import DURATION, RoleType, attested_argument, comment_option
 from lockflight.cli.readers import LEVELS, Format, ReportError, read_source
 from lockflight.cli.readers.files import Stamp, stamps_of
+from lockflight.cli.withdrawals import note_what_stands
 from lockflight.operations.permissions import append_result
 from lockflight.policy.terms.placeholders import placeholder_error
 
@@ -65,6 +66,8 @@ def on_release(app: App, name: str, options: EvidenceOptions, timeout: timedelta
         evidence = signed_entry(app, release.metadata.generation, **fields, releaseDigest=release.status.digest)
         written = append_result(app, RELEASE, name, "evidence", evidence)
         results.append(f"{evidence['type']}: {evidence['result']}")
+        if evidence["result"] == "Withdrawn":
+            note_what_stands(app, parse(Release, written), evidence["type"])
     output.show_object(app, written, RELEASE.plural, f"{', '.join(results)}, attested by {evidence['by']}")
 
 

@@ -1,6 +1,7 @@
 """``change submit``, ``review``, ``hold``, ``cancel``, ``regularize``, and ``wait``: commands for existing changes."""
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any
@@ -12,13 +13,13 @@ from lockflight.api.change_records import Bypass, Incident, IncidentSeverity, Re
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import Condition, find
 from lockflight.api.kinds import CHANGE_REQUEST
-from lockflight.api.promotion import Phase
+from lockflight.api.promotion import Phase, Promotion
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import CliError, Command
 from lockflight.cli.decide import own_role_option
 from lockflight.cli.diff import read_change_diff, show_change_diff
-from lockflight.cli.objects import edit, first_problem, get, wait_for
+from lockflight.cli.objects import edit, first_problem, get, list_all, wait_for
 from lockflight.cli.options import (
     RoleType,
     change_argument,
@@ -32,7 +33,10 @@ from lockflight.insight.views.drift import drift_lines
 from lockflight.insight.views.next_steps import describe_wait
 from lockflight.operations import changes
 from lockflight.operations.decisions import Assessment, Decider, change_of
+from lockflight.operations.errors import ForbiddenError
 from lockflight.operations.matters import REVIEW, review_warning
+from lockflight.operations.promotions import change_of as change_of_promotion
+from lockflight.operations.promotions import has_ended
 from lockflight.operations.reading import zone_of_stack
 from lockflight.policy.changes.emergency import SETTLED_BY_REVIEW, acceptance
 from lockflight.policy.terms.debts import open_debts
@@ -162,6 +166,19 @@ def _edited(app: App, change: str, spec: Mapping[str, Any], result: str) -> None
 def hold(app: App, change: str, reason: str) -> None:
     """Put a change on hold, so that nothing starts under it. It then has to be approved again."""
     _edited(app, change, {"hold": {"reason": reason}}, "held")
+    _note_other_changes(app, change)
+
+
+def _note_other_changes(app: App, name: str) -> None:
+    """Warn if the release is promoted to the same environment under another change, such as a bulk change."""
+    spec, promotions = get(app, ChangeRequest, name).spec, list[Promotion]()
+    with suppress(ForbiddenError):
+        promotions += list_all(app, Promotion, app.namespace)
+    for each in promotions:
+        is_same = each.spec.release_ref.name == spec.release and each.spec.environment_ref.name in spec.environments
+        if is_same and not has_ended(each) and (other := change_of_promotion(each)) not in (None, name):
+            stop = app.command(f"hold {spec.release} --reason WHY")
+            output.note(f"! {spec.release} still goes ahead under change {other}: to stop it, run {stop}")
 
 
 @click.command(cls=Command)
@@ -198,6 +215,7 @@ def cancel(app: App, change: str, reason: str) -> None:
     """Cancel a change permanently. What was already done under it still has to be reviewed."""
     written, is_changed = changes.cancel_change(app, change, reason)
     output.show_object(app, written, CHANGE_REQUEST.plural, "canceled" if is_changed else "unchanged")
+    _note_other_changes(app, change)
 
 
 def incident_of(incident: str, severity: str, opened_at: str | None, now: str) -> dict[str, Any]:

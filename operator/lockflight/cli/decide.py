@@ -47,6 +47,7 @@ from lockflight.insight.decisions import Choice, comment_with_condition
 from lockflight.insight.views.rule import describe_settings, describe_versions
 from lockflight.insight.views.train_move import pending_moves
 from lockflight.operations.decisions import Decider, Vote, change_of, conditions_to_confirm, require_valid
+from lockflight.operations.delegations import overlapping_delegations
 from lockflight.operations.errors import InputError
 from lockflight.operations.matters import APPROVALS, APPROVED, REJECTED, SIGN_OFFS, VERBS, Matter
 from lockflight.operations.reading import readable_objects, readable_release, zone_of_stack
@@ -527,11 +528,15 @@ def delegate_to(
 def revoke_delegation(app: App, name: str, reason: str) -> None:
     """End a delegation. That withdraws the deputy's approvals, and so also stops a deployment that relies on them."""
     manifest = app.api.get(DELEGATION, app.namespace, name)
-    if parse(Delegation, manifest).spec.revoke:
+    delegation = parse(Delegation, manifest)
+    if delegation.spec.revoke:
         output.show_object(app, manifest, DELEGATION.plural, "unchanged")
-        return
-    ended = edit(app, DELEGATION, manifest, {"revoke": Reason(reason=reason).dump()})
-    output.show_object(app, ended, DELEGATION.plural, "revoked")
+    else:
+        ended = edit(app, DELEGATION, manifest, {"revoke": Reason(reason=reason).dump()})
+        output.show_object(app, ended, DELEGATION.plural, "revoked")
+    for other in overlapping_delegations(app, delegation):
+        command = f"lockflight -n {other.metadata.namespace} delegate revoke {other.metadata.name} --reason WHY"
+        output.note(f"! approvals of {other.spec.to} still count under another delegation: to end it, run {command}")
 
 
 def _instant(option: str, text: str, start: datetime | None = None) -> datetime:

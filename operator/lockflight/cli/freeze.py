@@ -1,7 +1,7 @@
 """``freeze``, ``hold``, and ``unhold``: pause promotions, and let them continue."""
 
 from collections.abc import Sequence
-from datetime import datetime
+from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 import click
@@ -22,6 +22,7 @@ from lockflight.operations.freezes import (
     hold_release,
     let_go,
     lift_freeze,
+    note_unknown_application,
     read_unmatched,
     same_freeze,
     still_covering,
@@ -220,7 +221,11 @@ def _counts(texts: Sequence[str]) -> list[dict[str, object]]:
 def _end(text: str, start: datetime, zone: ZoneInfo) -> str:
     """The end as local time. A duration is elapsed time, regardless of daylight saving changes."""
     end = parse_moment("--end", text, "write 2026-12-24T18:00 or a duration such as 4h", start)
-    return wall_clock(end.astimezone(zone) if end.tzinfo else end)
+    end = end.astimezone(zone) if end.tzinfo else end
+    # A time that occurs twice is read as the first, so round up to the end of the repeated hour.
+    while end.fold:
+        end = (end.astimezone(UTC) + timedelta(minutes=1)).astimezone(zone)
+    return wall_clock(end)
 
 
 _held_environment = click.option(
@@ -248,6 +253,8 @@ def hold(app: App, release: str | None, environment: str | None, application: st
     _one_of(release, environment, application)
     if environment:
         _place(app, environment, application, {"reason": reason})
+        if application:
+            note_unknown_application(app, application)
         return
     manifest, is_changed = hold_release(app, str(release), reason)
     output.show_object(app, manifest, RELEASE.plural, "held" if is_changed else "unchanged")

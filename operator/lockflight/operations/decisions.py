@@ -18,7 +18,6 @@ from lockflight.api.ballots import signed
 from lockflight.api.change_records import ReviewOutcome
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import CANARY
-from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import DriftStatus
 from lockflight.api.kinds import PROMOTION, RELEASE, Kind
@@ -31,6 +30,7 @@ from lockflight.insight.decisions import (
     drift_of_record,
     review_fields,
 )
+from lockflight.operations.delegations import read_delegations
 from lockflight.operations.errors import CliError, ForbiddenError, InputError, NotFoundError
 from lockflight.operations.manifests import Manifest
 from lockflight.operations.matters import (
@@ -285,12 +285,8 @@ class Decider:
 
     def _check_delegation(self, matter: Matter, person: str, role: str) -> None:
         """Warn a deputy whose approval will not count. They may not be able to read all delegations."""
-        app, delegations, unread = self._app, list[Delegation](), list[str]()
-        for namespace in dict.fromkeys((app.namespace, app.root)):
-            try:
-                delegations += list_all(app, Delegation, namespace)
-            except ForbiddenError:
-                unread.append(namespace)
+        app = self._app
+        delegations, unread = read_delegations(app)
         own = (each for each in delegations if appoints(each, person, self.name, role, matter.persons or BUILT_IN))
         if not any(is_in_force(each, app.now()) for each in own):
             command = app.command(f"delegate to {self.name} --role {role} --reason WHY --end 2w")

@@ -95,9 +95,12 @@ def same_freeze(app: Session, spec: FreezeWindowSpec) -> FreezeWindow | None:
 
 
 def _meaning(freeze: FreezeWindow, now: datetime) -> Hashable | None:
-    """What a freeze does from now on, however that is written. None if it is over or invalid."""
+    """What a freeze does from now on, however that is written.
+
+    None if it is over or invalid. Also None for the hold of a train or a drop, which stop nothing that needs no train.
+    """
     spec, span = freeze.spec, _next_span(freeze, now)
-    if span is None:
+    if span is None or spec.train is not None:
         return None
     selector, exempt = spec.environments or Selector(), spec.exempt or Exempt()
     selected = (selector.tiers, selector.names, spec.applications, exempt.change_types)
@@ -122,9 +125,7 @@ def unmatched(
         return
     selector = spec.environments or Selector()
     names, tiers = {e.metadata.name for e in environments}, {e.spec.tier.value for e in environments}
-    applications = {release.spec.application for release in releases}
-    applications |= {running.application for e in environments for running in e.status.targets}
-    applications |= {name for e, each in product(environments, applications) for name in service_of(e, each).names}
+    applications = _known_applications(environments, releases)
     parts = (
         ("environment", selector.names, names),
         ("environment in tier", [tier.value for tier in selector.tiers], tiers),
@@ -143,6 +144,25 @@ def unmatched(
     places = listed(sorted({f"{e.metadata.name} ({e.spec.tier})" for e in environments}), _MAX_LISTED)
     causes = problems or [f"no environment of {scope} has both that name and that tier: it has {places}"]
     yield f"this freezes nothing now: {'; '.join(causes)}"
+
+
+def _known_applications(environments: Sequence[Environment], releases: Iterable[Release]) -> set[str]:
+    """Those that have a release or run somewhere, under all their names."""
+    applications = {release.spec.application for release in releases}
+    applications |= {running.application for e in environments for running in e.status.targets}
+    names = {name for e, each in product(environments, applications) for name in service_of(e, each).names}
+    return applications | names
+
+
+def note_unknown_application(app: Session, application: str) -> None:
+    """Warn of a hold for a misspelled application. It is not refused, because its first release may be on its way."""
+    with suppress(ForbiddenError):
+        is_for_all = app.namespace == app.root
+        releases = list_present(app, Release, None if is_for_all else app.namespace)
+        known = _known_applications(_environments_in_scope(app), releases)
+        if application not in known:
+            scope, names = "the cluster" if is_for_all else app.namespace, listed(sorted(known), _MAX_LISTED)
+            app.note(f"! this holds nothing now: {scope} has no application {application}, only {names or 'none'}")
 
 
 def read_unmatched(app: Session, spec: FreezeWindowSpec) -> Iterator[str]:

@@ -21,7 +21,7 @@ from lockflight.operations.promotions import numbered
 from lockflight.operations.session import Session
 from lockflight.operations.train.listing import Answers, Item, Member, Train
 from lockflight.operations.train.topics import objections_to
-from lockflight.policy.calendar.aboard import describe_stop, lift_command, stops_in_force
+from lockflight.policy.calendar.aboard import describe_stop, is_drop, lift_command, stops_in_force
 
 _WAITING: Final = (Standing.READY, Standing.ON_TRACK, Standing.AT_RISK)
 _STOPPABLE: Final = (*_WAITING, Standing.MISSED)
@@ -108,7 +108,8 @@ def _hold_in_stack(app: Session, view: TrainView, members: Sequence[Member]) -> 
 
 
 def _too_late(member: Member) -> Item:
-    command = member.app.command(f"abort {member.promotions[-1].metadata.name}")
+    promotion = member.passenger.promotion or member.promotions[-1]
+    command = member.app.command(f"abort {promotion.metadata.name}")
     return member.item(f"it is being deployed: to stop that and undo it, run {command}")
 
 
@@ -147,24 +148,38 @@ def _unhold(member: Member, members: Sequence[Member], usual_reasons: set[str]) 
     is_dropped = member.passenger.standing is Standing.DROPPED
     if not reasons:
         return replace(member.item("is not on hold"), is_done=True)
+    # Whoever takes a drop back does not mean the holds, which others may have set.
+    stops = tuple(filter(is_drop, stops)) if is_dropped else stops
     if for_all := next((each for each in stops if each.metadata.namespace != app.namespace), None):
         return member.item(_for_all_stacks(for_all))
 
     def act(_answers: Answers, chosen: Sequence[Item]) -> str:
-        hold_release(app, member.name, None)
+        if not is_dropped:
+            hold_release(app, member.name, None)
         for stop in stops:
-            if any((each.stack, each.name) == (app.namespace, stop.metadata.name) for each in chosen):
+            if _is_among(stop, chosen):
                 _end_for_chosen(app, stop, members, chosen)
             else:
                 let_go(app, stop, member.release.spec.application)
-        return "the drop is taken back" if is_dropped else "the hold has ended"
+        return f"the drop is taken back{_remaining_holds(member, chosen)}" if is_dropped else "the hold has ended"
 
     own_reason = ["was held for a reason of its own"] if reasons - usual_reasons else []
     topics = (*([member.passenger.why] if is_dropped else own_reason), *objections_to(member))
     text = "take the drop back" if is_dropped else f"end the hold: {'; '.join(sorted(reasons))}"
     basis = (member.release.metadata.uid, member.release.metadata.generation, *(each.metadata.uid for each in stops))
-    rights = (("patch", RELEASE.plural),) if member.release.hold else ()
+    rights = (("patch", RELEASE.plural),) if member.release.hold and not is_dropped else ()
     return replace(member.item(text), act=act, topics=topics, basis=basis, rights=rights)
+
+
+def _is_among(stop: FreezeWindow, chosen: Sequence[Item]) -> bool:
+    return any((each.stack, each.name) == (stop.metadata.namespace, stop.metadata.name) for each in chosen)
+
+
+def _remaining_holds(member: Member, chosen: Sequence[Item]) -> str:
+    own = [member.release.hold.reason] if member.release.hold else []
+    of_train = (each for each in member.passenger.stops if not is_drop(each) and not _is_among(each, chosen))
+    holds = [*own, *map(describe_stop, of_train)]
+    return f"; it stays on hold: {'; '.join(holds)}" if holds else ""
 
 
 def _for_all_stacks(stop: FreezeWindow) -> str:

@@ -218,6 +218,12 @@ def _waivers(
             yield statement.entry, _entry_objection(release, spec, statement, rights)
 
 
+def vouched_for_by(release: Release, kind: str) -> list[str]:
+    """Who has a standing pass or waiver of that type, whether or not they may give one."""
+    standing = _standing_entries(release, kind, BUILT_IN)
+    return [each.by for each in standing if each.entry.result in ("Passed", "NotApplicable")]
+
+
 def attestations_to_verify(release: Release, spec: EnvironmentSpec) -> Iterator[str]:
     """The attestations whose signatures must be verified before the evidence can be counted."""
     if spec.entry is None or spec.entry.trust is None:

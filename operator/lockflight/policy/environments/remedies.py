@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from lockflight.api import reasons
+from lockflight.api.kinds import BY_NAME
 from lockflight.api.next_steps import DELIVERY_TEAM, PLATFORM_TEAM, REQUESTER, NextStep, StepAction, StepObject
 from lockflight.api.promotion import Action, GateStatus, Outcome, Promotion
 from lockflight.policy.environments.outage import gates_waiting_for_cluster
@@ -174,7 +175,9 @@ _REASONS_BY_REMEDY: Final[Mapping[_Remedy, tuple[str, ...]]] = {
         "allow what the chart needs, unless the team changes its values",
         "lockflight stack rights CHART --stack-values FILE",
     ): (reasons.NAMESPACE_NOT_ALLOWED, reasons.WILDCARD_ROLE),
-    _platform("edit the rejected rule, so that it can be approved", _EDIT_ENVIRONMENT): (reasons.RULES_REJECTED,),
+    _platform("edit the rejected rule, so that it can be approved", "kubectl -n {rule_namespace} edit {rule}"): (
+        reasons.RULES_REJECTED,
+    ),
     _platform("correct promotesFrom of {environment}", _EDIT_ENVIRONMENT): (
         reasons.UPSTREAM_MISSING,
         reasons.UPSTREAM_IS_LOCAL,
@@ -393,6 +396,8 @@ def _names(gate: GateStatus, promotion: Promotion) -> dict[str, str]:
         again = remove_command(stack, application, environment, spec.removal, raises_change=has_change)
         create_change = remove_command(stack, application, environment, spec.removal, raises_change=True)
     change_namespace, change = change_key(promotion, gate)
+    rules = (each for each in gate.blockers or () if each.kind in BY_NAME)
+    rule = next(rules, None) or StepObject.model_construct(kind="Environment", namespace=stack, name=environment)
     return {
         "stack": stack,
         "name": promotion.metadata.name,
@@ -404,6 +409,8 @@ def _names(gate: GateStatus, promotion: Promotion) -> dict[str, str]:
         "role": gate.roles[0] if gate.roles else "ROLE",
         "blocker": gate.blockers[0].name if gate.blockers else "a higher version",
         "hotfixes": " --includes ".join(each.name for each in gate.blockers or ()) or "HOTFIX",
+        "rule_namespace": rule.namespace or stack,
+        "rule": f"{BY_NAME[rule.kind].short}/{rule.name}",
         "again": again,
         "plan": plan_command(stack, release, environment),
         "create_change": create_change,

@@ -310,6 +310,8 @@ def _unapproved_rule(inputs: GateInput, repair: Repair | None) -> Verdict | None
     if not lacking:
         return None
     rejected = any(row.count.rejected_by for row in lacking)
+    # The step for a rejection edits the first of the blockers.
+    rejected_first = sorted(lacking, key=lambda status: not status.count.rejected_by)
     approvable = [row for row in lacking if not row.count.rejected_by and row.rule.metadata.creator][:_COMMANDS]
     text = "; ".join(row.missing for row in lacking)
     message = f"environment {inputs.effective.name} is closed until its current rules are approved: {text}"
@@ -325,4 +327,4 @@ def _unapproved_rule(inputs: GateInput, repair: Repair | None) -> Verdict | None
             if not row.count.rejected_by
             for role, progress in row.count.missing_roles()
         ],
-    ).because_of(*(row.rule for row in lacking))
+    ).because_of(*(status.rule for status in rejected_first))

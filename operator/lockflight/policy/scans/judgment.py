@@ -213,6 +213,12 @@ def _with_bases(release: Release, siblings: Mapping[str, Release]) -> Iterable[R
     return releases.values()
 
 
+def waived_by(release: Release, finding: str, now: datetime) -> list[str]:
+    """Who has a standing waiver of the finding on this release, whether or not they may give one."""
+    waivers = (waiver for _, waiver in _standing_waivers(release, Rights()))
+    return [each.by for each in waivers if finding in each.findings and now < each.until]
+
+
 def _standing_waivers(release: Release, rights: Rights) -> Iterator[tuple[EvidenceWord, Waiver]]:
     """The latest first, each without the findings about which its person has said something else since."""
     entries = [e for e in release.status.evidence if e.findings and e.release_digest == release.status.digest]
