@@ -201,6 +201,17 @@ async def test_the_approval_of_a_removal_binds_to_the_deployed_revisions(fake: F
     assert ("uninstall", "payments-web") not in fake.helm.calls
 
 
+async def test_a_removal_that_has_failed_halfway_needs_new_approvals(fake: FakeWorld) -> None:
+    release = await controlled(fake)
+    await fake.change("chg-2", release, "Manual", action="Remove")
+    await fake.settle()
+    await fake.approve("chg-2")
+    fake.helm.fail("payments-api", "a finalizer holds it")
+    assert await fake.phase(await removal(fake, release, "production")) == "Failed"
+    again = await removal(fake, release, "production", name="again")
+    assert await fake.gate(again, "ChangeControl") == "ApprovalsMissing"
+
+
 async def test_a_removal_is_recorded_before_helm_starts(fake: FakeWorld) -> None:
     release = await runs(fake)
     await removal(fake, release)

@@ -13,6 +13,7 @@ from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import CliError, Command
 from lockflight.cli.objects import create, get, list_all
 from lockflight.cli.options import change_argument, parse_time
+from lockflight.operations.change_states import why_not_editable
 from lockflight.operations.changes import check_fit, completed
 
 _OPEN_FOR: Final = timedelta(days=7)
@@ -65,7 +66,7 @@ def reopen(app: App, *, change: str, schedule_start: str | None, schedule_end: s
     if ended.status.phase not in _ENDED_UNUSED or ended.spec.unauthorized is not None:
         phase = ended.status.phase or ChangePhase.NEW
         another = app.command("change new --release RELEASE --env ENVIRONMENT")
-        advice = f"create another one: {another}" if phase.ended else "edit it instead, if necessary"
+        advice = f"create another one: {another}" if why_not_editable(ended) else "edit it instead, if necessary"
         msg = f"change {change} is {phase}: {advice}"
         raise CliError(msg)
     schedule = schedule_of(app, schedule_start, schedule_end)

@@ -365,11 +365,11 @@ def _last_change(
 ) -> tuple[str | None, ChangeRequest | None]:
     """The name of the change of the last deployment, and that change if it may be read."""
     last = history.last_change()
-    # An uninstall that has failed can be ordered again.
-    is_being_removed = (
-        last is not None and last.spec.action is Action.REMOVE and last.status.phase is not Phase.SUCCEEDED
+    # An uninstall or a rollback that has failed can be ordered again.
+    is_being_undone = (
+        last is not None and last.spec.action is not Action.DEPLOY and last.status.phase is not Phase.SUCCEEDED
     )
-    uid = running.promotion_uid if last is None or is_being_removed else last.metadata.uid
+    uid = running.promotion_uid if last is None or is_being_undone else last.metadata.uid
     named = last.status.change if last is not None else None
     bulk_namespace = (named or "").rpartition("/")[0]
     namespaces = app.namespace, bulk_namespace or app.root

@@ -16,7 +16,7 @@ from lockflight.insight.strategy.environments import describe_environment
 from lockflight.insight.strategy.words import Statement, Topic, series, statements
 from lockflight.policy.approvals.train_window import DEFAULT_VALID_FOR
 from lockflight.policy.changes.standard import DEFAULT_SUSPEND_AFTER
-from lockflight.policy.environments.effective import DEFAULT_ATTEMPTS, accepted_change_types
+from lockflight.policy.environments.effective import accepted_change_types, allowed_attempts
 from lockflight.policy.environments.settings import DEFAULT_RATIFY_WITHIN, DEFAULT_REVIEW_WITHIN, DEFAULT_SEVERITIES
 from lockflight.policy.environments.stage import RuleFact, checked_spec, entry_facts, exit_facts
 
@@ -67,7 +67,7 @@ def _with_defaults(control: ChangeControl) -> ChangeControl:
         normal=normal,
         standard=standard,
         emergency=emergency,
-        attempts=control.attempts or DEFAULT_ATTEMPTS,
+        attempts=allowed_attempts(control),
         independence=control.independence or Independence.PERSON,
     )
 

@@ -5,7 +5,7 @@ watch period never starts it, because the service may still answer most requests
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -27,7 +27,8 @@ from lockflight.policy.environments.way_back import (
     way_back,
 )
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
-from lockflight.policy.terms.plan import PlanProblem
+from lockflight.policy.terms.helm_history import is_complete
+from lockflight.policy.terms.plan import PlanProblem, Revision
 from lockflight.policy.terms.progress import failed_watch, is_backed_out, promoted_application, start_order
 from lockflight.policy.terms.same_second import in_start_order
 from lockflight.policy.terms.versions import version_order
@@ -255,9 +256,24 @@ def _is_deploying(s: Snapshot, deployed: Collection[str]) -> bool:
     )
 
 
+def _without_failed_rollbacks(s: Snapshot, deployed: Collection[str]) -> Snapshot:
+    """Leave out what a failed rollback under the change has written: the ``deployed`` promotions are not undone yet."""
+    uses = s.change.status.used_by if s.change else ()
+    if not (failed := {use.promotion_uid for use in uses if use.rollback and not use.finished}):
+        return s
+    # Helm gives the revision of a rollback the labels of the one that it returns to.
+    earlier = {(each.helm_release, each.promotion_uid) for each in s.revisions if is_complete(each)}
+
+    def is_failed_rollback(revision: Revision) -> bool:
+        is_return = (revision.helm_release, revision.promotion_uid) in earlier or revision.promotion_uid in failed
+        return is_return and revision.promotion_uid not in deployed and not is_complete(revision)
+
+    return replace(s, revisions=tuple(each for each in s.revisions if not is_failed_rollback(each)))
+
+
 def _why_it_does_not_undo(s: Snapshot, change: str, environment: str, deployed: Collection[str]) -> str | None:
     """None if the rollback takes back exactly what the promotions with the UIDs ``deployed`` have done."""
-    history = TargetHistory.of(s)
+    history = TargetHistory.of(_without_failed_rollbacks(s, deployed))
     if not any(top.promotion_uid in deployed for top in history.newest()):
         return (
             f"what runs in {environment} was not deployed under change {change}: name the change that deployed it, "

@@ -212,11 +212,11 @@ def metrics_debt(change: ChangeRequest, environment: str, message: str, at: date
 
 
 def add_debts(existing: Sequence[Debt], new: Iterable[Debt]) -> tuple[Debt, ...]:
-    """Add the debts of another use. A debt that is already open keeps its due date; a settled one opens again."""
+    """Add the debts of another use. An open debt keeps its due date. All settled ones but the ratification reopen."""
     rows = {row.key: row for row in existing}
     for row in new:
         before = rows.get(row.key)
-        if before is None or (before.settled_by is not None and row.gate not in (RATIFICATION, REVIEW)):
+        if before is None or (before.settled_by is not None and row.gate != RATIFICATION):
             rows[row.key] = row
             continue
         if row.images is not None:
@@ -314,9 +314,11 @@ def owes_ratification(change: ChangeRequest) -> bool:
 
 def ratification_refused_by(change: ChangeRequest) -> str | None:
     """Return who has refused the ratification that the change still owes, according to its status."""
-    refusal = ("Rejected", change.metadata.generation, change.status.plan_digest)
+    generation, digest = change.metadata.generation, change.status.plan_digest
     entries = change.status.approvals if owes_ratification(change) else ()
-    return next((each.by for each in entries if (each.decision, each.generation, each.plan_digest) == refusal), None)
+    rejections = (each for each in entries if each.decision == "Rejected" and each.generation is not None)
+    # As in the count of approvals, a rejection outlasts an edit, such as a hold.
+    return next((each.by for each in rejections if each.generation != generation or each.plan_digest == digest), None)
 
 
 def missing_ratifying_roles(change: ChangeRequest, ratification: Ratification | None) -> tuple[RoleCount, ...]:

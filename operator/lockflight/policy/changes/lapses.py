@@ -129,7 +129,7 @@ def is_step_to_settle(s: Snapshot, owing: ChangeRequest, debt: Debt) -> bool:
 def revived_debts(
     change: ChangeRequest, rollback: Promotion, earlier: Iterable[ChangeRequest], now: datetime
 ) -> tuple[Debt, ...]:
-    """Return what an emergency owes for going back to a release whose tests had lapsed in its ``earlier`` changes."""
+    """Return what an emergency owes for bringing back a release whose tests had lapsed in its ``earlier`` changes."""
     release, environment = rollback.spec.release_ref.name, rollback.spec.environment_ref.name
     return tuple(
         debt.with_fields(

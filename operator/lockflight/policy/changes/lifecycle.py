@@ -405,8 +405,9 @@ def _used(  # noqa: PLR0913
     finished = {use.environment for use in change.status.used_by if use.finished}
     remaining = [name for name in change.spec.environments if name not in finished]
     is_over = until is not None and now >= until
-    # A canceled change cannot be used again, but what was deployed still needs a review.
-    continues = bool(remaining) and change.spec.cancel is None and (count.complete or not is_over)
+    # A canceled, rejected, or expired change cannot be used again, but what was deployed still needs a review.
+    is_spent = change.spec.cancel is not None or bool(count.rejected_by) or count.expired
+    continues = bool(remaining) and not is_spent and (count.complete or not is_over)
     if continues or any(map(_delays_review, promotions)):
         return _in_implementation(
             change, count, _describe_remaining(remaining, promotions), until, now, continues=continues
@@ -579,8 +580,8 @@ def asked_to_approve(change: ChangeRequest, release: Release | None) -> Iterator
     approving = roles_for_next_start(change)
     for need in roles_asked(status):
         decided = frozenset(person for person, role in counted if role == need.role)
-        excluded = barred if need.role in approving else ratifying
-        yield DecisionRequest(need.role, APPROVE, need.count, excluded, decided, due)
+        excluded, by = (barred, decide_by(change)) if need.role in approving else (ratifying, due)
+        yield DecisionRequest(need.role, APPROVE, need.count, excluded, decided, by)
 
 
 def _who_has_decided(change: ChangeRequest) -> list[tuple[str, str]]:

@@ -158,6 +158,11 @@ def baseline_problems(spec: EnvironmentSpec) -> tuple[str, ...]:
     )
 
 
+def allowed_attempts(control: ChangeControl | None) -> int:
+    """How many promotions may use one change in an environment."""
+    return (control.attempts if control else None) or DEFAULT_ATTEMPTS
+
+
 def accepted_change_types(control: ChangeControl) -> tuple[ChangeType, ...]:
     """The types of change that the environment accepts."""
     rules = {

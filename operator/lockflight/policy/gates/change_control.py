@@ -27,7 +27,7 @@ from lockflight.policy.changes.route_advice import change_command
 from lockflight.policy.changes.strategies import advised_strategy, reversal_of
 from lockflight.policy.changes.tickets import why_ticket_falls_short
 from lockflight.policy.environments.absence import service_in, why_change_has_ended
-from lockflight.policy.environments.effective import DEFAULT_ATTEMPTS, accepted_change_types, normal_change_approvals
+from lockflight.policy.environments.effective import accepted_change_types, allowed_attempts, normal_change_approvals
 from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
 from lockflight.policy.snapshot import PLANNED_UID, GateInput, Snapshot, needs_release_and_environment
 from lockflight.policy.terms.commands import remove_command
@@ -65,7 +65,7 @@ def _under_change(inputs: GateInput, now: datetime) -> Verdict:
     if wrong_change is not None:
         is_foreign = wrong_change.reason == reasons.CHANGE_FOR_ANOTHER_RELEASE and _is_only_tried(inputs, change)
         return _no_change(inputs) if is_foreign else wrong_change
-    used_up = _used_up(inputs, change, control.attempts or DEFAULT_ATTEMPTS)
+    used_up = _used_up(inputs, change, allowed_attempts(control))
     if used_up is not None:
         return _no_change(inputs) if _is_only_tried(inputs, change) else used_up
     if change.spec.type is ChangeType.STANDARD:

@@ -17,7 +17,7 @@ from lockflight.policy.approvals.conditions import how_to_confirm, list_conditio
 from lockflight.policy.approvals.decisions import how_to_approve, how_to_review
 from lockflight.policy.approvals.required import barred_from_reviewing, editors_of, same_person
 from lockflight.policy.changes.answers import standing_deferrals
-from lockflight.policy.changes.asked import roles_asked, roles_required
+from lockflight.policy.changes.asked import roles_asked, roles_for_next_start, roles_required
 from lockflight.policy.changes.back_out import review_waits_until
 from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.emergency import (
@@ -31,7 +31,9 @@ from lockflight.policy.changes.outcome import actual_outcome
 from lockflight.policy.changes.readiness import why_not_ready
 from lockflight.policy.changes.review import owes_security_impact, review_command_for
 from lockflight.policy.changes.standard import can_become_normal
+from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.steps.deadlines import train_missed_by
+from lockflight.policy.steps.objects import Objects
 from lockflight.policy.terms.commands import schedule_command, step_option
 from lockflight.policy.terms.debts import SETTLED_BY_REVIEW, acceptance, debt_title, open_debts
 from lockflight.policy.terms.steps import (
@@ -268,20 +270,19 @@ def _decisions(change: ChangeRequest, release: Release | None) -> Iterator[NextS
         asked = {"count": request.missing, "barred": request.excluded, "by": request.by}
         return step(action, request.role, what, change, command=f"{command} --role {request.role}", **asked, **more)
 
-    is_owed = owes_ratification(change)
-    action, verb = (StepAction.RATIFY, "ratify") if is_owed else (StepAction.APPROVE, "approve")
     confirmations = {each.role: each for each in asked_to_confirm(change, release)}
     for request in asked_to_approve(change, release):
         # A confirmation is an approval, too. It is sure to add one as long as nobody in that role has decided.
         if request.role in confirmations and request.missing == 1 and not request.decided:
             continue
         kubectl, why = how_to_approve(change, request.role, status.plan_digest), not_ready or status.waits_for
-        why = "it was carried out as an emergency, which the CAB has to approve afterward" if is_owed else why
+        ratifies = owes_ratification(change) and request.role not in roles_for_next_start(change)
+        why = "it was carried out as an emergency, which the CAB has to approve afterward" if ratifies else why
         if (missed := train_missed_by(change, release)) is not None:
             why = f"{why}; it is for a later train, because its lead time or its schedule rules out {missed.name}"
-        what = f"{verb} change {name}"
+        what = f"{'ratify' if ratifies else 'approve'} change {name}"
         yield decision(
-            action,
+            StepAction.RATIFY if ratifies else StepAction.APPROVE,
             request,
             what,
             f"lockflight -n {namespace} approve {name}",
@@ -293,7 +294,7 @@ def _decisions(change: ChangeRequest, release: Release | None) -> Iterator[NextS
         for need in roles_required(status):
             why, at = status.waits_for, status.train.approve_from
             yield step(
-                action,
+                StepAction.APPROVE,
                 need.role,
                 f"approve change {name}",
                 change,
@@ -333,6 +334,26 @@ def _rollbacks_after_refusal(change: ChangeRequest, release: Release | None) -> 
             why=describe_refusal(person, can_roll_back=True),
             command=f"lockflight -n {stack} rollback {application} --env {name} --reason WHY --assessment RISK",
         )
+
+
+def rollbacks_to_repeat(change: ChangeRequest, release: Release, objects: Objects, now: datetime) -> Iterator[NextStep]:
+    """For a change in Review that still covers a rollback: where nothing has followed one that has not succeeded."""
+    until = review_waits_until(change)
+    if until is None or now >= until:
+        return
+    stack, application = release.metadata.namespace, release.spec.application
+    for use in (each for each in change.status.used_by if each.rollback and not each.finished):
+        inputs = objects.planned(release, use.environment)
+        last = TargetHistory.of(inputs.snapshot).last_change() if inputs else None
+        if last is not None and last.metadata.uid == use.promotion_uid:
+            yield step(
+                StepAction.REPAIR,
+                DELIVERY_TEAM,
+                f"remove the cause of the failure, and roll back {release.metadata.name} in {use.environment} again",
+                change,
+                why=f"promotion {last.metadata.name} ended {last.status.phase}; the change still covers a rollback",
+                command=f"lockflight -n {stack} rollback {application} --env {use.environment} --reason WHY",
+            )
 
 
 def review_step(

@@ -22,11 +22,12 @@ from lockflight.policy.changes.route_advice import change_command, how_to_go_as_
 from lockflight.policy.changes.route_status import leads_its_train
 from lockflight.policy.changes.strategies import advised_strategy, reversal_of
 from lockflight.policy.changes.two_lines import displaced_release
+from lockflight.policy.environments.effective import allowed_attempts
 from lockflight.policy.environments.queue import creation_order, superseded_by
 from lockflight.policy.forecast.path import is_promoted_automatically
 from lockflight.policy.gates.hold import is_way_out
 from lockflight.policy.promotion.refusals import change_refusal, release_refusal
-from lockflight.policy.snapshot import GateInput, Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
 from lockflight.policy.steps.changes import cancel_step, reschedule_step, step_to_leave_pattern
 from lockflight.policy.steps.stops import unhold_step
 from lockflight.policy.terms.commands import create_release_command, promote_command, remove_command
@@ -193,9 +194,13 @@ def _promote_step(s: Snapshot, last: Promotion | None, unused: Sequence[ChangeRe
     )
 
 
-def removal_step(release: Release, environment: str, change: ChangeRequest) -> NextStep:
+def removal_step(release: Release, effective: EffectiveEnvironment, change: ChangeRequest) -> NextStep:
     """Carrying out a change that removes the release, which the operator never does by itself."""
-    stack, name = release.metadata.namespace, release.metadata.name
+    stack, name, environment = release.metadata.namespace, release.metadata.name, effective.name
+    attempts = sum(use.environment == environment for use in change.status.used_by)
+    if attempts >= allowed_attempts(effective.spec.change_control):
+        again = remove_command(stack, release.spec.application, environment, change.spec.removal, raises_change=True)
+        return cancel_step(change, f"it has no attempt left; afterward, raise another one with {again}")
     command = remove_command(stack, release.spec.application, environment, change.spec.removal, raises_change=False)
     target = {"releaseRef": {"name": name}, "environmentRef": {"name": environment}}
     fields = target | change.spec.dump({"action", "removal"}) | {"changeRequestRef": _reference_to(change, stack)}

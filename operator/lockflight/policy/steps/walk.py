@@ -36,6 +36,7 @@ from lockflight.policy.snapshot import EffectiveEnvironment, GateInput
 from lockflight.policy.steps.changes import (
     is_settled_by_decisions,
     review_step,
+    rollbacks_to_repeat,
     rule_steps,
     schedule_step,
     step_to_leave_pattern,
@@ -254,7 +255,8 @@ class _Walk:
         if removals := [each for each in unused if each.spec.removes]:
             # Without a plan, there is nothing to remove, and the change says so.
             planned = (each for each in removals if each.status.plan_digest)
-            yield from (self._dates.dated(removal_step(release, destination, each), release) for each in planned)
+            effective = follower.environments[destination]
+            yield from (self._dates.dated(removal_step(release, effective, each), release) for each in planned)
             return
         if not (unused or self._may_be_wanted(follower)):
             return
@@ -268,7 +270,9 @@ class _Walk:
         is_overtaken = is_behind_production(s, release) or replaced_by(s, release) is not None
         if not unused and (has_been_there or is_overtaken):
             return
-        if has_been_there and is_behind_production(s, release):
+        # After a rollback that has failed, production may seem to run this release already.
+        has_tried_rollback = any(each.status.used_by[0].rollback for each in unused if each.status.used_by)
+        if has_been_there and (has_tried_rollback or is_behind_production(s, release)):
             inputs = self._objects.planned(release, destination, Action.ROLLBACK) or inputs
         elif is_overtaken:
             yield end_step(release, unused, f"a higher version has taken its place in {destination}", has_place=False)
@@ -557,6 +561,7 @@ class _Walk:
             )
             yield dated(step(StepAction.WAIT, None, what, change, why=why, at=back_out_until(change)))
         elif phase is ChangePhase.REVIEW:
+            yield from rollbacks_to_repeat(change, release, self._objects, self._now) if release else ()
             is_reviewed = approved is not None and approved.reason == reasons.REVIEW_OUTSTANDING
             is_owed = any(each.gate != RATIFICATION and is_settled_by_decisions(each) for each in open_debts(change))
             if is_reviewed and not (accepted or is_owed or ratification_refused_by(change)):

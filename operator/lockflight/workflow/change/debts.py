@@ -86,6 +86,13 @@ def debts_of_rollback(deps: Deps, change: ChangeRequest, promotion: Promotion) -
     return lapses.revived_debts(change, promotion, earlier, deps.clock.now())
 
 
+def debts_owed_again(deps: Deps, change: ChangeRequest, promotion: Promotion) -> tuple[Debt, ...]:
+    """Those of a rollback, or the change's own tests that had lapsed because an earlier attempt was backed out."""
+    if promotion.spec.action is Action.DEPLOY:
+        return lapses.revived_debts(change, promotion, (change,), deps.clock.now())
+    return debts_of_rollback(deps, change, promotion)
+
+
 def _changes_of(deps: Deps, stack: str, release: str) -> Sequence[ChangeRequest]:
     return deps.store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, release)
 

@@ -7,14 +7,13 @@ from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
-from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.changerequest import ChangePhase, ChangeRequest, Use
 from lockflight.api.common import Ref
 from lockflight.api.environment import Environment
 from lockflight.api.obstacles import MAX_OBSTACLES, ClosedGate
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.emergency import is_emergency
-from lockflight.policy.changes.risk import used_environments
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.promotion.after_approval import closed_after_approval
 from lockflight.policy.terms.versions import runs_higher_version
@@ -33,11 +32,13 @@ RECHECK_INTERVAL: Final = timedelta(minutes=1)
 async def set_obstacles(deps: Deps, change: ChangeRequest) -> tuple[ChangeRequest, datetime | None]:
     """The change with ``status.obstacles`` and ``status.maySkip``, and when to check again.
 
-    Only emergencies that have not begun have any.
+    Only emergencies have any, until they begin, and again after an attempt that has failed.
     """
     release = deps.store.get(Release, change.metadata.namespace, change.spec.release) if is_emergency(change) else None
-    ended = change.status.phase is not None and change.status.phase.ended
-    names = [name for name in change.spec.environments if name not in used_environments(change)]
+    phase = change.status.phase
+    ended = phase is not None and (phase.ended or phase is ChangePhase.REVIEW)
+    begun = {use.environment for use in change.status.used_by if use.finished or _is_running(deps, use)}
+    names = [name for name in change.spec.environments if name not in begun]
     if release is None or ended or not names:
         return change.with_fields(status=change.status.with_fields(obstacles=(), may_skip=None)), None
     obstacles, may_skip = list[ClosedGate](), set[Bypass]()
@@ -48,6 +49,11 @@ async def set_obstacles(deps: Deps, change: ChangeRequest) -> tuple[ChangeReques
     in_order = tuple(gate for gate in Bypass if gate in may_skip)
     status = change.status.with_fields(obstacles=tuple(obstacles[:MAX_OBSTACLES]), may_skip=in_order or None)
     return change.with_fields(status=status), deps.clock.now() + RECHECK_INTERVAL
+
+
+def _is_running(deps: Deps, use: Use) -> bool:
+    promotion = deps.store.promotion(use.promotion_uid)
+    return promotion is not None and is_open(promotion)
 
 
 async def _after_approval(

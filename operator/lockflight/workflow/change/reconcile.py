@@ -28,7 +28,7 @@ from lockflight.policy.changes.emergency import (
 from lockflight.policy.promotion.change_decision import ChangeDecision, decide_change
 from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
-from lockflight.workflow.change.debts import debts_of_rollback
+from lockflight.workflow.change.debts import debts_owed_again
 from lockflight.workflow.change.gather import (
     gather_change,
     plans_of,
@@ -191,7 +191,7 @@ async def record_use(  # noqa: PLR0913
             )
     status = {
         "used_by": (*other_uses, use),
-        "debts": add_debts(change.status.debts, (*owes, *debts_of_rollback(deps, change, promotion))),
+        "debts": add_debts(change.status.debts, (*owes, *debts_owed_again(deps, change, promotion))),
         # The change itself may not have been reconciled since the last approval.
         "observed": observed_approvals(change, use.at),
         "covers": with_coverage(change, covers).status.covers,

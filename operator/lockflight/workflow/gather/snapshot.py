@@ -29,7 +29,7 @@ from lockflight.policy.changes.following import Follower, is_followed_to
 from lockflight.policy.changes.risk import rollback_rehearsals
 from lockflight.policy.changes.route import requested_route
 from lockflight.policy.changes.standard import is_unfit
-from lockflight.policy.environments.effective import DEFAULT_ATTEMPTS, merge_baseline
+from lockflight.policy.environments.effective import allowed_attempts, merge_baseline
 from lockflight.policy.environments.handovers import awaiting_new_name, lost_fixes
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.targets import revisions_from_status
@@ -337,8 +337,8 @@ def _chosen_for_deployment(
     def is_used_up(change: ChangeRequest) -> bool:
         environment = context.store.get(Environment, promotion.metadata.namespace, name) if uses(change) else None
         control = effective_environment(context, environment).spec.change_control if environment else None
-        attempts = (control.attempts if control else None) or DEFAULT_ATTEMPTS
-        return len(uses(change)) >= attempts or any(use.finished or use.unhealthy for use in uses(change))
+        has_no_attempt_left = len(uses(change)) >= allowed_attempts(control)
+        return has_no_attempt_left or any(use.finished or use.unhealthy for use in uses(change))
 
     usable = tuple(each for each in changes if each.spec.cancel is None and not is_used_up(each))
     awaited = (each for each in changes if all(created is not None and created < use.at for use in uses(each)))
