@@ -197,29 +197,34 @@ def approve(
         # Stop at a typo, which would approve a change that should have been left out.
         msg = f"--except {', '.join(unknown)}: not on the agenda, which has {_change_names(changes) or 'nothing'}"
         raise click.UsageError(msg)
-    to_approve = []
-    for change in changes:
-        if (name := change.metadata.name) in left_out:
-            continue
-        if not view.can_be_decided(change):
-            output.note(f"{name}: cannot be decided yet: {change.status.waits_for or 'not processed'}")
-            continue
-        command = app.command(f"approve {name} --role {role or 'ROLE'}")
-        if yes and (history := view.from_history(change, items.zone)):
-            output.note(f"{name}: left out, to be discussed. {'. '.join(history)}. To approve it: {command}")
-            continue
-        if too_early := _why_not_ready(change, app.now(), items.zone):
-            way_out = f"It is left out. To approve it: {command}" if yes else f"To leave it out, add --except {name}"
-            output.note(f"{name}: not ready. {too_early}. {way_out}")
-            if yes:
-                continue
-        to_approve.append(name)
+    is_left_out = partial(_is_left_out, app, items.zone, role, yes=yes)
+    wanted = (change for change in changes if change.metadata.name not in left_out)
+    to_approve = [change.metadata.name for change in wanted if not is_left_out(change)]
     if not to_approve:
         if not changes and not app.chosen_namespace:
             _check_other_stacks(app, items, selector, role)
         output.note(f"nothing to approve in {app.namespace}")
         return
-    decide_on_changes(app, to_approve, "Approved", DecisionOptions(role, comment, yes, on_behalf_of, condition))
+    options = DecisionOptions(role, comment, yes, on_behalf_of, condition)
+    # Each change is read again at its turn, and with --yes nobody sees what has become of it.
+    decide_on_changes(app, to_approve, "Approved", options, is_left_out if yes else None)
+
+
+def _is_left_out(app: App, zone: ZoneInfo, role: str | None, change: ChangeRequest, *, yes: bool) -> bool:
+    """Whether a change is not approved together with the others. Says why, and also warns if it is not ready."""
+    name = change.metadata.name
+    if not view.can_be_decided(change):
+        output.note(f"{name}: cannot be decided yet: {change.status.waits_for or 'not processed'}")
+        return True
+    command = app.command(f"approve {name} --role {role or 'ROLE'}")
+    if yes and (history := view.from_history(change, zone)):
+        output.note(f"{name}: left out, to be discussed. {'. '.join(history)}. To approve it: {command}")
+        return True
+    if too_early := _why_not_ready(change, app.now(), zone):
+        way_out = f"It is left out. To approve it: {command}" if yes else f"To leave it out, add --except {name}"
+        output.note(f"{name}: not ready. {too_early}. {way_out}")
+        return yes
+    return False
 
 
 @cab.command()

@@ -10,6 +10,7 @@ from zoneinfo import ZoneInfo
 
 import click
 
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Reason
 from lockflight.api.delegation import Delegation, DelegationSpec
 from lockflight.api.environment import Environment
@@ -51,6 +52,7 @@ from lockflight.operations.delegations import overlapping_delegations
 from lockflight.operations.errors import InputError
 from lockflight.operations.matters import APPROVALS, APPROVED, REJECTED, SIGN_OFFS, VERBS, Matter
 from lockflight.operations.reading import readable_objects, readable_release, zone_of_stack
+from lockflight.operations.vote_effects import warnings_for
 from lockflight.policy.approvals.conditions import list_conditions
 from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.environments.health_text import health_of_promotion
@@ -153,6 +155,8 @@ def decide(
         require_valid(vote.errors)
     if not app.as_data:
         subject.show()
+    for warning in warnings_for(app, matter, vote, decider.name):
+        output.note(f"! {warning}")
     if vote.lacks_reason:
         vote = _with_reason(app, vote, yes=options.yes)
     if not confirm(app, f"{question} as {vote.role}, plan {output.short(subject.digest)}?", yes=options.yes):
@@ -196,8 +200,17 @@ def _check_plan(app: App, subject: Subject, options: DecisionOptions, *, is_rela
         raise CliError(msg)
 
 
-def decide_on_changes(app: App, changes: Sequence[str], decision: Decision, options: DecisionOptions) -> None:
-    """Decide on each change. After an error, continues with the others. Raises CliError if any failed."""
+def decide_on_changes(
+    app: App,
+    changes: Sequence[str],
+    decision: Decision,
+    options: DecisionOptions,
+    is_left_out: Callable[[ChangeRequest], bool] | None = None,
+) -> None:
+    """Decide on each change. After an error, continues with the others. Raises CliError if any failed.
+
+    ``is_left_out`` is asked about the very version to which the decision would be bound.
+    """
     if not options.vote(decision).lacks_reason:
         require_valid(options.vote(decision).errors)
     failed: list[CliError | InputError] = []
@@ -205,7 +218,10 @@ def decide_on_changes(app: App, changes: Sequence[str], decision: Decision, opti
     decider, zone = Decider(app), cache(partial(zone_of_stack, app))
     for name in dict.fromkeys(changes):
         try:
-            written = _decide_on_change(app, _change(app, decider, name, decision, zone), decision, options)
+            subject = _change(app, decider, name, decision, zone)
+            if is_left_out is not None and subject.matter is not None and is_left_out(change_of(subject.matter)):
+                continue
+            written = _decide_on_change(app, subject, decision, options)
         except (CliError, InputError) as error:
             failed.append(error)
             if len(changes) > 1:

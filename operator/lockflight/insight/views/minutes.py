@@ -7,11 +7,12 @@ from datetime import date, datetime, time
 from typing import Final
 from zoneinfo import ZoneInfo
 
-from lockflight.api.change_records import Review
+from lockflight.api.change_records import Review, ReviewOutcome
 from lockflight.api.changerequest import Approval, ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType, find
 from lockflight.api.environment import Environment
-from lockflight.api.reasons import STALLED
+from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.reasons import APPROVED, STALLED
 from lockflight.insight.documents.coverage import covered_table
 from lockflight.insight.documents.gaps import describe_gap, with_pruned_changes
 from lockflight.insight.documents.model import Document, Paragraph, Section, document, section, table, text
@@ -22,8 +23,10 @@ from lockflight.insight.views.rule import rejection_of
 from lockflight.policy.account import account_of
 from lockflight.policy.account.statements import Part, by_label
 from lockflight.policy.approvals.conditions import condition_of, remark_of
+from lockflight.policy.calendar.freezes import is_lifted
 from lockflight.policy.changes.asked import roles_required
 from lockflight.policy.changes.ratifications import describe_decision
+from lockflight.policy.terms.undone_text import awaiting_acceptance
 
 _STATES: Final = {
     ChangePhase.NEW: "raised",
@@ -93,13 +96,41 @@ def reviews(items: Agenda) -> list[Reviewed]:
 
 def deferred(items: Agenda, recorded: Sequence[Decision]) -> list[ChangeRequest]:
     """Changes that waited for a decision on that day and got none or were deferred, whatever became of them later."""
-    last = {decision.subject.metadata.uid: decision.entry.choice for decision in recorded}
-    return [
-        change
-        for change in items.all_changes
-        if last.get(change.metadata.uid) == "Deferred"
-        or (change.metadata.uid not in last and _waited(change, items.day, items.zone))
-    ]
+    entries: dict[str, list[Approval]] = {}
+    for decision in recorded:
+        entries.setdefault(decision.subject.metadata.uid, []).append(decision.entry)
+
+    def is_deferred(change: ChangeRequest) -> bool:
+        of_day = entries.get(change.metadata.uid)
+        if change.spec.type is ChangeType.EMERGENCY and of_day:
+            # Its required approvals do not say when it is ratified.
+            return of_day[-1].choice == "Deferred"
+        if _stood_approved(change, items.day, items.zone):
+            return False
+        if not of_day:
+            return _waited(change, items.day, items.zone)
+        choices = {each.choice for each in _last_words(of_day)}
+        return "Deferred" in choices and "Rejected" not in choices
+
+    return list(filter(is_deferred, items.all_changes))
+
+
+def _last_words(entries: Iterable[Approval]) -> Iterable[Approval]:
+    return {(decider(each.dump()), each.role): each for each in entries}.values()
+
+
+def _stood_approved(change: ChangeRequest, day: date, zone: ZoneInfo) -> bool:
+    """Whether it had its approvals at the end of ``day``, even if an edit or a missed train has voided them since."""
+    status, approved = change.status, find(change.status.conditions, APPROVED)
+    was_lacking = approved is None or (approved.status != "True" and _on(approved.last_transition_time, zone) <= day)
+    seen = (each.index for each in status.observed if _on(each.at, zone) <= day)
+    entries = [status.approvals[index] for index in sorted(seen) if index < len(status.approvals)]
+    if was_lacking or not entries or awaiting_acceptance(change):
+        return False
+    version = entries[-1].generation, entries[-1].plan_digest
+    current = (each for each in _last_words(entries) if (each.generation, each.plan_digest) == version)
+    roles = [each.role for each in current if each.choice == "Approved"]
+    return all(roles.count(need.role) >= need.count for need in roles_required(status))
 
 
 def _waited(change: ChangeRequest, day: date, zone: ZoneInfo) -> bool:
@@ -209,7 +240,7 @@ def minutes_document(  # noqa: PLR0913
                         r.at,
                         r.change.metadata.name,
                         r.change.spec.title,
-                        r.entry.outcome.value + ", asks to revert it" * bool(r.entry.revert_drift),
+                        _outcome(r) + ", asks to revert it" * bool(r.entry.revert_drift),
                         r.entry.role,
                         r.entry.by,
                         ", ".join(r.entry.accepts),
@@ -229,6 +260,13 @@ def minutes_document(  # noqa: PLR0913
         ),
         zone=zone,
     )
+
+
+def _outcome(reviewed: Reviewed) -> str:
+    """A change that went wrong does not close as Successful, whatever its review says."""
+    stated, closed_as = reviewed.entry.outcome, reviewed.change.status.outcome
+    is_overruled = stated is ReviewOutcome.SUCCESSFUL and closed_as not in (None, stated)
+    return f"{closed_as}, although reviewed as {stated}" if is_overruled else stated.value
 
 
 def _subjects(changes: Iterable[ChangeRequest], zone: ZoneInfo) -> Section | None:
@@ -281,7 +319,20 @@ def _decided_row(recorded: Sequence[Decision], zone: ZoneInfo) -> tuple[object, 
         return f"{what} at {decision.at.astimezone(zone):%H:%M}"
 
     decided = "; ".join(map(describe, recorded))
-    return last.name, last.title, decided, plans, _phase(last.subject), last.subject.status.approvals_summary
+    return last.name, last.title, decided, plans, *_state_now(last)
+
+
+def _state_now(decision: Decision) -> tuple[str, str | None]:
+    """The state and the approvals of a change, or of the version of a rule that was decided on."""
+    subject, digest = decision.subject, decision.entry.plan_digest
+    if isinstance(subject, ChangeRequest) or digest in (None, subject.status.plan_digest):
+        return _phase(subject), subject.status.approvals_summary
+    in_force = getattr(subject.status, "in_force", None)
+    if in_force is not None and in_force.plan_digest == digest:
+        return "in force", None
+    if decision.entry.generation == subject.metadata.generation:
+        return _phase(subject), subject.status.approvals_summary
+    return f"replaced by version {subject.metadata.generation}", None
 
 
 def _deferred_by(recorded: Iterable[Decision]) -> str:
@@ -302,4 +353,6 @@ def _phase(subject: ChangeRequest | Rule) -> str:
         return _STATES.get(phase, phase.value.lower()) + outcome
     if rejection_of(subject):
         return "rejected"
-    return "waits for approval" if subject.status.how_to_approve else "in force"
+    if subject.status.how_to_approve:
+        return "waits for approval"
+    return "lifted" if isinstance(subject, FreezeWindow) and is_lifted(subject) else "in force"

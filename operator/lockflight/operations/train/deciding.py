@@ -12,13 +12,14 @@ from lockflight.operations.decisions import Assessment, Decider, Vote, require_v
 from lockflight.operations.errors import CliError, InputError, UnreachableError
 from lockflight.operations.matters import (
     APPROVED,
+    REJECTED,
     REVIEW,
     SIGN_OFFS,
     foreseen_refusal,
     offered_outcomes,
     review_warning,
 )
-from lockflight.operations.train.deploying import on_board
+from lockflight.operations.train.deploying import on_board, rollback_under_way, withdrawal_in
 from lockflight.operations.train.listing import Answers, Item, Member, Train
 from lockflight.operations.train.topics import health_topics, topics_of
 from lockflight.policy.approvals.failures import replaced_failures
@@ -56,11 +57,15 @@ def to_sign_off(train: Train, answers: Answers) -> Iterator[Item]:
 def _sign_off(member: Member, promotion: Promotion, item: Item, decider: Decider, role: str) -> Item:
     """Raises CliError and InputError if the person's sign-off would not count."""
     matter = decider.matter(promotion, SIGN_OFFS, member.release)
-    own = matter.own_decision(decider.name)
+    own, environment = matter.own_decision(decider.name), promotion.spec.environment_ref.name
     if own is not None and own.choice == APPROVED:
         return replace(item, text=f"you have signed off as {own.role}", is_done=True)
     if promotion.status.phase is Phase.SUCCEEDED:
-        return replace(item, text="others have signed off", is_done=True)
+        if withdrawal_in(member, environment) is not None:
+            again = member.app.command(f"promote {member.name} --env {environment}")
+            return replace(item, text=f"its sign-off was withdrawn, so it has to pass again: {again}", is_done=True)
+        text = "you have rejected it" if own is not None and own.choice == REJECTED else "others have signed off"
+        return replace(item, text=text, is_done=True)
     vote, digest = decider.check(matter, Vote(APPROVED, role)), matter.digest or ""
     if refusal := foreseen_refusal(matter, decider.name):
         raise CliError(refusal)
@@ -74,7 +79,7 @@ def _sign_off(member: Member, promotion: Promotion, item: Item, decider: Decider
         return f"signed off as {vote.role}, plan {short_digest(digest)[:12]}"
 
     checks = ", ".join(f"{each.name} {each.outcome.lower()}" for each in promotion.status.verification)
-    text = f"sign off in {promotion.spec.environment_ref.name} as {vote.role}" + (f" ({checks})" if checks else "")
+    text = f"sign off in {environment} as {vote.role}" + (f" ({checks})" if checks else "")
     basis = (promotion.metadata.uid, promotion.metadata.generation, digest)
     return replace(
         item, text=text, act=act, topics=tuple(dict.fromkeys(_sign_off_topics(member, promotion))), basis=basis
@@ -130,6 +135,8 @@ def _review(member: Member, change: ChangeRequest, item: Item, decider: Decider,
         topics.append(f"was late, in place of {passenger.replaces}")
     if outcome is not ReviewOutcome.SUCCESSFUL:
         topics.append(passenger.why or "it did not go as planned")
+    for rollback in filter(None, (rollback_under_way(member, each) for each in change.spec.environments)):
+        topics.append(f"promotion {rollback.metadata.name} is to roll it back, which a closed change no longer covers")
     if debts := open_debts(change):
         topics.append(f"still owes {', '.join(dict.fromkeys(each.gate for each in debts))}")
     basis = (change.metadata.uid, change.metadata.generation, len(change.status.used_by))

@@ -15,10 +15,11 @@ from lockflight.operations import changes, rollbacks
 from lockflight.operations.errors import CliError, InputError, NotFoundError, UnreachableError
 from lockflight.operations.objects import create, get
 from lockflight.operations.promotions import change_of, ensure_promotion, has_ended, requires_change
+from lockflight.operations.train.holding import not_live
 from lockflight.operations.train.listing import Answers, Item, Member, Train
 from lockflight.operations.train.topics import topics_of
 from lockflight.policy.environments.absence import left_since
-from lockflight.policy.terms.companions import group_of, is_open
+from lockflight.policy.terms.companions import can_wait_for_others, group_of, is_open
 
 _STOPPED = (Phase.ABORTED, Phase.REJECTED, Phase.FAILED, Phase.ROLLED_BACK, Phase.EXPIRED)
 _OFF = (Standing.MISSED, Standing.DROPPED)
@@ -45,7 +46,8 @@ def _promotion(member: Member, environment: str) -> Item:
     gives_way = under_way is not None and any(each.reason in reasons.GIVES_WAY for each in under_way.status.gates)
     if under_way and not gives_way:
         return replace(member.item(f"promotion {under_way.metadata.name} exists"), is_done=True)
-    has_succeeded = bool(there) and there[-1].status.phase is Phase.SUCCEEDED
+    withdrawal = withdrawal_in(member, environment)
+    has_succeeded = bool(there) and there[-1].status.phase is Phase.SUCCEEDED and withdrawal is None
     if has_succeeded or any(each.name == environment and each.signed for each in member.release.status.environments):
         return replace(member.item(f"has passed {environment}"), is_done=True)
     if why := _why_retired(member, environment):
@@ -53,6 +55,8 @@ def _promotion(member: Member, environment: str) -> Item:
     topics = [*topics_of(member), *(["cuts short the test of another release"] if gives_way else ())]
     if there and (last := there[-1]).status.phase in _STOPPED:
         topics.append(f"promotion {last.metadata.name} has ended as {last.status.phase}")
+    if withdrawal is not None:
+        topics.append(f"its sign-off was withdrawn: {withdrawal}")
 
     def act(_answers: Answers, _chosen: Sequence[Item]) -> str:
         promotion, result = ensure_promotion(member.app, member.name, environment, None, Action.DEPLOY)
@@ -61,6 +65,11 @@ def _promotion(member: Member, environment: str) -> Item:
     basis = (member.release.metadata.uid, member.release.status.digest)
     item = member.item(f"promote to {environment}")
     return replace(item, act=act, topics=tuple(topics), basis=basis, promotes_to=environment)
+
+
+def withdrawal_in(member: Member, environment: str) -> str | None:
+    """Who has withdrawn a sign-off, if the release has to pass that environment again because of that."""
+    return next((each.withdrawn for each in member.release.status.environments if each.name == environment), None)
 
 
 def _why_retired(member: Member, environment: str) -> str | None:
@@ -78,17 +87,34 @@ def _why_retired(member: Member, environment: str) -> str | None:
     return f"{departure}, after {member.name} was created: to bring it back, see {command}"
 
 
-def to_raise(train: Train, _answers: Answers) -> Iterator[Item]:
+def to_raise(train: Train, answers: Answers) -> Iterator[Item]:
     """Each release, for each production environment."""
-    return (_change(member, environment) for member in on_board(train) for environment in member.production)
+    members = list(on_board(train))
+    for member in members:
+        others = [each.name for each in members if each.app.namespace == member.app.namespace and each is not member]
+        for environment in member.production:
+            yield _change(member, environment, others if answers.get("together") else ())
 
 
-def _change(member: Member, environment: str) -> Item:
+def _outside_of_group(member: Member, change: ChangeRequest, environment: str, others: Sequence[str]) -> str:
+    """What to add about an existing change, if it should belong with ``others`` and does not."""
+    is_listed = change.spec.together or any(
+        member.name in (each.spec.together or ()) for each in _raised_together(member, environment)
+    )
+    if not others or is_listed or change.status.used_by or not can_wait_for_others(change):
+        return ""
+    options = " ".join(f"--together {name}" for name in others)
+    command = member.app.command(f"change edit {change.metadata.name} {options}")
+    return f", which is in no group: to add it, run {command}"
+
+
+def _change(member: Member, environment: str, others: Sequence[str]) -> Item:
     app, name = member.app, f"{member.name}-{environment}"
     for change in (each for each in member.changes if environment in each.spec.environments):
         if change.status.used_by or not (change.spec.cancel or (change.status.phase and change.status.phase.ended)):
             page = ("changes", app.namespace, change.metadata.name)
-            return replace(member.item(f"has change {change.metadata.name}", name, page), is_done=True)
+            text = f"has change {change.metadata.name}{_outside_of_group(member, change, environment, others)}"
+            return replace(member.item(text, name, page), is_done=True)
     for bulk in (each for each in member.release.status.bulk_changes or () if environment in each.environments):
         return replace(member.item(f"has bulk change {bulk.name}", name), is_done=True)
     if why := _why_retired(member, environment):
@@ -172,20 +198,33 @@ def to_roll_back(train: Train, _answers: Answers) -> Iterator[Item]:
     ]
     deployed.sort(key=lambda each: each[0], reverse=True)
     targets = {(member.app.namespace, member.name, environment): member for _, member, environment in deployed}
+    still_coming = tuple(_still_coming(train))
     for (_, _, environment), member in targets.items():
         try:
-            yield _rollback(member, environment)
+            item = _rollback(member, environment)
+            yield replace(item, warnings=(*item.warnings, *still_coming)) if item.act else item
         except UnreachableError:
             raise
         except CliError as error:
             yield member.item(error.message, f"{member.name}-{environment}")
 
 
+def _still_coming(train: Train) -> Iterator[str]:
+    """A warning if releases of the train have not started, and nothing holds them."""
+    free = [each for each in not_live(train) if not each.passenger.stops and each.release.hold is None]
+    if not free:
+        return
+    first, has_other_stacks = free[0], any(each.app.namespace != free[0].app.namespace for each in free)
+    names = f"{first.name} and {len(free) - 1} more" if free[1:] else first.name
+    hold = first.app.command(f"train hold{' -A' * has_other_stacks} --train {first.view.train.name} --reason WHY")
+    yield f"{names} may still start with this train: to stop that, run {hold}"
+
+
 def _rollback(member: Member, environment: str) -> Item:
     """Raises CliError if there is no way back."""
     app, application, target = member.app, member.release.spec.application, _environment(member, environment)
     item = partial(member.item, name=f"{member.name}-{environment}")
-    if under_way := _rollback_under_way(member, environment):
+    if under_way := rollback_under_way(member, environment):
         return replace(item(f"promotion {under_way.metadata.name} rolls it back"), is_done=True)
     if member.passenger.standing in (Standing.ROLLED_BACK, Standing.REMOVED, Standing.HANDED_OVER):
         return replace(item(member.passenger.why), is_done=True)
@@ -226,7 +265,8 @@ def _rollback(member: Member, environment: str) -> Item:
     )
 
 
-def _rollback_under_way(member: Member, environment: str) -> Promotion | None:
+def rollback_under_way(member: Member, environment: str) -> Promotion | None:
+    """The promotion that waits to take its application back in that environment, or does so."""
     store, stack = member.objects.store, member.app.namespace
     own_changes = {each.status.change for each in member.promotions if each.status.change}
     for promotion in store.list(Promotion, stack):

@@ -12,6 +12,7 @@ from lockflight.api.changerequest import ENDED, ChangeRequest
 from lockflight.api.in_force import as_written
 from lockflight.api.kinds import CHANGE_REQUEST, PROMOTION, RELEASE_CALENDAR
 from lockflight.api.releasecalendar import MovedTrain, ReleaseCalendar
+from lockflight.insight.views.rule import rejection_of
 from lockflight.insight.views.train import Standing, TrainView
 from lockflight.insight.views.train_move import Move, preview_move
 from lockflight.operations.changes import cancel_change, edit_change
@@ -155,10 +156,11 @@ def _move(whole: Train, view: TrainView, to: datetime, reason: str) -> Item:
     name, train = view.calendar.partition("/")[2], view.train
     item = Item(stack=app.namespace, name=name, text="", page=("rules", app.namespace, RELEASE_CALENDAR.plural, name))
     manifest = app.api.get(RELEASE_CALENDAR, app.namespace, name)
-    # An edit that still waits for approval is kept.
+    # An edit that still waits for approval is kept, but moves that were rejected are not asked for again.
     in_force = parse(app, ReleaseCalendar, manifest)
-    calendar = as_written(in_force)
-    earlier = next((each for each in calendar.spec.moved_trains if each.name == train.name), None)
+    calendar, rejection = as_written(in_force), rejection_of(in_force)
+    before = (in_force if rejection else calendar).spec.moved_trains
+    earlier = next((each for each in before if each.name == train.name), None)
     if earlier is not None and parse_wall_time(earlier.production) == to:
         return replace(item, text=view.unapproved or f"train {train.name} is moved to that time", is_done=True)
     if wall_time_to_instant(to, view.zone) <= app.now():
@@ -174,7 +176,7 @@ def _move(whole: Train, view: TrainView, to: datetime, reason: str) -> Item:
             )
         except ValidationError as error:
             raise invalid(error) from error
-        return (*(each for each in calendar.spec.moved_trains if each is not earlier), move)
+        return (*(each for each in before if each is not earlier), move)
 
     try:
         moved = calendar.with_fields(spec=calendar.spec.with_fields(moved_trains=moves(reason)))
@@ -183,6 +185,9 @@ def _move(whole: Train, view: TrainView, to: datetime, reason: str) -> Item:
         return replace(item, text=str(error))
     if preview is None:
         return replace(item, text=f"the calendar has no train {train.name} anymore, because its cadence was changed")
+    if rejection is not None and moved.spec.moved_trains == calendar.spec.moved_trains:
+        text = f"{rejection.by} has rejected this move, so the train keeps its time: to ask again, give another reason"
+        return replace(item, text=text, is_done=True)
 
     def act(answers: Answers, _chosen: Sequence[Item]) -> str:
         current = app.api.get(RELEASE_CALENDAR, app.namespace, name)
