@@ -26,7 +26,7 @@ from lockflight.cli.objects import first_problem, get, parse, signed_entry, wait
 from lockflight.cli.options import DURATION, RoleType, attested_argument, comment_option
 from lockflight.cli.readers import LEVELS, Format, ReportError, read_source
 from lockflight.cli.readers.files import Stamp, stamps_of
-from lockflight.cli.withdrawals import note_what_stands
+from lockflight.cli.withdrawals import note_standing_results
 from lockflight.operations.permissions import append_result
 from lockflight.policy.terms.placeholders import placeholder_error
 
@@ -67,7 +67,7 @@ def on_release(app: App, name: str, options: EvidenceOptions, timeout: timedelta
         written = append_result(app, RELEASE, name, "evidence", evidence)
         results.append(f"{evidence['type']}: {evidence['result']}")
         if evidence["result"] == "Withdrawn":
-            note_what_stands(app, parse(Release, written), evidence["type"])
+            note_standing_results(app, parse(Release, written), evidence["type"])
     output.show_object(app, written, RELEASE.plural, f"{', '.join(results)}, attested by {evidence['by']}")
 
 

@@ -20,7 +20,7 @@ from lockflight.cli.commands import CliError
 from lockflight.cli.objects import first_problem, get, parse, signed_entry, wait_for
 from lockflight.cli.readers import ReportError
 from lockflight.cli.readers.scans import read_scan
-from lockflight.cli.withdrawals import note_what_stands
+from lockflight.cli.withdrawals import note_standing_waivers
 from lockflight.operations.permissions import append_result
 from lockflight.policy.calendar.times import read_day
 from lockflight.policy.scans.findings import Tally, describe_findings
@@ -134,7 +134,7 @@ def send_waiver(app: App, release: Release, entry: dict[str, Any], *, for_all_re
     what = f"waived until {entry['until']}" if "until" in entry else "waiver withdrawn"
     output.show_object(app, written, RELEASE.plural, f"{', '.join(entry['findings'])}: {what} by {signed['by']}")
     if entry["result"] == "Withdrawn":
-        note_what_stands(app, parse(Release, written), IMAGE_SCAN, entry["findings"])
+        note_standing_waivers(app, parse(Release, written), entry["findings"])
     own = (each for each in release.status.evidence if each.all_releases and each.by == signed["by"])
     elsewhere = set(entry["findings"]).difference(*(each.findings or () for each in own))
     if for_all_releases and entry["result"] == "Withdrawn" and elsewhere:

@@ -13,7 +13,7 @@ from lockflight.api.change_records import Bypass, Incident, IncidentSeverity, Re
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import Condition, find
 from lockflight.api.kinds import CHANGE_REQUEST
-from lockflight.api.promotion import Phase, Promotion
+from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import CliError, Command
@@ -176,7 +176,10 @@ def _note_other_changes(app: App, name: str) -> None:
         promotions += list_all(app, Promotion, app.namespace)
     for each in promotions:
         is_same = each.spec.release_ref.name == spec.release and each.spec.environment_ref.name in spec.environments
-        if is_same and not has_ended(each) and (other := change_of_promotion(each)) not in (None, name):
+        is_stopped = has_ended(each) or any(gate.reason == reasons.CHANGE_HELD for gate in each.status.gates)
+        other = change_of_promotion(each)
+        has_other_change = other not in (None, name, f"{app.namespace}/{name}")
+        if is_same and each.spec.action is Action.DEPLOY and has_other_change and not is_stopped:
             stop = app.command(f"hold {spec.release} --reason WHY")
             output.note(f"! {spec.release} still goes ahead under change {other}: to stop it, run {stop}")
 

@@ -1,4 +1,7 @@
-"""Warns of evidence that still counts after a withdrawal, which takes back only what its author has said."""
+"""Warns of evidence that still counts after a withdrawal, which takes back only what its author has said.
+
+The rules for approvals are imported late, because every pipeline runs ``attest``, and hardly any needs them.
+"""
 
 from collections.abc import Sequence
 
@@ -7,14 +10,23 @@ from lockflight.cli import output
 from lockflight.cli.app import App
 
 
-def note_what_stands(app: App, release: Release, kind: str, findings: Sequence[str] = ()) -> None:
-    """``release`` has the withdrawal already: that of the waivers of ``findings``, or else of a result of ``kind``."""
-    # Every pipeline runs attest, and hardly any needs the rules for approvals.
-    from lockflight.policy.approvals.evidence import vouched_for_by
+def note_standing_results(app: App, release: Release, kind: str) -> None:
+    """Name those who still vouch for evidence of that type. ``release`` has the withdrawal already."""
+    from lockflight.policy.approvals.evidence import evidence_failed_by, vouched_for_by
+
+    if not evidence_failed_by(release, kind):
+        _note(app, release, f"result for {kind}", vouched_for_by(release, kind))
+
+
+def note_standing_waivers(app: App, release: Release, findings: Sequence[str]) -> None:
+    """Name those who still waive these findings. ``release`` has the withdrawal already."""
     from lockflight.policy.scans.judgment import waived_by
 
-    standing = {f"waiver of {name}": waived_by(release, name, app.now()) for name in findings}
-    for what, people in (standing or {f"result for {kind}": vouched_for_by(release, kind)}).items():
-        if people:
-            stop = app.command(f"hold {release.metadata.name} --reason WHY")
-            output.note(f"! this does not withdraw the {what} by {', '.join(people)}: to stop the release, run {stop}")
+    for finding in findings:
+        _note(app, release, f"waiver of {finding}", waived_by(release, finding, app.now()))
+
+
+def _note(app: App, release: Release, what: str, people: Sequence[str]) -> None:
+    if people:
+        stop = app.command(f"hold {release.metadata.name} --reason WHY")
+        output.note(f"! this does not withdraw the {what} by {', '.join(people)}: to stop the release, run {stop}")

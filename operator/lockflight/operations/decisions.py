@@ -297,8 +297,8 @@ class Decider:
     def _roles_to_withdraw(self, matter: Matter, vote: Vote) -> list[str]:
         """The role of the withdrawal, or those that it may mean.
 
-        Raises CliError if it would take nothing back, and leave another of the user's entries standing. Without such an
-        entry, a withdrawal that names its role is only warned, because released scripts defer in that way.
+        Raises CliError if the person has never decided in that role, and another of the user's entries stands. Without
+        such an entry, a withdrawal that names its role is only warned, because released scripts defer in that way.
         """
         same, person = (matter.persons or BUILT_IN).same, vote.on_behalf_of or self.name
         last = {(getattr(each, "on_behalf_of", None) or each.by or "", each.role): each for each in matter.entries}

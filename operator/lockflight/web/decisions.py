@@ -19,6 +19,7 @@ from lockflight.operations.decisions import MAX_COMMENT as MAX_COMMENT
 from lockflight.operations.decisions import Decider, Vote, is_repeated, require_unchanged
 from lockflight.operations.errors import InputError
 from lockflight.operations.matters import APPROVALS, APPROVED, REJECTED, WITHDRAWN, Decidable, Matter, release_name
+from lockflight.operations.vote_effects import warnings_for
 from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.ports.errors import GoneError, RefusedError
 from lockflight.web.session import PageSession
@@ -121,6 +122,14 @@ async def withdrawal(visit: Visit, matter: Matter) -> Decision | None:
     if own is None or own.choice != APPROVED or await _refusal(visit, matter, Vote(WITHDRAWN, own.role)):
         return None
     return own
+
+
+async def withdrawal_warnings(visit: Visit, matter: Matter, approval: Decision | None) -> list[str]:
+    """What the person has to know before withdrawing their ``approval`` of a change."""
+    if approval is None:
+        return []
+    session, vote = PageSession(visit, matter.subject.metadata.namespace), Vote(WITHDRAWN, approval.role)
+    return await session.run(lambda app: list(warnings_for(app, matter, vote, visit.person.name)))
 
 
 async def _refusal(visit: Visit, matter: Matter, vote: Vote) -> str | None:

@@ -76,6 +76,15 @@ async def test_an_approval_of_a_change_is_withdrawn_on_its_page(api: KubeApi, op
     assert [entry["decision"] for entry in entries] == ["Approved", "Withdrawn"]
 
 
+async def test_the_page_says_that_a_withdrawal_ends_the_condition_of_its_approval(api: KubeApi, opened: Open) -> None:
+    alice = await opened("alice")
+    assert "If you withdraw it" not in await decide(alice, CHANGE, "cab", "Approved", digest("plans chg-1042"), 2)
+    change = api.get("ChangeRequest", "payments", "chg-1042")
+    change["status"]["unmetConditions"] = [{"index": 0, "role": "cab", "by": "alice", "text": "after the backup"}]
+    api.put(change)
+    assert "If you withdraw it,</strong> this ends your condition" in await (await alice.get(BASE + CHANGE)).text()
+
+
 TWO_ROLES = {"exit": {"signOffs": [{"role": "business", "count": 2}, {"role": "qa", "count": 1}]}}
 
 

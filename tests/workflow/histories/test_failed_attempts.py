@@ -136,6 +136,31 @@ async def test_a_change_that_can_have_no_second_attempt_is_reviewed_and_another_
     assert (await company.status("Release", release))["nextSteps"][0]["action"] == "RaiseChange"
 
 
+async def test_the_report_of_a_failed_emergency_lists_no_obstacles_of_a_rollback_that_nobody_has_ordered(company):
+    await emergency_has_failed(company)
+    await company.build("payments", "1.0.2", type="Hotfix", basedOn={"name": "payments-1.0.0"})
+    await company.run("jo", "emergency deploy payments-1.0.2 --env production --incident INC-7 --name inc-8")
+    await company.run("erin", "approve inc-8 --role ecab")
+    await company.advance(minutes=5)
+    assert await company.running("production") == {"app": "1.0.2"}
+    assert f"{FIX} was verified here" not in await company.run("jo", "report change inc-7")
+
+
+async def test_a_change_that_only_awaits_its_review_does_not_compete_with_the_next_one(company):
+    release = await candidate_accepted(company)
+    await company.run("jo", f"{NEW} {release} --name chg-2")
+    for person in ("carl", "cora"):
+        await company.run(person, "approve chg-2 --role cab")
+    company.helm.fail("payments-app")
+    await company.until("2027-02-23")
+    await company.run("chris", "reject chg-2 --role cab --reason Risky")
+    await company.run("jo", f"{NEW} {release} --name chg-3")
+    await company.run("jo", "change cancel chg-2 --reason Replaced", exit_code=None)
+    await company.promote(release, "production", name="from-git")
+    await company.settle()
+    assert await company.gate("from-git", "ChangeControl") == "ApprovalsMissing"
+
+
 async def test_a_removal_that_has_uninstalled_nothing_keeps_its_approvals_for_one_more_attempt(company):
     await company.review("chg-1")
     await company.run("jo", "remove payments --env production --reason Replaced --assessment Unused")

@@ -118,6 +118,22 @@ async def test_stopping_the_only_change_of_a_release_needs_no_warning(company):
     assert "goes ahead" not in await company.run("jo", "change hold chg-2 --reason Unsafe")
 
 
+async def test_a_release_does_not_go_ahead_under_a_change_that_is_on_hold(company):
+    await company.run("jo", "change hold chg-2 --reason Unsafe")
+    await company.ask("chg-3", "payments-1.1.0", "HelmRollback")
+    assert "goes ahead" not in await company.run("jo", "change cancel chg-3 --reason Duplicate")
+
+
+async def test_a_change_that_a_promotion_names_with_its_namespace_is_no_other_change():
+    world = FakeWorld()
+    await world.environment("production", PRODUCTION)
+    await world.change("chg", release := await world.release("1.0.0"))
+    await world.promote(release, "production", changeRequestRef={"name": "chg", "namespace": "payments"})
+    await world.settle()
+    result = await run_as(world, "jo", shlex.split("change hold chg --reason Unsafe"), "payments")
+    assert "goes ahead" not in result.output
+
+
 async def test_a_freeze_lasts_its_duration_when_the_clocks_go_back():
     world = FakeWorld()
     world.clock.move_to(datetime(2027, 10, 30, 23, 30, tzinfo=UTC))

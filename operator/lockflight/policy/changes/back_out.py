@@ -28,13 +28,14 @@ from lockflight.policy.environments.way_back import (
 )
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
 from lockflight.policy.terms.helm_history import is_complete
-from lockflight.policy.terms.plan import PlanProblem, Revision
+from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Revision
 from lockflight.policy.terms.progress import failed_watch, is_backed_out, promoted_application, start_order
 from lockflight.policy.terms.same_second import in_start_order
 from lockflight.policy.terms.versions import version_order
 
 DEFAULT_BACK_OUT: Final = timedelta(hours=24)
 """How long a change covers its rollback if ``rollbackPlan.until`` is not set."""
+_UNFINISHED: Final = (HelmStatus.FAILED, HelmStatus.PENDING_ROLLBACK, HelmStatus.PENDING_UPGRADE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -266,7 +267,9 @@ def _without_failed_rollbacks(s: Snapshot, deployed: Collection[str]) -> Snapsho
 
     def is_failed_rollback(revision: Revision) -> bool:
         is_return = (revision.helm_release, revision.promotion_uid) in earlier or revision.promotion_uid in failed
-        return is_return and revision.promotion_uid not in deployed and not is_complete(revision)
+        # A removal that fails also marks its revision as failed, but that one has run.
+        is_unfinished = (revision.earlier_status or revision.status) in _UNFINISHED
+        return is_return and is_unfinished and revision.promotion_uid not in deployed
 
     return replace(s, revisions=tuple(each for each in s.revisions if not is_failed_rollback(each)))
 

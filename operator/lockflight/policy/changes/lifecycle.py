@@ -406,7 +406,8 @@ def _used(  # noqa: PLR0913
     remaining = [name for name in change.spec.environments if name not in finished]
     is_over = until is not None and now >= until
     # A canceled, rejected, or expired change cannot be used again, but what was deployed still needs a review.
-    is_spent = change.spec.cancel is not None or bool(count.rejected_by) or count.expired
+    has_expired = count.expired and change.spec.type is not ChangeType.STANDARD
+    is_spent = change.spec.cancel is not None or bool(count.rejected_by) or has_expired
     continues = bool(remaining) and not is_spent and (count.complete or not is_over)
     if continues or any(map(_delays_review, promotions)):
         return _in_implementation(
@@ -420,6 +421,9 @@ def _used(  # noqa: PLR0913
     covers_until = None if is_over else until
     cover = _describe_cover(covers_until, zone_name) if has_anything_to_cover(change, uses) else ""
     state = _in_review(change, release, covers_until, outcome + cover, now, persons)
+    if state.phase is ChangePhase.REVIEW and remaining and not count.complete:
+        # The gates of its other environments, and pipelines, take this condition for a permission.
+        return replace(state, approved=None)
     actual = outcome_of_uses(uses, is_complete=not remaining)
     if state.outcome is ReviewOutcome.SUCCESSFUL and actual is not ReviewOutcome.SUCCESSFUL:
         return replace(state, message=f"closed as {actual} ({outcome}), although {state.message}", outcome=actual)

@@ -12,6 +12,7 @@ from lockflight.api.common import find
 from lockflight.api.environment_rules import RATIFICATION, REVIEW, Debt
 from lockflight.api.kinds import BY_NAME, Rule
 from lockflight.api.next_steps import DELIVERY_TEAM, REQUESTER, NextStep, StepAction
+from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.approvals.conditions import how_to_confirm, list_conditions
 from lockflight.policy.approvals.decisions import how_to_approve, how_to_review
@@ -36,6 +37,7 @@ from lockflight.policy.steps.deadlines import train_missed_by
 from lockflight.policy.steps.objects import Objects
 from lockflight.policy.terms.commands import schedule_command, step_option
 from lockflight.policy.terms.debts import SETTLED_BY_REVIEW, acceptance, debt_title, open_debts
+from lockflight.policy.terms.progress import is_in_all_clusters
 from lockflight.policy.terms.steps import (
     AS_NORMAL_CHANGE,
     ASSESSMENT,
@@ -341,19 +343,34 @@ def rollbacks_to_repeat(change: ChangeRequest, release: Release, objects: Object
     until = review_waits_until(change)
     if until is None or now >= until:
         return
-    stack, application = release.metadata.namespace, release.spec.application
+    deployed_to = {use.environment for use in change.status.used_by if not use.rollback}
     for use in (each for each in change.status.used_by if each.rollback and not each.finished):
-        inputs = objects.planned(release, use.environment)
+        inputs = objects.planned(release, use.environment) if use.environment in deployed_to else None
         last = TargetHistory.of(inputs.snapshot).last_change() if inputs else None
-        if last is not None and last.metadata.uid == use.promotion_uid:
+        if last is None or last.metadata.uid != use.promotion_uid:
+            continue
+        # One that has only failed its verification has left nothing to roll back.
+        if last.status.deployed_at is None or not is_in_all_clusters(last.status):
             yield step(
                 StepAction.REPAIR,
                 DELIVERY_TEAM,
                 f"remove the cause of the failure, and roll back {release.metadata.name} in {use.environment} again",
                 change,
                 why=f"promotion {last.metadata.name} ended {last.status.phase}; the change still covers a rollback",
-                command=f"lockflight -n {stack} rollback {application} --env {use.environment} --reason WHY",
+                command=_command_to_repeat(last, release, change),
             )
+
+
+def _command_to_repeat(rollback: Promotion, release: Release, change: ChangeRequest) -> str:
+    """It names the release and the change, because a part of the target may have gone back already."""
+    spec = rollback.spec
+    options = [f"--env {spec.environment_ref.name}"]
+    if spec.action is Action.ROLLBACK:
+        options.append(f"--to {spec.release_ref.name} --change {change.metadata.name}")
+    if spec.current_values:
+        options.append("--current-values")
+    stack, application = release.metadata.namespace, release.spec.application
+    return f"lockflight -n {stack} rollback {application} {' '.join(options)} --reason WHY"
 
 
 def review_step(

@@ -70,6 +70,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
     matter = await decisions.matter_of(visit, change, APPROVALS)
     own_index = matter.last_index(visit.person.name)
     fates = objects.fates(stacks).of_change(change) if change.status.used_by else ()
+    withdrawal = await decisions.withdrawal(visit, matter) if _can_start(change) else None
     return visit.page(
         "change.html",
         status=status,
@@ -99,7 +100,8 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         accepting=await decisions.panel(visit, stack, asked_to_accept(change, material.release), matter),
         losses=awaiting_acceptance(change),
         own=decisions.own_decision(visit, change),
-        withdrawal=await decisions.withdrawal(visit, matter) if _can_start(change) else None,
+        withdrawal=withdrawal,
+        withdrawal_warnings=await decisions.withdrawal_warnings(visit, matter, withdrawal),
         has_ratified=own_index is not None and decision_words(change)[own_index] == RATIFIED,
         ratifies=owes_ratification(change),
         review_warning=review_warning(change, visit.person.name),

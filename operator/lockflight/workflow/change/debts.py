@@ -89,7 +89,9 @@ def debts_of_rollback(deps: Deps, change: ChangeRequest, promotion: Promotion) -
 def debts_owed_again(deps: Deps, change: ChangeRequest, promotion: Promotion) -> tuple[Debt, ...]:
     """Those of a rollback, or the change's own tests that had lapsed because an earlier attempt was backed out."""
     if promotion.spec.action is Action.DEPLOY:
-        return lapses.revived_debts(change, promotion, (change,), deps.clock.now())
+        revived = lapses.revived_debts(change, promotion, (change,), deps.clock.now())
+        # This attempt is measured anew, and owes the metrics only if it skips them, too.
+        return tuple(debt for debt in revived if debt.gate != Bypass.METRICS)
     return debts_of_rollback(deps, change, promotion)
 
 

@@ -7,13 +7,14 @@ from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
-from lockflight.api.changerequest import ChangePhase, ChangeRequest, Use
+from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import Ref
 from lockflight.api.environment import Environment
 from lockflight.api.obstacles import MAX_OBSTACLES, ClosedGate
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.emergency import is_emergency
+from lockflight.policy.changes.risk import used_environments
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.promotion.after_approval import closed_after_approval
 from lockflight.policy.terms.versions import runs_higher_version
@@ -32,14 +33,13 @@ RECHECK_INTERVAL: Final = timedelta(minutes=1)
 async def set_obstacles(deps: Deps, change: ChangeRequest) -> tuple[ChangeRequest, datetime | None]:
     """The change with ``status.obstacles`` and ``status.maySkip``, and when to check again.
 
-    Only emergencies have any, until they begin, and again after an attempt that has failed.
+    Only emergencies have any, until they begin, and again while another attempt waits.
     """
     release = deps.store.get(Release, change.metadata.namespace, change.spec.release) if is_emergency(change) else None
     phase = change.status.phase
     ended = phase is not None and (phase.ended or phase is ChangePhase.REVIEW)
-    begun = {use.environment for use in change.status.used_by if use.finished or _is_running(deps, use)}
-    names = [name for name in change.spec.environments if name not in begun]
-    if release is None or ended or not names:
+    names = _still_to_start(deps, change, release) if release is not None and not ended else []
+    if release is None or not names:
         return change.with_fields(status=change.status.with_fields(obstacles=(), may_skip=None)), None
     obstacles, may_skip = list[ClosedGate](), set[Bypass]()
     for name in names:
@@ -51,9 +51,14 @@ async def set_obstacles(deps: Deps, change: ChangeRequest) -> tuple[ChangeReques
     return change.with_fields(status=status), deps.clock.now() + RECHECK_INTERVAL
 
 
-def _is_running(deps: Deps, use: Use) -> bool:
-    promotion = deps.store.promotion(use.promotion_uid)
-    return promotion is not None and is_open(promotion)
+def _still_to_start(deps: Deps, change: ChangeRequest, release: Release) -> list[str]:
+    """The environments in which it has not begun, or in which a promotion waits after an attempt that has failed."""
+    used, finished = used_environments(change), {use.environment for use in change.status.used_by if use.finished}
+    return [
+        name
+        for name in change.spec.environments
+        if name not in used or (name not in finished and _waiting_promotion(deps, change, release, name))
+    ]
 
 
 async def _after_approval(
@@ -77,15 +82,23 @@ async def _after_approval(
     return closed_after_approval(planned, deps.clock.now()), terms.bypass if terms else ()
 
 
-def _promotion(deps: Deps, change: ChangeRequest, release: Release, environment: Environment) -> Promotion:
-    """The promotion that waits for the change; without one, the promotion that would carry it out."""
-    name, stack = environment.metadata.name, change.metadata.namespace
+def _waiting_promotion(deps: Deps, change: ChangeRequest, release: Release, name: str) -> Promotion | None:
+    """The promotion to that environment that waits for the change."""
+    stack = change.metadata.namespace
     for promotion in deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, release.metadata.name):
         waits = is_open(promotion) and promotion.status.execution is None
         if (waits and promotion.spec.environment_ref.name == name) and any(
             each.metadata.uid == change.metadata.uid for each in candidate_changes(deps, promotion)
         ):
             return promotion
+    return None
+
+
+def _promotion(deps: Deps, change: ChangeRequest, release: Release, environment: Environment) -> Promotion:
+    """The promotion that waits for the change; without one, the promotion that would carry it out."""
+    name = environment.metadata.name
+    if (waiting := _waiting_promotion(deps, change, release, name)) is not None:
+        return waiting
     promotion = hypothetical_promotion(change, Ref(name=release.metadata.name), name)
     if runs_higher_version(environment, release) and not change.spec.removes:
         return promotion.with_fields(spec=promotion.spec.with_fields(action=Action.ROLLBACK))

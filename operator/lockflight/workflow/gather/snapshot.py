@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import Protocol
 
 from lockflight.api import reasons
-from lockflight.api.changerequest import ChangeRequest, Use
+from lockflight.api.changerequest import ChangePhase, ChangeRequest, Use
 from lockflight.api.common import Tier, find
 from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
@@ -329,9 +329,10 @@ def _chosen_for_deployment(
 ) -> tuple[ChangeRequest, ...]:
     """Those that can carry a deployment or a removal. Without any, those that it has waited for, which say why not."""
     name, created = promotion.spec.environment_ref.name, promotion.metadata.creation_timestamp
+    names = name, bulk.qualified_name(promotion.metadata.namespace, name)
 
     def uses(change: ChangeRequest) -> list[Use]:
-        there = (use for use in change.status.used_by if use.environment.rpartition("/")[2] == name)
+        there = (use for use in change.status.used_by if use.environment in names)
         return [use for use in there if use.promotion_uid != promotion.metadata.uid]
 
     def is_used_up(change: ChangeRequest) -> bool:
@@ -341,6 +342,8 @@ def _chosen_for_deployment(
         return has_no_attempt_left or any(use.finished or use.unhealthy for use in uses(change))
 
     usable = tuple(each for each in changes if each.spec.cancel is None and not is_used_up(each))
+    # A change in Review cannot be canceled to make way for another.
+    usable = tuple(each for each in usable if each.status.phase is not ChangePhase.REVIEW) or usable
     awaited = (each for each in changes if all(created is not None and created < use.at for use in uses(each)))
     return tuple(each for each in usable if not is_unfit(each)) or usable or tuple(awaited)
 
