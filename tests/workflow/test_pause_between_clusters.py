@@ -6,8 +6,9 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from tests.workflow.played_once import played_once
+from tests.workflow.test_drift import look
 from tests.workflow.test_metrics import EMERGENCIES, WATCH, MeasuredWorld
-from tests.workflow.test_waves import approved, regions, versions
+from tests.workflow.test_waves import APP, approved, regions, versions
 from tests.workflow.world import PRODUCTION
 
 
@@ -19,6 +20,16 @@ async def test_the_first_cluster_is_watched_during_the_pause():
     await world.minutes(5)
     await world.advance(hours=2)
     assert "us" not in versions(world), "eu has had 90 % errors for two hours"
+
+
+async def test_the_second_cluster_waits_if_the_release_was_uninstalled_in_the_first():
+    world = MeasuredWorld()
+    await regions(world)
+    promotion = await approved(world)
+    await world.helm.uninstall("eu/payments-production", APP, timedelta(minutes=1))
+    await look(world)
+    await world.advance(hours=3)
+    assert (versions(world), await world.gate(promotion, "Drift")) == ({}, "DriftDetected")
 
 
 async def test_aborting_and_promoting_again_does_not_skip_the_pause():

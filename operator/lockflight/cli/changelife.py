@@ -19,7 +19,7 @@ from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import CliError, Command
 from lockflight.cli.decide import own_role_option
 from lockflight.cli.diff import read_change_diff, show_change_diff
-from lockflight.cli.objects import edit, first_problem, get, list_all, wait_for
+from lockflight.cli.objects import edit, first_problem, get, wait_for
 from lockflight.cli.options import (
     RoleType,
     change_argument,
@@ -32,12 +32,13 @@ from lockflight.cli.options import (
 from lockflight.insight.views.drift import drift_lines
 from lockflight.insight.views.next_steps import describe_wait
 from lockflight.operations import changes
+from lockflight.operations.builds import list_present
 from lockflight.operations.decisions import Assessment, Decider, change_of
-from lockflight.operations.errors import ForbiddenError
 from lockflight.operations.matters import REVIEW, review_warning
 from lockflight.operations.promotions import change_of as change_of_promotion
 from lockflight.operations.promotions import has_ended
 from lockflight.operations.reading import zone_of_stack
+from lockflight.operations.under_way import note_too_late_for_change
 from lockflight.policy.changes.emergency import SETTLED_BY_REVIEW, acceptance
 from lockflight.policy.terms.debts import open_debts
 
@@ -166,14 +167,16 @@ def _edited(app: App, change: str, spec: Mapping[str, Any], result: str) -> None
 def hold(app: App, change: str, reason: str) -> None:
     """Put a change on hold, so that nothing starts under it. It then has to be approved again."""
     _edited(app, change, {"hold": {"reason": reason}}, "held")
-    _note_other_changes(app, change)
+    _note_what_goes_on(app, change)
 
 
-def _note_other_changes(app: App, name: str) -> None:
-    """Warn if the release is promoted to the same environment under another change, such as a bulk change."""
-    spec, promotions = get(app, ChangeRequest, name).spec, list[Promotion]()
-    with suppress(ForbiddenError):
-        promotions += list_all(app, Promotion, app.namespace)
+def _note_what_goes_on(app: App, name: str) -> None:
+    """Warn of a deployment that has got too far, and of one of the release under another change, such as a bulk one."""
+    change = get(app, ChangeRequest, name)
+    note_too_late_for_change(app, change)
+    spec, promotions = change.spec, list[Promotion]()
+    with suppress(CliError):
+        promotions += list_present(app, Promotion, app.namespace)
     for each in promotions:
         is_same = each.spec.release_ref.name == spec.release and each.spec.environment_ref.name in spec.environments
         is_stopped = has_ended(each) or any(gate.reason == reasons.CHANGE_HELD for gate in each.status.gates)
@@ -218,7 +221,7 @@ def cancel(app: App, change: str, reason: str) -> None:
     """Cancel a change permanently. What was already done under it still has to be reviewed."""
     written, is_changed = changes.cancel_change(app, change, reason)
     output.show_object(app, written, CHANGE_REQUEST.plural, "canceled" if is_changed else "unchanged")
-    _note_other_changes(app, change)
+    _note_what_goes_on(app, change)
 
 
 def incident_of(incident: str, severity: str, opened_at: str | None, now: str) -> dict[str, Any]:

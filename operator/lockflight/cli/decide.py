@@ -52,6 +52,7 @@ from lockflight.operations.delegations import overlapping_delegations
 from lockflight.operations.errors import InputError
 from lockflight.operations.matters import APPROVALS, APPROVED, REJECTED, SIGN_OFFS, VERBS, Matter
 from lockflight.operations.reading import readable_objects, readable_release, zone_of_stack
+from lockflight.operations.under_way import note_too_late_for_change
 from lockflight.operations.vote_effects import warnings_for
 from lockflight.policy.approvals.conditions import list_conditions
 from lockflight.policy.changes.route_status import route_lines
@@ -246,6 +247,8 @@ def _decide_on_change(app: App, subject: Subject, decision: Decision, options: D
         result = f"approved despite the loss of {fixes}"
         return decide(app, subject, decision, options, question=question, result=result)
     written = decide(app, subject, decision, options, question=f"{VERBS[decision].capitalize()} {subject.name}")
+    if written and decision in (REJECTED, "Withdrawn") and subject.matter:
+        note_too_late_for_change(app, change_of(subject.matter))
     change = change_of(subject.matter) if written and decision == APPROVED and subject.matter else None
     # An approval is all that a rollback asks for.
     if change is not None and (waiting := [each for each in awaiting_acceptance(change) if not each.is_rollback]):

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 import click
@@ -10,6 +11,7 @@ from lockflight.api.common import ChangeType, RoleCount, Tier
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow, Override
 from lockflight.api.kinds import ENVIRONMENT, FREEZE_WINDOW, RELEASE
+from lockflight.api.promotion import Promotion
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, local_zone_name, pass_app
 from lockflight.cli.commands import Command, Group
@@ -31,6 +33,7 @@ from lockflight.operations.freezes import (
     wall_clock,
 )
 from lockflight.operations.manifests import Manifest
+from lockflight.operations.under_way import note_not_aborted, note_too_late
 from lockflight.policy.calendar.aboard import describe_stop, lift_command
 from lockflight.policy.terms.services import service_of
 
@@ -136,6 +139,8 @@ def now(
     output.show_object(app, created, FREEZE_WINDOW.plural, f"created, in force {until}")
     for warning in read_unmatched(app, spec):
         output.note(f"! {warning}")
+    if abort:
+        note_not_aborted(app, parse(FreezeWindow, created))
     if not app.as_data:
         for warning in trains_frozen_by(app, parse(FreezeWindow, created)):
             output.note(f"! {warning}")
@@ -255,9 +260,15 @@ def hold(app: App, release: str | None, environment: str | None, application: st
         _place(app, environment, application, {"reason": reason})
         if application:
             note_unknown_application(app, application)
+        note_too_late(app, partial(_is_held_there, environment, application))
         return
     manifest, is_changed = hold_release(app, str(release), reason)
     output.show_object(app, manifest, RELEASE.plural, "held" if is_changed else "unchanged")
+    note_too_late(app, lambda each: each.spec.release_ref.name == release)
+
+
+def _is_held_there(environment: str, application: str | None, promotion: Promotion) -> bool:
+    return promotion.spec.environment_ref.name == environment and application in (None, promotion.status.application)
 
 
 @click.command(cls=Command)

@@ -25,6 +25,7 @@ from lockflight.operations.promotions import check_existing_promotion as check_e
 from lockflight.operations.promotions import ensure_promotion as ensure_promotion
 from lockflight.operations.promotions import free_name as free_name
 from lockflight.operations.promotions import requires_change as requires_change
+from lockflight.operations.under_way import left_by_abort
 from lockflight.policy.terms.progress import promoted_application
 
 _STARTED = (Phase.DEPLOYING, Phase.VERIFYING)
@@ -178,9 +179,8 @@ def abort(app: App, promotion: str) -> None:
     output.show_object(app, manifest, PROMOTION.plural, result)
     if app.as_data:
         return
-    if current.status.phase in DEPLOYED_AND_WAITING:
-        rollback = f"rollback {promoted_application(current)} --env {current.spec.environment_ref.name}"
-        output.note(f"the release stays deployed: to undo that, run {app.command(rollback)}")
+    if left := left_by_abort(app, current):
+        output.note(left)
     output.note(f"to see how the operator ends it: {app.command(f'why {promotion}')}")
     note_missing_operator(app, app.root)
 

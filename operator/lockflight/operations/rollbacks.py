@@ -43,7 +43,7 @@ from lockflight.policy.environments.waves import environment_targets
 from lockflight.policy.environments.way_back import changed_only_values, release_before, way_back
 from lockflight.policy.snapshot import ApplicationReleases, TargetPromotions
 from lockflight.policy.terms.commands import emergency_rollback_command, promote_command
-from lockflight.policy.terms.progress import execution_start, promoted_application
+from lockflight.policy.terms.progress import execution_start, is_in_all_clusters, promoted_application
 from lockflight.policy.terms.versions import version_order
 
 
@@ -175,8 +175,13 @@ def runs_there(app: Session, target: Environment, application: str | None) -> Ta
     builds = read_builds(app, app.namespace, Scope(application), [target])
     promotions = [p for p in builds.promotions if p.spec.environment_ref.name == name]
     releases = {release.metadata.name: release for release in builds.releases}
-    # If clusters differ, the release that came last is the one to go back from.
-    found = sorted(environment_targets(target, promotions, releases), key=lambda row: row.deployed_at)
+    # If clusters differ, the release that came last is the one to go back from, unless half a rollback has brought it.
+    rollbacks = (p for p in promotions if p.spec.action is Action.ROLLBACK)
+    halfway = {p.metadata.uid for p in rollbacks if not is_in_all_clusters(p.status)}
+    found = sorted(
+        environment_targets(target, promotions, releases),
+        key=lambda row: (row.promotion_uid not in halfway, row.deployed_at),
+    )
     targets = sorted({row.application: row for row in found}.values(), key=lambda row: row.application)
     rows = [row for row in targets if application in (None, row.application)]
     known = [row.application for row in targets]

@@ -378,6 +378,20 @@ async def test_a_reader_who_opens_a_form_gets_no_button(opened: Open, path: str)
     assert 'method="post"' not in page.source
 
 
+@pytest.mark.parametrize(
+    ("strategy", "said"), [("HelmRollback", "is rolled back"), ("Manual", "nothing is backed out")]
+)
+async def test_the_form_to_abort_says_whether_anything_is_backed_out(
+    api: KubeApi, opened: Open, strategy: str, said: str
+) -> None:
+    promotion = api.get("Promotion", "payments", "payments-2.4.1-production")
+    execution = {"startedAt": "2026-11-24T11:59:00Z", "holder": "operator", "fencing": 1}
+    promotion["status"] |= {"phase": "Verifying", "change": "chg-1042", "execution": execution}
+    api.get("ChangeRequest", "payments", "chg-1042")["spec"]["rollbackPlan"] = {"strategy": strategy, "steps": ["Undo"]}
+    api.put(promotion)
+    assert said in (await show(await opened("jo"), ABORT)).text
+
+
 async def test_no_route_takes_a_form_from_another_website(api: KubeApi, opened: Open) -> None:
     browser = await opened("admin")
     assert {method for method, _, _ in PAGES} == {"GET", "POST"}

@@ -9,7 +9,7 @@ from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.changerequest import Approval, ChangeRequest
 from lockflight.api.history import StageResult
 from lockflight.api.promotion import Promotion
-from lockflight.policy.account.outcome import describe_use, use_result
+from lockflight.policy.account.outcome import began_at, describe_use, use_result
 from lockflight.policy.account.statements import Account
 from lockflight.policy.account.way import describe_checks, describe_stage
 from lockflight.policy.approvals.conditions import condition_of, remark_of
@@ -75,7 +75,7 @@ def course_of(
         stage = stages.get(use.promotion_uid)
         who = _asked_by(stage) if stage is not None and stage.promotion else _asked_for_rollback(account, use.at)
         what = describe_use(change, use)
-        acts.append(Act(f"{what[0].upper()}{what[1:]}", who, use.at, comment=use_result(use, stage)))
+        acts.append(Act(f"{what[0].upper()}{what[1:]}", who, began_at(use, stage), comment=use_result(use, stage)))
         acts += _checks_of(change, stage, signed_at) if stage is not None else ()
     acts += review_acts(change)
     acts += (act for each in promotions if each.metadata.uid in stages for act in _objections(each, times))

@@ -1,7 +1,7 @@
 """What was done under a change: its deployments, what they skipped, and what became of them."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from datetime import tzinfo
+from datetime import datetime, tzinfo
 
 from lockflight.api.change_records import Bypass
 from lockflight.api.changerequest import ChangeRequest, Use
@@ -25,7 +25,8 @@ def outcome_statements(
     for use in (each for each in status.used_by if is_in_stack(each.environment, stack)):
         stage = next((each for each in stages if each.promotion_uid == use.promotion_uid), None)
         asked_by = f", as ordered by {stage.by}" if stage and stage.by else ""
-        text = f"{describe_use(change, use)} on {moment(use.at, zone)}{asked_by}: {use_result(use, stage)}"
+        began = moment(began_at(use, stage), zone)
+        text = f"{describe_use(change, use)} on {began}{asked_by}: {use_result(use, stage)}"
         yield key(Part.OUTCOME, "Carried out", text)
         if use.freezes:
             yield unusual(Part.OUTCOME, "During freeze", f"{', '.join(use.freezes)}, in {use.environment}")
@@ -78,6 +79,11 @@ def describe_use(change: ChangeRequest, use: Use) -> str:
         return f"{removal_noun(change.spec.removal)} in {use.environment}"
     is_adoption = any(plan.adoption for plan in change.status.plans if plan.environment == use.environment)
     return f"{'adoption in' if is_adoption else 'deployment to'} {use.environment}"
+
+
+def began_at(use: Use, stage: StageResult | None) -> datetime:
+    """When it began in the first cluster. The use itself has the time of the last one."""
+    return min(use.at, stage.at) if stage is not None and stage.at is not None else use.at
 
 
 def use_result(use: Use, stage: StageResult | None) -> str:

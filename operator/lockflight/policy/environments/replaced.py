@@ -1,5 +1,7 @@
 """Whether what a promotion has deployed is still there, after later promotions or a person have changed the target."""
 
+from collections.abc import Iterator
+
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.environment_rules import DriftState, DriftStatus
 from lockflight.api.promotion import Phase, Promotion
@@ -20,8 +22,15 @@ def has_taken_over(promotion: Promotion) -> bool:
 
 def is_replaced_by_hand(environment: Environment, promotion_uid: str) -> bool:
     """Whether a target should run what the promotion deployed, but its drift shows another release, or none."""
-    targets = (each for each in environment.status.targets if each.promotion_uid == promotion_uid)
-    return any(_shows_replacement(environment.in_cluster_of(each).drift_of(each.application), each) for each in targets)
+    return any(replacements_by_hand(environment, promotion_uid))
+
+
+def replacements_by_hand(environment: Environment, promotion_uid: str) -> Iterator[DriftStatus]:
+    """The drift of each target in which what the promotion deployed was replaced or uninstalled."""
+    for target in (each for each in environment.status.targets if each.promotion_uid == promotion_uid):
+        drift = environment.in_cluster_of(target).drift_of(target.application)
+        if drift is not None and _shows_replacement(drift, target):
+            yield drift
 
 
 def _shows_replacement(drift: DriftStatus | None, target: TargetStatus) -> bool:

@@ -516,6 +516,11 @@ def describe_waves(promotion: Promotion, waves: Collection[WaveStatus]) -> str:
     application = promotion.status.application or "APPLICATION"
     command = f"lockflight -n {promotion.metadata.namespace}"
     left = ", ".join(f"{wave.cluster} ({_WORDS[wave.state]})" for wave in waves if wave.cluster not in done)
+    if promotion.spec.action is Action.ROLLBACK:
+        return (
+            f"{release} is back in {', '.join(done)}, but not in {left}: to continue there, run {command} rollback "
+            f"{application} --to {release} --env {environment}"
+        )
     if promotion.status.adoption:
         return (
             f"{release} is adopted in {', '.join(done)}, but not in {left}: to continue there, run {command} promote "

@@ -4,11 +4,14 @@ from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.environment_rules import DriftMode
+from lockflight.api.promotion import Action
 from lockflight.policy.changes.back_out import back_out
 from lockflight.policy.environments.absence import is_from_before, service_in
 from lockflight.policy.environments.handovers import is_unwatched
 from lockflight.policy.environments.queue import redeploys_current_release
+from lockflight.policy.environments.replaced import replacements_by_hand
 from lockflight.policy.environments.settings import drift_mode
+from lockflight.policy.environments.waves import is_between_clusters
 from lockflight.policy.live.manifest_comparison import Drift, describe_differences
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.plan import PlanProblem
@@ -25,6 +28,8 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     if left is not None and not s.revisions and is_from_before(s.promotion.metadata, left.left_at):
         # The environment may still list what the removal has just uninstalled.
         return passed("not compared, because it was removed")
+    if (replaced := _replaced_in_earlier_cluster(inputs, now)) is not None:
+        return replaced
     drift = s.drift
     if not isinstance(drift, Drift):
         problem = (
@@ -44,6 +49,29 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     return _drifted(inputs, drift, now)
 
 
+def _replaced_in_earlier_cluster(inputs: GateInput, now: datetime) -> Verdict | None:
+    """Whoever has taken the release out of one cluster by hand does not expect it to go to the next."""
+    s, name, meta = inputs.snapshot, inputs.effective.name, inputs.snapshot.promotion.metadata
+    if s.promotion.spec.action is not Action.DEPLOY or not is_between_clusters(s.promotion):
+        return None
+    replacements = replacements_by_hand(inputs.environment, meta.uid)
+    drift = next((each for each in replacements if each.digest not in _accepted(inputs)), None)
+    if drift is None:
+        return None
+    command = f"lockflight -n {s.stack}"
+    message = (
+        f"somebody has replaced {inputs.release.metadata.name} in {drift.namespace} without a promotion, so no further "
+        f"cluster follows: revert that with {command} drift revert --env {name}, or run {command} abort {meta.name}"
+    )
+    return waiting(reasons.DRIFT_DETECTED, message, now + RECHECK_INTERVAL)
+
+
+def _accepted(inputs: GateInput) -> list[str]:
+    """The digests of the drift that the change accepts here."""
+    rows = (row for change in inputs.snapshot.changes for row in change.spec.accept_drift)
+    return [row.drift for row in rows if row.environment == inputs.effective.name]
+
+
 def _drifted(inputs: GateInput, drift: Drift, now: datetime) -> Verdict:
     name, differences = inputs.effective.name, describe_differences(drift.differences, drift.count)
     command = f"lockflight -n {inputs.snapshot.stack} drift"
@@ -52,9 +80,7 @@ def _drifted(inputs: GateInput, drift: Drift, now: datetime) -> Verdict:
             f"redeploys the release that is already running, which removes the drift: {differences}",
             reasons.REDEPLOY_REMOVES_DRIFT,
         )
-    accepted = [
-        row.drift for change in inputs.snapshot.changes for row in change.spec.accept_drift if row.environment == name
-    ]
+    accepted = _accepted(inputs)
     if drift.digest in accepted:
         return passed(f"the change accepts this drift: {differences}", reasons.DRIFT_ACCEPTED)
     rollback = back_out(inputs.snapshot, now)

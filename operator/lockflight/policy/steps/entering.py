@@ -50,6 +50,8 @@ def steps_to_enter(
     elif last is not None and _reason(last) == reasons.OVERTAKEN and s.promotion.spec.action is Action.ROLLBACK:
         # Whoever approved the rollback could not know of what has been deployed since.
         yield from (cancel_step(each, _result(last)) for each in unused)
+    elif last is not None and (rejected := _rejected_on_the_way(last, unused)) is not None:
+        yield cancel_step(rejected, _result(last))
     elif not unused and (lacks_only_a_change(s, now) or _place_to_ask_for(s, now) is not None):
         yield raise_step(inputs, production, follower.changes, now)
     elif (refusal := release_refusal(s, now)) is not None:
@@ -124,6 +126,12 @@ def _last_attempt(s: Snapshot) -> Promotion | None:
     asked = s.promotion.spec
     there = (each for each in s.upstream_promotions if each.spec.environment_ref == asked.environment_ref)
     return max((each for each in there if each.spec.action is asked.action), key=creation_order, default=None)
+
+
+def _rejected_on_the_way(last: Promotion, unused: Sequence[ChangeRequest]) -> ChangeRequest | None:
+    """A change that was rejected between two clusters stays in Implement while the first one is watched."""
+    own = (each for each in unused if any(use.promotion_uid == last.metadata.uid for use in each.status.used_by))
+    return next(own, None) if _reason(last) == reasons.CHANGE_REJECTED else None
 
 
 def _has_failed_tests(promotion: Promotion) -> bool:

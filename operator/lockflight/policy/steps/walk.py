@@ -561,6 +561,7 @@ class _Walk:
             )
             yield dated(step(StepAction.WAIT, None, what, change, why=why, at=back_out_until(change)))
         elif phase is ChangePhase.REVIEW:
+            yield from self._automatic_rollbacks(change, release) if release else ()
             yield from rollbacks_to_repeat(change, release, self._objects, self._now) if release else ()
             is_reviewed = approved is not None and approved.reason == reasons.REVIEW_OUTSTANDING
             is_owed = any(each.gate != RATIFICATION and is_settled_by_decisions(each) for each in open_debts(change))
@@ -572,6 +573,14 @@ class _Walk:
                 what = f"have change {change.metadata.name} reviewed"
                 why, command = "the rules no longer name a role for that", review_command_for(change)
                 yield step(StepAction.REPAIR, PLATFORM_TEAM, what, change, why=why, command=command)
+
+    def _automatic_rollbacks(self, change: ChangeRequest, release: Release) -> Iterator[NextStep]:
+        """What the rollback after a failed watch period waits for. It is a promotion of the release before."""
+        unhealthy = {use.promotion_uid for use in change.status.used_by if use.unhealthy}
+        for each in self._objects.follower(release).promotions if unhealthy else ():
+            if each.metadata.uid in unhealthy and (watch := each.status.watch) and watch.rollback:
+                rollback = look_up(self._objects, "Promotion", each.metadata.namespace, watch.rollback)
+                yield from self.promotion(rollback) if isinstance(rollback, Promotion) else ()
 
     def _pattern_approvals(self, change: ChangeRequest, name: str) -> Iterator[NextStep]:
         for namespace in (change.metadata.namespace, self._objects.root):

@@ -11,6 +11,7 @@ from lockflight.operations.canaries import choose_paused, resume_canary
 from lockflight.operations.freezes import hold_release
 from lockflight.operations.objects import get
 from lockflight.operations.promotions import DEPLOYED_AND_WAITING, abort_promotion, has_ended
+from lockflight.operations.under_way import left_by_abort
 from lockflight.web import actions, forms
 from lockflight.web.actions import Action
 from lockflight.web.forms import Field, Form, Line, Values
@@ -88,7 +89,7 @@ async def _abort_form(visit: Visit, values: Values) -> Form:
         write(app, values)
         if not app.api.writes:
             return Action(Form(title=title, back=back, refusal="it is being aborted already"))
-        happens = list(_effects_of_abort(promotion))
+        happens = list(_effects_of_abort(promotion, left_by_abort(app, promotion)))
         form = Form(
             title=title,
             back=back,
@@ -103,15 +104,18 @@ async def _abort_form(visit: Visit, values: Values) -> Form:
     return await actions.action_form(visit, values, stack, title, back, prepare)
 
 
-def _effects_of_abort(promotion: Promotion) -> Iterator[Line]:
+def _effects_of_abort(promotion: Promotion, left: str | None) -> Iterator[Line]:
+    """``left`` says what is not backed out, if anything."""
     release, environment = promotion.spec.release_ref.name, promotion.spec.environment_ref.name
     phase = promotion.status.phase
     if phase in DEPLOYED_AND_WAITING:
         yield Line(f"{release} stays deployed in {environment}, but does not pass it.", detail="To undo it, roll back.")
+    elif phase is not None and phase.executing and left:
+        yield Line(f"The deployment of {release} to {environment} stops, but {left}.")
     elif phase is not None and phase.executing:
         yield Line(f"The deployment of {release} stops, and what it has changed in {environment} is rolled back.")
     elif promotion.status.waves:
-        yield Line(f"{release} is deployed to no further cluster of {environment}.")
+        yield Line(f"{release} is deployed to no further cluster of {environment}{f', but {left}' if left else ''}.")
     else:
         yield Line(f"{release} is not deployed to {environment}. Nothing there has changed yet.")
     yield Line("This is final. The release can be promoted again.")
