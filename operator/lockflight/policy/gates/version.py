@@ -66,8 +66,9 @@ def _passed(inputs: GateInput, message: str, until: datetime | None = None) -> V
     migrated = later_migrations(inputs.snapshot)
     if not migrated:
         return passed(message, retry_at=until)
+    # Only the highest is named, because retention may delete the others.
     warning = (
-        f"{inputs.effective.name} has had {', '.join(migrated)}, which cannot be rolled back (reversible: false), so "
+        f"{inputs.effective.name} has had {migrated[-1]}, which cannot be rolled back (reversible: false), so "
         f"{inputs.release.spec.version} is tested on data that production may not have"
     )
     return passed(warning, reasons.MIGRATION_IGNORED, until)
