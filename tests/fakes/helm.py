@@ -146,7 +146,8 @@ class FakeHelm:
         """Run ``helm upgrade --install`` without Lockflight's labels."""
         history, job = self._kept[namespace, helm_release], HelmJob(namespace, helm_release, chart, values, timedelta())
         _supersede(history, is_upgrade=True)
-        revision = Revision(helm_release, _next(history), HelmStatus.DEPLOYED, created_at=at)
+        # The time is that of a Secret, which the API server states in whole seconds.
+        revision = Revision(helm_release, _next(history), HelmStatus.DEPLOYED, created_at=at.replace(microsecond=0))
         history.append(StoredRevision(revision, chart.digest, values, job))
 
     async def begin_revision(self, namespace: str, new: NewRevision) -> None:
