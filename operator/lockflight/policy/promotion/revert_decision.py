@@ -70,9 +70,10 @@ def why_not_reverted(  # noqa: PLR0913
 
 
 def why_not_restorable(s: Snapshot, target: TargetStatus, drift: Drift) -> str | None:
-    """Return why a revert would bring back another release than the target shows; None if it would not.
+    """Return why a revert would bring back a release that was not verified; None if it would not.
 
-    A back-out leaves a component alone that somebody has changed by hand, so its last revision is the failed one.
+    A back-out leaves a component alone that somebody has changed by hand, so its last revision is the failed one. The
+    target may even show that release, if the person has replaced it during its verification.
     """
     history = TargetHistory.of(s)
     shown = {each.helm_release: each for each in revisions_from_status(target)}
@@ -81,7 +82,8 @@ def why_not_restorable(s: Snapshot, target: TargetStatus, drift: Drift) -> str |
         is_shown = (
             own and own.release_digest == digest and history.releases.same_images(digest, own.version, revision.version)
         )
-        if digest and not is_shown and not history.is_verified(revision):
+        is_replaced = target.verified_at is None and revision not in history.newest()
+        if digest and (is_replaced or not is_shown) and not history.is_verified(revision):
             return f"that would bring back {revision.version} of {revision.helm_release}, which was not verified here"
     return None
 
