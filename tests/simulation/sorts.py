@@ -61,12 +61,13 @@ def seeds_in(text: str) -> list[Seed]:
 
 
 COVERING = seeds_in(
-    "process:1511,3047,166,9654,group:0,adoption:21,past:0,2,5,7-11,obedient:12189,43163,mistakes:0-4,mixed:4,"
+    "process:1511,3047,166,9654,group:0,adoption:21,past:0,2,5,7-11,obedient:12189,43163,mistakes:0-4,"
+    "mixed:4,343371844172,"
     "story:1,7,9-13,21,22,25,29,30,32,34-38,45,48,68,70,71,849637828480"
 )
 """What ``make test-core`` plays. Each reaches a situation, or a reason of a gate, that none of the others does."""
 FURTHER = seeds_in(
-    "advice:228771625473,long:335498533458,76192408255,process:511610940329,355265270143,997206485967,"
+    "advice:228771625473,343371844049,long:335498533458,76192408255,process:511610940329,355265270143,997206485967,"
     "125768446429,group:125768446392,"
     "adoption:261408732475,past:1,3,4,6,791061774438,"
     "obedient:8002,9041,11054,11211,11250,12003,12024,21009,22003,25062,41032,42060,"

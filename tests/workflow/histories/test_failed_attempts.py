@@ -108,6 +108,17 @@ async def test_a_rollback_that_has_failed_does_not_extend_the_cover(company):
     assert await company.gate("late", "ChangeControl") == "BackOutNotCovered"
 
 
+async def test_a_rollback_whose_cover_has_ended_while_it_waited_is_ordered_again_with_a_change(company):
+    await candidate_is_live(company)
+    await company.run("petra", "hold --env production --reason Wait")
+    await company.run("jo", "rollback payments --env production --reason Errors")
+    await company.review("chg-2")
+    await company.run("petra", "unhold --env production")
+    await Reader(company, "payments-1.0.0").follow()
+    await company.advance(days=7)
+    assert await company.running("production") == {"app": "1.0.0"}
+
+
 async def test_an_emergency_rollback_that_has_failed_is_told_to_try_again(company):
     await candidate_is_live(company)
     await company.advance(days=5)

@@ -223,6 +223,23 @@ def removal_step(release: Release, effective: EffectiveEnvironment, change: Chan
     )
 
 
+def uncovered_rollback_step(rollback: Promotion, release: Release, why: str) -> NextStep:
+    """A promotion keeps the change that it names, so another change needs another promotion, too."""
+    stack, name, environment = rollback.metadata.namespace, release.metadata.name, rollback.spec.environment_ref.name
+    values = " --current-values" if rollback.spec.current_values else ""
+    return step(
+        StepAction.RAISE_CHANGE,
+        REQUESTER,
+        f"order the rollback to {name} in {environment} again, with a change of its own",
+        rollback,
+        why=why,
+        command=(
+            f"lockflight -n {stack} rollback {release.spec.application} --env {environment} --to {name}{values} "
+            "--reason WHY --assessment RISK --security-impact IMPACT"
+        ),
+    )
+
+
 def _reference_to(change: ChangeRequest, stack: str) -> dict[str, str]:
     meta = change.metadata
     return {"name": meta.name} | ({} if meta.namespace == stack else {"namespace": meta.namespace})

@@ -55,7 +55,14 @@ from lockflight.policy.steps.destinations import (
     unused_in,
 )
 from lockflight.policy.steps.due_dates import DueDates
-from lockflight.policy.steps.entering import end_step, raise_step, removal_step, steps_to_enter, steps_without_place
+from lockflight.policy.steps.entering import (
+    end_step,
+    raise_step,
+    removal_step,
+    steps_to_enter,
+    steps_without_place,
+    uncovered_rollback_step,
+)
 from lockflight.policy.steps.objects import Objects, environments_of, look_up
 from lockflight.policy.steps.order import in_order
 from lockflight.policy.steps.started import sign_off_step, steps_while_running, work_of
@@ -421,15 +428,8 @@ class _Walk:
         steps = [each for blocker in _blockers(gate) for each in self._of_blocker(blocker, gate, promotion, release)]
         if steps:
             return _without_ends(steps) if gate.name == reasons.REQUIRES else steps
-        if (
-            release is not None
-            and general.action is StepAction.RAISE_CHANGE
-            and promotion.spec.action is not Action.REMOVE
-        ):
-            follower = self._objects.follower(release)
-            destination = name if gate.name == reasons.CHANGE_CONTROL else next(iter(destinations_of(follower)), name)
-            if inputs := self._objects.planned(release, destination, promotion.spec.action):
-                general = raise_step(inputs, destination, follower.changes, self._now)
+        if release is not None and general.action is StepAction.RAISE_CHANGE:
+            general = self._raising(gate, promotion, release) or general
         if release is not None and gate.name == reasons.ROLLBACK_PLAN and general.action is StepAction.EDIT_CHANGE:
             general = self._other_strategy(promotion, release, gate) or general
         if isinstance(edited := self._objects.find(general.object), ChangeRequest):
@@ -461,6 +461,18 @@ class _Walk:
                 )
             ]
         return [self._dates.dated(general, release, name, is_entry=True)]
+
+    def _raising(self, gate: GateStatus, promotion: Promotion, release: Release) -> NextStep | None:
+        """The step that raises the change which the gate lacks; None if the gate's own remedy has to do."""
+        spec, name = promotion.spec, promotion.spec.environment_ref.name
+        if spec.action is Action.REMOVE:
+            return None
+        if gate.reason == reasons.BACK_OUT_NOT_COVERED and spec.change_request_ref is not None:
+            return uncovered_rollback_step(promotion, release, gate.message)
+        follower = self._objects.follower(release)
+        destination = name if gate.name == reasons.CHANGE_CONTROL else next(iter(destinations_of(follower)), name)
+        inputs = self._objects.planned(release, destination, spec.action)
+        return raise_step(inputs, destination, follower.changes, self._now) if inputs else None
 
     def _other_strategy(self, promotion: Promotion, release: Release, gate: GateStatus) -> NextStep | None:
         """The status of an emergency proposes no rollback strategy. None if the target's status does not tell one."""
