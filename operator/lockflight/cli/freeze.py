@@ -260,7 +260,7 @@ def hold(app: App, release: str | None, environment: str | None, application: st
         _place(app, environment, application, {"reason": reason})
         if application:
             note_unknown_application(app, application)
-        note_too_late(app, partial(_is_held_there, environment, application))
+        note_too_late(app, partial(_is_held_there, environment, application), in_all_stacks=app.namespace == app.root)
         return
     manifest, is_changed = hold_release(app, str(release), reason)
     output.show_object(app, manifest, RELEASE.plural, "held" if is_changed else "unchanged")

@@ -34,13 +34,11 @@ from lockflight.policy.environments.fates import Fate, Fates
 from lockflight.policy.environments.way_back import changed_only_values
 from lockflight.policy.terms.companions import has_ended as has_ended
 from lockflight.policy.terms.names import numbered as numbered
+from lockflight.policy.terms.progress import DEPLOYED_AND_WAITING as DEPLOYED_AND_WAITING
 from lockflight.policy.terms.progress import promoted_application
 
 TRIES = 3
 """Number of attempts if others create promotions with the same name at the same time."""
-
-
-DEPLOYED_AND_WAITING = (Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
 
 
 def ensure_promotion(  # noqa: PLR0913

@@ -11,17 +11,17 @@ from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.operations.builds import list_present
 from lockflight.operations.errors import CliError
 from lockflight.operations.objects import list_all, parse
-from lockflight.operations.promotions import DEPLOYED_AND_WAITING, has_ended
 from lockflight.operations.session import Session
 from lockflight.policy.calendar.windows import Target, freeze_selects
-from lockflight.policy.terms.progress import clusters_with_release, promoted_application
+from lockflight.policy.terms.companions import has_ended
+from lockflight.policy.terms.progress import DEPLOYED_AND_WAITING, clusters_with_release, promoted_application
 
 _BY_PEOPLE = (Strategy.MANUAL, Strategy.RESTORE, Strategy.ROLL_FORWARD)
 
 
-def note_too_late(app: Session, is_meant: Callable[[Promotion], bool]) -> None:
+def note_too_late(app: Session, is_meant: Callable[[Promotion], bool], *, in_all_stacks: bool = False) -> None:
     """Warn of the deployments that a hold or a decision does not stop: gates are only asked before a component."""
-    for each in filter(is_meant, _begun(app)):
+    for each in filter(is_meant, _begun(app, in_all_stacks=in_all_stacks)):
         meta, phase = each.metadata, each.status.phase
         if phase is not None and phase.executing:
             effect = "may come too late for" if phase is Phase.DEPLOYING else "does not stop"
@@ -34,12 +34,12 @@ def note_too_late(app: Session, is_meant: Callable[[Promotion], bool]) -> None:
 def note_too_late_for_change(app: Session, change: ChangeRequest) -> None:
     """The same for the deployments under a change."""
     if uids := {use.promotion_uid for use in change.status.used_by if not use.finished}:
-        note_too_late(app, lambda each: each.metadata.uid in uids)
+        note_too_late(app, lambda each: each.metadata.uid in uids, in_all_stacks=change.spec.releases is not None)
 
 
 def note_not_aborted(app: Session, freeze: FreezeWindow) -> None:
     """Warn of the deployments that a freeze with ``onRunning: Abort`` does not back out, or not in all clusters."""
-    for each in _begun(app):
+    for each in _begun(app, in_all_stacks=app.namespace == app.root):
         with suppress(CliError):
             environments = list_all(app, Environment, each.metadata.namespace)
             own = (found for found in environments if found.metadata.name == each.spec.environment_ref.name)
@@ -81,11 +81,11 @@ def _strategy_of(app: Session, promotion: Promotion) -> Strategy | None:
     return None
 
 
-def _begun(app: Session) -> Iterator[Promotion]:
+def _begun(app: Session, *, in_all_stacks: bool) -> Iterator[Promotion]:
     """The deployments that have begun, and that nobody has aborted, as far as the person may read them."""
     # The stop itself has been written, so no failure to read may make it look as if it had not.
     with suppress(CliError):
-        for each in list_present(app, Promotion, None if app.namespace == app.root else app.namespace):
+        for each in list_present(app, Promotion, None if in_all_stacks else app.namespace):
             is_open = not (has_ended(each) or each.spec.abort)
             if is_open and each.spec.action is Action.DEPLOY and each.status.execution is not None:
                 yield each

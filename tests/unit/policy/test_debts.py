@@ -101,7 +101,7 @@ def test_the_earliest_due_date_counts_for_repeated_uses() -> None:
     assert [(row.gate, row.due_by - NOW, row.settled_by) for row in rows] == [
         ("Soak", hours(1), None),
         ("Evidence", hours(24), None),
-        (REVIEW, hours(1), "x"),
+        (REVIEW, hours(24), None),
         ("Cadence", hours(24), None),
     ]
 

@@ -96,7 +96,9 @@ async def test_a_hold_that_comes_too_late_names_the_promotion_that_is_running(tm
 @pytest.mark.parametrize("rule", ["lfenv/production", "lfcal/releases"])
 async def test_the_step_after_a_rejected_rule_edits_that_rule(company, rule):
     await company.run("carl", f"-n lockflight-system rule reject {rule} --role cab --comment 'Too lax'")
-    assert f"next: kubectl -n lockflight-system edit {rule}" in await company.run("jo", f"why {RELEASE}")
+    assert f"next: kubectl -n lockflight-system edit {rule.replace('/', ' ')}" in await company.run(
+        "jo", f"why {RELEASE}"
+    )
 
 
 async def test_stopping_a_change_says_that_a_bulk_change_still_carries_the_release(tmp_path):

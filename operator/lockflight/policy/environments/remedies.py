@@ -74,6 +74,7 @@ def _under_way(what: str) -> _Remedy:
 _EDIT: Final = "kubectl -n {change_namespace} edit lfchg {change}"
 _EDIT_CHANGE: Final = "lockflight -n {change_namespace} change edit {change}"
 _EDIT_ENVIRONMENT: Final = "kubectl -n {stack} edit lfenv {environment}"
+_EDIT_RULE: Final = "kubectl -n {rule_namespace} edit {rule_kind} {rule}"
 _SHOW_ENVIRONMENT: Final = "kubectl -n {stack} describe lfenv {environment}"
 _ABORT: Final = "lockflight -n {stack} abort {name}"
 _BOARD: Final = "lockflight -n {stack} board"
@@ -175,9 +176,7 @@ _REASONS_BY_REMEDY: Final[Mapping[_Remedy, tuple[str, ...]]] = {
         "allow what the chart needs, unless the team changes its values",
         "lockflight stack rights CHART --stack-values FILE",
     ): (reasons.NAMESPACE_NOT_ALLOWED, reasons.WILDCARD_ROLE),
-    _platform("edit the rejected rule, so that it can be approved", "kubectl -n {rule_namespace} edit {rule}"): (
-        reasons.RULES_REJECTED,
-    ),
+    _platform("edit the rejected rule, so that it can be approved", _EDIT_RULE): (reasons.RULES_REJECTED,),
     _platform("correct promotesFrom of {environment}", _EDIT_ENVIRONMENT): (
         reasons.UPSTREAM_MISSING,
         reasons.UPSTREAM_IS_LOCAL,
@@ -410,7 +409,8 @@ def _names(gate: GateStatus, promotion: Promotion) -> dict[str, str]:
         "blocker": gate.blockers[0].name if gate.blockers else "a higher version",
         "hotfixes": " --includes ".join(each.name for each in gate.blockers or ()) or "HOTFIX",
         "rule_namespace": rule.namespace or stack,
-        "rule": f"{BY_NAME[rule.kind].short}/{rule.name}",
+        "rule_kind": BY_NAME[rule.kind].short,
+        "rule": rule.name,
         "again": again,
         "plan": plan_command(stack, release, environment),
         "create_change": create_change,

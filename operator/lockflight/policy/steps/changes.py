@@ -363,14 +363,11 @@ def rollbacks_to_repeat(change: ChangeRequest, release: Release, objects: Object
 
 def _command_to_repeat(rollback: Promotion, release: Release, change: ChangeRequest) -> str:
     """It names the release and the change, because a part of the target may have gone back already."""
-    spec = rollback.spec
-    options = [f"--env {spec.environment_ref.name}"]
+    spec, stack, application = rollback.spec, release.metadata.namespace, release.spec.application
+    command = f"lockflight -n {stack} rollback {application} --env {spec.environment_ref.name} --reason WHY"
     if spec.action is Action.ROLLBACK:
-        options.append(f"--to {spec.release_ref.name} --change {change.metadata.name}")
-    if spec.current_values:
-        options.append("--current-values")
-    stack, application = release.metadata.namespace, release.spec.application
-    return f"lockflight -n {stack} rollback {application} {' '.join(options)} --reason WHY"
+        command += f" --to {spec.release_ref.name} --change {change.metadata.name}"
+    return f"{command} --current-values" if spec.current_values else command
 
 
 def review_step(

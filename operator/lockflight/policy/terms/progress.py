@@ -12,6 +12,7 @@ from lockflight.policy.terms.gate_traits import gates_where
 
 DONE_WAVE_STATES: Final = ("Deployed", "Unchanged")
 PARTLY_REMOVED: Final = "PartlyRemoved"
+DEPLOYED_AND_WAITING: Final = (Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
 _OF_CHANGE: Final = gates_where(lambda gate: gate.guards_authorized)
 
 

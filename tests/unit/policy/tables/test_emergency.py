@@ -166,9 +166,9 @@ def test_an_unauthorized_change_owes_one_review():
 
 @pytest.mark.parametrize(
     ("gate", "settled_by", "is_new"),
-    [("Soak", None, False), ("Soak", "time", True), ("Review", "carla", False), ("Ratification", "cab", False)],
+    [("Soak", None, False), ("Soak", "time", True), ("Review", "carla", True), ("Ratification", "cab", False)],
 )
-def test_another_use_reopens_only_the_debts_for_gates(gate, settled_by, is_new):
+def test_another_use_reopens_all_settled_debts_but_the_ratification(gate, settled_by, is_new):
     old, new = debt(gate, settled_by=settled_by), debt(gate, due_by=NOW)
     assert rules.add_debts([old], [new]) == (new if is_new else old,)
 
