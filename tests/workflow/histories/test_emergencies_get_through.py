@@ -5,6 +5,7 @@ import pytest
 from tests.workflow.company import live
 from tests.workflow.fixes import NEW
 from tests.workflow.histories.test_precedence import TRAIN, WAITS, emergency
+from tests.workflow.reader import Reader
 from tests.workflow.world import ROOT
 
 PATCH = {"app": {"greeting": "1.0.0", "image": "registry.example/app@sha256:" + "b" * 64}}
@@ -27,6 +28,24 @@ async def approved_emergency(company, release, strategy="HelmRollback"):
     await company.settle()
     await company.approve("inc", "erin", role="ecab")
     await company.advance(minutes=5)
+
+
+@pytest.mark.parametrize("is_promoted", [False, True])
+async def test_an_incident_that_is_too_small_for_an_emergency_is_led_to_a_normal_change(company, is_promoted):
+    fix = await company.build("payments", "1.0.1", **HOTFIX)
+    incident = {"id": "INC-1", "severity": "Sev3", "openedAt": "2027-01-04T08:00:00Z"}
+    await company.ask("inc-1", fix, "HelmRollback", type="Emergency", incident=incident)
+    if is_promoted:
+        await company.promote(fix, "production")
+    await company.settle()
+    steps = (await company.status("Release", fix))["nextSteps"]
+    commands = [each["command"] for each in steps if each["action"] != "SignOff" and not each.get("later")]
+    assert commands == ["lockflight -n payments change cancel inc-1 --reason WHY"]
+    await Reader(company, fix).follow()
+    await company.advance(days=2)
+    await Reader(company, fix).follow()
+    await company.advance(days=2)
+    assert await runs(company, "production") == "1.0.1"
 
 
 async def test_an_emergency_passes_the_whole_queue_behind_a_closed_window(company):

@@ -33,6 +33,7 @@ from lockflight.policy.changes.readiness import why_not_ready
 from lockflight.policy.changes.review import owes_security_impact, review_command_for
 from lockflight.policy.changes.standard import can_become_normal
 from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.steps.deadlines import train_missed_by
 from lockflight.policy.steps.objects import Objects
 from lockflight.policy.terms.commands import schedule_command, step_option
@@ -58,12 +59,8 @@ _NEEDS_NORMAL_CHANGE: Final = (
     reasons.STANDARD_CHANGE_SUSPENDED,
     reasons.CATALOG_REJECTED,
 )
-_NOT_ACCEPTED: Final = (
-    reasons.CHANGE_TYPE_NOT_ALLOWED,
-    reasons.SEVERITY_NOT_ALLOWED,
-    reasons.INCIDENT_IN_FUTURE,
-    reasons.CANNOT_EVALUATE,
-)
+_NO_EMERGENCY: Final = (reasons.CHANGE_TYPE_NOT_ALLOWED, reasons.SEVERITY_NOT_ALLOWED)
+_NOT_ACCEPTED: Final = (reasons.CHANGE_TYPE_NOT_ALLOWED, reasons.INCIDENT_IN_FUTURE, reasons.CANNOT_EVALUATE)
 _ASSESSMENT: Final = "spec.risk.assessment"
 
 
@@ -114,22 +111,35 @@ def cancel_step(change: ChangeRequest, why: str | None) -> NextStep:
 def unless_too_late(found: NextStep, change: ChangeRequest) -> NextStep:
     """The step, unless it is an edit of a change that has been used, and therefore stays as it is."""
     is_too_late = found.action is StepAction.EDIT_CHANGE and bool(change.status.used_by)
-    return _make_way(change, found.why) if is_too_late else found
+    return _instead_of_edit(change, found.why) if is_too_late else found
 
 
-def _make_way(change: ChangeRequest, why: str | None) -> NextStep:
-    """Once the change is canceled, the steps ask for another one."""
+def _instead_of_edit(change: ChangeRequest, why: str | None) -> NextStep:
     cause = "it has been used" if change.status.used_by else "somebody has decided on it"
-    cancel = cancel_step(change, f"{why}; it is too late to edit this one, because {cause}")
+    return _make_way(change, f"{why}; it is too late to edit this one, because {cause}")
+
+
+def _make_way(change: ChangeRequest, why: str) -> NextStep:
+    """Once the change is canceled, the steps ask for another one."""
+    cancel = cancel_step(change, why)
     return cancel.with_fields(action=StepAction.EDIT_CHANGE, what=f"{cancel.what}, to make way for another")
 
 
-def step_to_leave_pattern(change: ChangeRequest, reason: str, why: str) -> NextStep | None:
-    """The way from a standard change to a normal one; None if it can stay a standard one despite that ``reason``."""
+def is_refused_emergency(change: ChangeRequest) -> bool:
+    """Whether its environments accept no emergency like it, so that its own step is to make way for a normal change."""
+    approved = find(change.status.conditions, reasons.APPROVED)
+    return is_emergency(change) and approved is not None and approved.reason in _NO_EMERGENCY
+
+
+def step_to_normal_change(change: ChangeRequest, reason: str, why: str) -> NextStep | None:
+    """The way from a standard or emergency change to a normal one; None if it can keep its type despite ``reason``."""
+    if is_emergency(change) and reason in _NO_EMERGENCY:
+        # Nobody is advised to rate an incident higher in order to get through.
+        return _make_way(change, why)
     if reason not in _NEEDS_NORMAL_CHANGE:
         return None
     if not can_become_normal(change):
-        return _make_way(change, why)
+        return _instead_of_edit(change, why)
     name, spec = change.metadata.name, AS_NORMAL_CHANGE
     command = f"lockflight -n {change.metadata.namespace} change edit {name} --normal --assessment RISK"
     if change.spec.impact is None or not change.spec.impact.security:
@@ -148,7 +158,7 @@ def _steps_to_complete(change: ChangeRequest) -> Iterator[NextStep]:
         yield cancel_step(change, overtaken.message)
         return
     problems: list[NextStep] = []
-    if leaving := step_to_leave_pattern(change, reason, message):
+    if leaving := step_to_normal_change(change, reason, message):
         yield leaving
     else:
         problems = list(_unfit(change, reason, message, is_submitted=submission is None))

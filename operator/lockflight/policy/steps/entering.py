@@ -28,7 +28,7 @@ from lockflight.policy.forecast.path import is_promoted_automatically
 from lockflight.policy.gates.hold import is_way_out
 from lockflight.policy.promotion.refusals import change_refusal, release_refusal
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
-from lockflight.policy.steps.changes import cancel_step, reschedule_step, step_to_leave_pattern
+from lockflight.policy.steps.changes import cancel_step, is_refused_emergency, reschedule_step, step_to_normal_change
 from lockflight.policy.steps.stops import unhold_step
 from lockflight.policy.terms.commands import create_release_command, promote_command, remove_command
 from lockflight.policy.terms.progress import failed_watch
@@ -84,9 +84,11 @@ def _steps_to_promote(
         if refused:
             yield cancel_step(refused[0], refusal.verdict.message)
             return
+    if s.change is not None and is_refused_emergency(s.change):
+        return
     # The status of a used change no longer says whether its pattern still covers it.
     used = s.change if s.change is not None and s.change.status.used_by else None
-    if refusal and used and (leaving := step_to_leave_pattern(used, refusal.verdict.reason, refusal.verdict.message)):
+    if refusal and used and (leaving := step_to_normal_change(used, refusal.verdict.reason, refusal.verdict.message)):
         yield leaving
         return
     lacks_change = is_controlled and (s.change is None or refusal is not None) and not unused

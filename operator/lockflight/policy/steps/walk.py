@@ -39,7 +39,7 @@ from lockflight.policy.steps.changes import (
     rollbacks_to_repeat,
     rule_steps,
     schedule_step,
-    step_to_leave_pattern,
+    step_to_normal_change,
     steps_to_authorize,
     strategy_step,
     unless_too_late,
@@ -433,7 +433,7 @@ class _Walk:
         if release is not None and gate.name == reasons.ROLLBACK_PLAN and general.action is StepAction.EDIT_CHANGE:
             general = self._other_strategy(promotion, release, gate) or general
         if isinstance(edited := self._objects.find(general.object), ChangeRequest):
-            general = step_to_leave_pattern(edited, gate.reason, gate.message) or unless_too_late(general, edited)
+            general = step_to_normal_change(edited, gate.reason, gate.message) or unless_too_late(general, edited)
         effective = self._objects.environments(promotion.metadata.namespace).get(name)
         if release and effective and gate.reason in (reasons.ENVIRONMENT_HELD, reasons.APPLICATION_HELD):
             # The gate names only one hold.
