@@ -11,9 +11,11 @@ from lockflight.ports.operator import Clock
 from lockflight.ports.tickets import Attachment, BlackoutList, Draft, Members, NotSentError, Reading, Step, Ticket, Vote
 from tests.fakes.cluster import FakeCluster
 from tests.simulation.judge.starts import OUTSIDER
+from tests.simulation.stage import RestlessError
 from tests.ticket_systems.rig import Hub
 from tests.workflow.world import ROOT
 
+_MAX_STEPS = 200
 URL = "https://itsm.example"
 SYSTEM = {"type": "ServiceNow", "url": URL, "secretRef": {"name": "login"}, "serviceNow": {"blackouts": {}}}
 _STAGES = {
@@ -126,5 +128,8 @@ class Connector:
         for obj in self._hub.everything():
             if obj.kind in KINDS:
                 self._cluster.remember(obj)
-        while await self._worker.step():
-            pass
+        for _ in range(_MAX_STEPS):
+            if not await self._worker.step():
+                return
+        msg = "the connector never runs out of tasks"
+        raise RestlessError(msg)

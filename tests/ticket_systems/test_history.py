@@ -43,3 +43,17 @@ async def test_the_answer_to_a_deferral_reaches_the_ticket(rig):
     await rig.fake._append(await rig.fake.raw("ChangeRequest", "chg-1"), "submissions", answer)
     await rig.run(10)
     assert rig.people.comments(number)[-1].count("Answer of jo to a deferral: Yes, on Monday") == 1
+
+
+async def test_a_later_comment_has_what_is_unusual_in_the_plan(rig):
+    number = await rig.submitted(promote=False)
+    await rig.fake.edit("Release", "payments-1.0.0", hold={"reason": "CVE-1"})
+    await rig.fake.settle()
+    status = {"plans": [{**plan, "adoption": True} for plan in rig.change["plans"]]}
+    rig.cluster.remember(await rig.fake.cluster.patch_status("ChangeRequest", "payments", "chg-1", status))
+    await rig.worker.step()
+
+    [comment] = rig.people.comments(number)
+    assert "\nPut on hold: CVE-1" in comment
+    assert "\nAdopted: what already runs in production" in comment
+    assert not await rig.worker.step()

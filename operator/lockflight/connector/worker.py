@@ -205,8 +205,10 @@ class Worker:
         context = {"system": self._name, "stack": meta.namespace, "change": meta.name, "task": task.name}
         try:
             change = await self._cluster.fresh(change)
-            if task in tasks(change, self._name, self._cluster.deployments):
-                await writer.carry_out(change, task)
+            # The task was found in a copy without the plans, so its text may lack what they say.
+            due = {_task_id(change, each): each for each in tasks(change, self._name, self._cluster.deployments)}
+            if (complete := due.get(_task_id(change, task))) is not None:
+                await writer.carry_out(change, complete)
                 log.info("done", **context)
         except NotLeaderError:
             raise
