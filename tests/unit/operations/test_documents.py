@@ -4,7 +4,7 @@ from datetime import datetime
 
 import pytest
 
-from lockflight.operations.documents import Sources
+from lockflight.operations.documents import Sources, _first_created
 from lockflight.operations.errors import CliError, ForbiddenError, NotFoundError, UnreachableError
 from lockflight.ports.errors import PortError
 from tests.unit.cli.fakes import NOW, STACK
@@ -27,6 +27,7 @@ from tests.unit.operations.desk import (
     use,
 )
 from tests.unit.operations.records import Past, damaged, in_stack
+from tests.unit.policy import builders
 
 NO_RECORDS = {"hidden": ["AuditRecord"]}
 
@@ -160,6 +161,18 @@ def test_why_there_is_no_document(name, objects, options, phrase):
         sources(past, *objects, **options).of_release(name)
     assert says(str(error.value), phrase)
     assert ("not found" in str(error.value)) is (phrase == "not found")
+
+
+def test_a_deleted_change_is_not_taken_for_a_release_with_its_name():
+    deleted = change()
+    found, name = sources(Past().seal("Submitted", deleted, 9)), deleted["metadata"]["name"]
+    expect(Refused("was deleted"), lambda: found.of_change(name))
+    expect(Refused("not found"), lambda: found.of_release(name))
+
+
+def test_all_records_are_needed_if_one_of_the_objects_is_unknown():
+    known = builders.promotion()
+    assert (_first_created([known]), _first_created([known, None])) == (known.metadata.creation_timestamp, None)
 
 
 def test_records_that_have_left_the_cluster_may_name_it():

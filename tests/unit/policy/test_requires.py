@@ -76,7 +76,7 @@ CLOSED: tuple[tuple[str, dict[str, Any]], ...] = (
 def test_incompatible_releases_wait(reason: str, given: dict[str, Any]) -> None:
     found = verdict(reasons.REQUIRES, beside_ledger(**given))
     assert (found.outcome, found.reason) == (Outcome.WAITING, reason)
-    assert found.retry_at is not None
+    assert found.retry_at > NOW
 
 
 @pytest.mark.parametrize(("reason", "given"), CLOSED)

@@ -8,8 +8,8 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePhase
 from lockflight.api.common import condition
 from lockflight.api.environment_rules import Debt
-from lockflight.api.next_steps import StepAction
-from lockflight.api.promotion import Action, Phase
+from lockflight.api.next_steps import StepAction, StepObject
+from lockflight.api.promotion import Action, GateStatus, Outcome, Phase
 from lockflight.policy.changes.following import Follower
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.gates import soak
@@ -25,6 +25,7 @@ from tests.unit.policy.builders import (
     FIVE,
     NOW,
     ROOT,
+    STACK,
     calendar,
     change,
     emergency,
@@ -33,6 +34,7 @@ from tests.unit.policy.builders import (
     passage,
     promotion,
     release,
+    use,
     world,
 )
 from tests.unit.policy.tables.cases import STOP, effective, inputs_of, stack, with_status
@@ -100,6 +102,21 @@ def test_the_deadlines_are_those_of_the_production_that_the_change_names():
     objects = Objects(release(), (scheduled,), stages=stack(environment("second")))
     approve = step(StepAction.APPROVE, "cab", "approve it", scheduled)
     assert DueDates(objects, NOW).dated(approve, objects.subject).by == NOW + hours(2)
+
+
+@pytest.mark.parametrize("action", [StepAction.RATIFY, StepAction.REVIEW])
+def test_what_comes_after_a_deployment_is_not_due_at_its_start(action):
+    scheduled = change(schedule=during(2, 8))
+    objects = Objects(release(), (scheduled,))
+    assert DueDates(objects, NOW).dated(step(action, "cab", "decide", scheduled), objects.subject).by is None
+
+
+@pytest.mark.parametrize(("used_by", "expected"), [("uid-last", StepAction.END), ("uid-earlier", StepAction.PROMOTE)])
+def test_only_the_change_that_was_rejected_on_the_way_is_to_be_canceled(used_by, expected):
+    result = condition(reasons.SUCCEEDED, False, reasons.CHANGE_REJECTED, "rejected", generation=1, now=NOW)
+    last = with_status(promotion("last", phase=Phase.REJECTED), conditions=(result,))
+    (found,) = Objects(release(), (change(used_by=[use(used_by)]),), (last,)).entering()
+    assert found.action is expected
 
 
 @pytest.mark.parametrize("is_automatic", [True, False])
@@ -173,3 +190,14 @@ def test_a_promotion_only_shows_what_a_change_ahead_of_it_needs_now(not_passed, 
     testing = promotion(to="uat", phase=Phase.DEPLOYING)
     found = next_steps(testing, Objects(release(passed=()), (unplanned,), (testing,)), NOW)
     assert any(each.action is StepAction.REPAIR for each in found) == is_shown
+
+
+def test_a_release_that_waits_for_an_emergency_is_told_of_its_review_and_not_of_its_owed_tests():
+    tests = Debt(gate=reasons.ORDER, environment="production", upstream="local", since=NOW, due_by=NOW)
+    owing = with_status(emergency(phase=ChangePhase.REVIEW, used_by=[use("u", finished=True)]), debts=[tests])
+    blocker = StepObject(kind="ChangeRequest", namespace=STACK, name=owing.metadata.name)
+    gate = GateStatus(name=reasons.REVIEW_DEBT, outcome=Outcome.WAITING, reason="Overdue", blockers=(blocker,))
+    objects = Objects(release(passed=()), (owing,))
+    assert [each.action for each in next_steps(owing, objects, NOW)] == [StepAction.REVIEW, StepAction.UNDER_WAY]
+    found = next_steps(with_status(promotion(changeRequestRef={"name": "own"}), gates=(gate,)), objects, NOW)
+    assert [each.action for each in found] == [StepAction.REVIEW]

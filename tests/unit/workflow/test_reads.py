@@ -26,6 +26,13 @@ def test_the_readers_of_a_topic_are_tracked(reads: Reads) -> None:
     assert reads.readers([CALENDAR]) == {ANN}
 
 
+def test_a_topic_that_nobody_reads_anymore_takes_no_memory(reads: Reads) -> None:
+    for topic in (FREEZE, CALENDAR):
+        with reads.during(ANN):
+            reads.note(topic)
+    assert reads._readers.keys() == reads._shared.keys() == {CALENDAR}
+
+
 def test_a_change_during_a_reconciliation_finds_its_readers(reads: Reads) -> None:
     with reads.during(ANN):
         reads.note(FREEZE)

@@ -127,6 +127,17 @@ async def test_a_freeze_that_aborts_names_what_it_leaves_to_be_verified(tmp_path
     assert await company.running("production") == {"app": "1.0.0"}
 
 
+async def test_a_freeze_says_nothing_of_a_deployment_in_another_tier(tmp_path):
+    company = await started(await live(tmp_path), **REPORTED)
+    assert PROMOTION not in await company.run("rita", "freeze now --abort --tier UAT --reason INC-7 --time-zone UTC")
+
+
+async def test_nobody_is_told_to_abort_what_has_just_been_aborted(tmp_path):
+    company = await started(await live(tmp_path), **MEASURED)
+    await company.edit("Promotion", PROMOTION, abort=True)
+    assert f"abort {PROMOTION}" not in await company.run("jo", f"hold {RELEASE} --reason Leak")
+
+
 @pytest.mark.parametrize("stop", [f"abort {PROMOTION}", "freeze now --abort --reason INC-7 --time-zone UTC"])
 async def test_an_abort_between_clusters_says_that_the_first_keeps_the_release(tmp_path, stop):
     company = await started(await in_two_clusters(tmp_path))

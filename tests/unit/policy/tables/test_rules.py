@@ -1,6 +1,7 @@
 """What the approval of a rule covers, and how the last approved version is kept and compared."""
 
 import json
+from dataclasses import replace
 from functools import reduce
 
 import pytest
@@ -10,6 +11,7 @@ from lockflight.api.in_force import InForce
 from lockflight.policy.approvals.decisions import new_rule_approvals, questions
 from lockflight.policy.audit.chain import rule_spec_as_written
 from lockflight.policy.gates.rules import (
+    Repair,
     RuleChange,
     baseline_digest,
     changes_since_approval,
@@ -17,12 +19,14 @@ from lockflight.policy.gates.rules import (
     identities_approved_with,
     last_approved_spec,
     rule_digest,
+    rule_status,
     rule_statuses,
     with_metrics_servers,
 )
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.former_digests import rule_spec
-from tests.unit.policy.builders import ROOT, approval, calendar, digest, environment, world
+from lockflight.policy.terms.persons import Persons
+from tests.unit.policy.builders import EVERYBODY, ROOT, approval, calendar, digest, environment, world
 from tests.unit.policy.tables.cases import with_spec, with_status
 
 BASELINE = environment(namespace=ROOT, governance={"approvals": [{"role": "cab"}]}, soak="1h")
@@ -138,3 +142,19 @@ def test_the_rights_of_a_rules_approver_are_not_checked_again_once_it_is_in_forc
     sealed = with_status(pending, in_force=InForce(generation=1, plan_digest=content, approvals=(0,), independent=True))
     assert "gus" in {each.user for each in questions(world(environment=pending))}
     assert "gus" not in {each.user for each in questions(world(environment=sealed))}
+
+
+@pytest.mark.parametrize("is_applied", [True, False])
+def test_a_repair_relies_on_the_last_approved_baseline_only_while_its_identities_still_apply(is_applied):
+    content = baseline_digest(BASELINE, ROBOTS)
+    baseline = with_status(
+        BASELINE,
+        governance=BASELINE.spec.governance,
+        approved_spec=json.dumps({"identities": ROBOTS.as_written()}),
+        approvals=(approval("gus", plan_digest=content),),
+        in_force=InForce(generation=1, plan_digest=content, approvals=(0,), independent=True),
+    )
+    persons = Persons(NOBODY, (Persons(ROBOTS),) if is_applied else ())
+    s = world(environment=environment(governance=BASELINE.spec.governance), rights=replace(EVERYBODY, persons=persons))
+    assert not rule_status(s, s.effective, baseline, None).approved
+    assert rule_status(s, s.effective, baseline, Repair.ROLLBACK).approved is is_applied

@@ -315,6 +315,11 @@ def test_a_problem_of_one_cluster_is_that_of_the_environment(eu, us, expected):
     assert combined(eu, us) is expected
 
 
+def test_there_is_no_plan_if_no_cluster_answers_although_all_have_the_release():
+    found = {"eu": BROKEN, "us": BROKEN}
+    assert module._combine(found, dict.fromkeys(found)) is BROKEN
+
+
 def test_a_removal_leaves_out_clusters_in_which_nothing_runs():
     gone = assessment(plan=replace(planned(), removes=(RemovedHelmRelease("payments-app", 1, is_gone=True),)))
     assert list(combined(NOTHING, assessment()).by_cluster) == ["us"]

@@ -83,6 +83,15 @@ async def test_a_late_fix_takes_over_the_conditions_of_its_candidate():
     assert await told(holding(RELEASE, NEXT, candidate, made), made) == [("Condition", "candidate")]
 
 
+async def test_a_late_fix_remembers_the_terms_of_its_candidate_when_that_change_is_deleted():
+    candidate = change("candidate", together=["ledger-1.0.0"])
+    made = change(release_name="payments-2.5.0", replaces={"release": "payments-2.4.0", "train": "2026.12"})
+    seen = await history(holding(RELEASE, NEXT, candidate, made), made)
+    assert (seen.candidate.change, seen.candidate.together) == ("candidate", ("ledger-1.0.0",))
+    made = with_status(made, history=seen)
+    assert (await history(holding(RELEASE, NEXT, made), made)).candidate == seen.candidate
+
+
 @pytest.mark.parametrize(
     "made",
     [

@@ -3,6 +3,7 @@
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -15,7 +16,7 @@ from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.scans.keeping import image_subject
 from lockflight.policy.terms.helm_history import revisions_from_status
-from lockflight.policy.terms.plan import DataUse, Plan, Ref
+from lockflight.policy.terms.plan import DataUse, Plan, PlanProblem, Ref
 from lockflight.ports.errors import GoneError, RefusedError, UnreachableError
 from lockflight.workflow.gather import gatherer
 from lockflight.workflow.gather.snapshot import effective_environment
@@ -254,6 +255,21 @@ async def test_a_rollback_whose_chart_is_gone_says_so_if_helms_history_cannot_he
     stack.charts.down = True
     stack.helm.recorded = failing(DOWN)
     assert (await stack.fresh()).plan.reason == "RegistryUnreachable"
+
+
+@cases("started, is_planned_again", {"before its start": (None, True), "after it": (b.NOW, False)})
+async def test_a_rollback_keeps_the_plan_that_it_has_begun_with(
+    monkeypatch: pytest.MonkeyPatch, started: Any, is_planned_again: bool
+) -> None:
+    stack = Stack()
+    rendered = (await stack.fresh()).plan.digest
+    rollback = b.promotion("back", action="Rollback", started=started)
+    stack.promotion = stack.put(with_status(rollback, plan=b.plan_status(plan=rendered)))
+    stack.put(deployed(stack.new))
+    stack.helm.put(TARGET, revisions_from_status(row(stack.new))[0])
+    other = PlanProblem("PlanChanged", "Helm's history says something else")
+    monkeypatch.setattr(gatherer, "plan_rollback", AsyncMock(return_value=other))
+    assert ((await stack.fresh()).plan is other) is is_planned_again
 
 
 @cases(

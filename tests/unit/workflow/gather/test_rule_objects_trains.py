@@ -78,6 +78,14 @@ async def test_a_waiting_release_follows_its_train_when_that_is_moved_and_moved_
     assert (moved.production > first.production, back) == (True, first)
 
 
+async def test_a_release_that_nobody_promotes_is_not_written_again_when_its_train_is_moved() -> None:
+    site = Rules(BASELINE, b.environment(**CALENDAR), b.calendar())
+    await site.decide(b.calendar())
+    (first,), _ = await trains(site, FRESH)
+    once_moved = first.with_fields(moved="a holiday", production=first.production + timedelta(days=2))
+    assert await trains(site, with_status(KNOWN, trains=[once_moved])) == ((once_moved,), None)
+
+
 async def test_with_two_calendars_the_first_departure_is_awaited() -> None:
     site = Rules(b.environment(**CALENDAR), b.calendar(), b.calendar("other", sprint={"start": "2026-11-09"}))
     other = b.environment("second", calendarRef={"name": "other"})

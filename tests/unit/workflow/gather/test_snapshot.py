@@ -86,6 +86,7 @@ def for_old(name: str = "old", **given: Any) -> Any:
         "or a command asks beforehand": (with_meta(LATER, uid=PLANNED_UID), [b.change("a", used_by=DONE)], ["a"]),
         "an unfit one gives way": (DEPLOY, [unfit("a"), b.change("b")], ["b"]),
         "alone, it says why it does not fit": (DEPLOY, [unfit("a")], ["a"]),
+        "also after an earlier attempt": (LATER, [unfit("a", used_by=USED)], ["a"]),
         "its hold is not escaped": (DEPLOY, [unfit("a", hold={"reason": "wait"}), b.change("b")], ["a", "b"]),
         "one in use does not give way": (DEPLOY, [b.change("a", used_by=USED), b.change("b")], ["a", "b"]),
         "nor one that was used elsewhere": (
@@ -336,6 +337,11 @@ def test_the_changes_of_all_that_wait_for_the_target_decide_who_goes_first() -> 
     other = b.promotion("other", release_name=OLD.metadata.name, changeRequestRef={"name": "named"})
     changes = (b.change("named", release_name="x"), for_old(), b.change("uat", environments=["uat"]), BULK)
     assert sorted(names(built(other, *changes).environment_changes)) == ["chg-all", "named", "old"]
+
+
+def test_a_change_that_has_been_carried_out_or_has_ended_gives_no_precedence() -> None:
+    past = [b.change(phase.lower(), phase=phase) for phase in (ChangePhase.REVIEW, ChangePhase.CLOSED)]
+    assert names(built(b.change("open"), *past).submitted_changes) == ["open"]
 
 
 @cases(
