@@ -104,8 +104,8 @@ async def test_the_record_stands_still_while_the_audit_trail_cannot_be_read() ->
     assert await versions(site, environment, row(NEW)) == [("payments", "2.3.2")]
 
 
-def accepted(change: Any, environment: str = "production") -> Any:
-    undone = {"environment": environment, "fix": FIX["release"], "route": "Emergency", "message": "it undoes the fix"}
+def accepted(change: Any, environment: str = "production", route: str = "Emergency") -> Any:
+    undone = {"environment": environment, "fix": FIX["release"], "route": route, "message": "it undoes the fix"}
     return with_status(change, undoes=[{**undone, "accepted_by": "alice@example"}])
 
 
@@ -123,6 +123,7 @@ def accepted(change: Any, environment: str = "production") -> Any:
         "it was built after the fix": ([{**FIX, "created_at": b.NOW - b.hours(72)}], [], []),
         "its change has not judged that yet": ([FIX], [b.change()], [True]),
         "its change accepts the loss": ([FIX], [accepted(b.change())], []),
+        "it only accepts undoing a rollback": ([FIX], [accepted(b.change(), route="Rollback")], [True]),
         "before it has a phase": ([FIX], [accepted(with_status(b.change(), phase=None))], []),
         "that change has ended": ([FIX], [accepted(b.change(phase=ChangePhase.EXPIRED))], [True]),
         "it is for another environment": ([FIX], [accepted(b.change(environments=["uat"]))], [True]),
