@@ -332,6 +332,10 @@ class Decider:
         if not all_roles:
             msg = "it is not known which role decides here: name yours with --role ROLE"
             raise InputError(msg, field="role")
+        if not held and vote.on_behalf_of:
+            rights = " or ".join(f"approvalroles/{role}" for role in all_roles)
+            msg = f"to decide for {vote.on_behalf_of}, you need the verb {verb} on {rights} in {self._app.namespace}"
+            raise ForbiddenError(msg, advice="ask the platform team to grant it")
         if not held:
             msg = f"you do not have the role {' or '.join(all_roles)} in {self._app.namespace}"
             raise ForbiddenError(msg, advice=f"{self._app.command('whoami')} shows your roles")

@@ -160,7 +160,7 @@ LOSSES = change(
         ),
         "which does not stop others": ({"hidden": ["Environment", "Release"]}, Vote(YES), "cab"),
         "a deputy": ({"rights": "deputize:cab"}, Vote(YES, on_behalf_of="bob"), "cab"),
-        "an approver is no deputy": ({}, Vote(YES, on_behalf_of="bob"), Refused("do not have the role")),
+        "an approver is no deputy": ({}, Vote(YES, on_behalf_of="bob"), Refused("need the verb deputize")),
         "no deputy for the creator": (
             {"rights": "deputize:cab"},
             Vote(YES, on_behalf_of="jo"),
@@ -184,7 +184,7 @@ LOSSES = change(
         "a shared account does not relay": (
             {"user": "kubernetes-admin", "rights": "relay:cab"},
             Vote(YES, on_behalf_of="bob"),
-            Refused("do not have the role"),
+            Refused("need the verb deputize"),
         ),
         "a program does not approve": ({"user": ROBOT}, Vote(YES), Refused("only a person")),
         "a wildcard verb grants no role": ({"rights": f"approve:cab {CANARY}:*"}, Vote(YES), Refused("administrator")),
