@@ -16,7 +16,7 @@ async def test_every_channel_tells_what_happened(name, tmp_path):
 
 
 async def test_every_row_happens_in_a_history_and_every_channel_is_read(tmp_path):
-    readings = [each for name in HISTORIES for each in await readings_of(name, tmp_path)]
+    readings = [each for name in HISTORIES for each in await readings_of(name, tmp_path / name)]
     assert {each.channel for each in readings} == set(Channel)
     for channel in (Channel.PAGE, Channel.DIFF, Channel.RECORD):
         rows = {fact.row for each in readings if each.channel is channel for fact in each.facts}
