@@ -1,5 +1,5 @@
 # The operator's image: Python, Helm, Lockflight; no shell is needed to run it, no root, nothing written outside mounts.
-# Build: docker build -t registry.example/lockflight:0.5.0 .
+# Build: docker build -t registry.example/lockflight:0.6.0 .
 # For a release name the bases by digest: --build-arg PYTHON_IMAGE=…@sha256:… --build-arg GO_IMAGE=…@sha256:…
 ARG PYTHON_IMAGE=docker.io/library/python:3.13-slim-bookworm
 ARG GO_IMAGE=docker.io/library/golang:1.26-bookworm

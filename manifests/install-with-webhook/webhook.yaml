@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lockflight
     app.kubernetes.io/name: lockflight-webhook
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 spec:
   podSelector:
     matchLabels:
@@ -40,7 +40,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lockflight
     app.kubernetes.io/name: lockflight-webhook
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -57,7 +57,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lockflight
     app.kubernetes.io/name: lockflight-webhook
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -66,7 +66,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lockflight
     app.kubernetes.io/name: lockflight-webhook
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 rules:
 - apiGroups:
   - ''
@@ -91,7 +91,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lockflight
     app.kubernetes.io/name: lockflight-webhook
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -109,7 +109,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lockflight
     app.kubernetes.io/name: lockflight-webhook
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 spec:
   selector:
     app.kubernetes.io/instance: lockflight
@@ -128,7 +128,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lockflight
     app.kubernetes.io/name: lockflight-webhook
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 spec:
   replicas: 2
   selector:
@@ -225,7 +225,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lockflight
     app.kubernetes.io/name: lockflight-webhook
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
   annotations:
     admissions.enforcer/disabled: 'true'
 webhooks:

@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 spec:
   podSelector:
     matchLabels:
@@ -40,7 +40,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 automountServiceAccountToken: false
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -50,7 +50,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -67,7 +67,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -82,7 +82,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -97,7 +97,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     lockflight.dev/aggregate-to-access-view: 'true'
     lockflight.dev/aggregate-to-access-operate: 'true'
 rules:
@@ -117,7 +117,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     lockflight.dev/aggregate-to-access-operate: 'true'
     lockflight.dev/aggregate-to-access-edit: 'true'
 rules:
@@ -155,7 +155,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 rules:
 - apiGroups:
   - lockflight.dev
@@ -185,7 +185,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 rules:
 - apiGroups:
   - lockflight.dev
@@ -308,7 +308,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -321,7 +321,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -334,7 +334,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -347,7 +347,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -360,7 +360,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -373,7 +373,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -386,7 +386,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -399,7 +399,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -412,7 +412,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -425,7 +425,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -438,7 +438,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -451,7 +451,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -464,7 +464,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -477,7 +477,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -490,7 +490,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -503,7 +503,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     lockflight.dev/aggregate-to-viewer: 'true'
     lockflight.dev/aggregate-to-release-manager: 'true'
     lockflight.dev/aggregate-to-train-manager: 'true'
@@ -555,7 +555,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     lockflight.dev/aggregate-to-release-manager: 'true'
 rules:
 - apiGroups:
@@ -599,7 +599,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     lockflight.dev/aggregate-to-train-manager: 'true'
 rules:
 - apiGroups:
@@ -655,7 +655,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     lockflight.dev/aggregate-to-approver: 'true'
     lockflight.dev/aggregate-to-cab: 'true'
     lockflight.dev/aggregate-to-emergency-cab: 'true'
@@ -698,7 +698,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     lockflight.dev/aggregate-to-approver: 'true'
     lockflight.dev/aggregate-to-cab: 'true'
     lockflight.dev/aggregate-to-emergency-cab: 'true'
@@ -721,7 +721,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     lockflight.dev/aggregate-to-cab: 'true'
 rules:
 - apiGroups:
@@ -741,7 +741,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     lockflight.dev/aggregate-to-emergency-cab: 'true'
 rules:
 - apiGroups:
@@ -761,7 +761,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     lockflight.dev/aggregate-to-signer: 'true'
 rules:
 - apiGroups:
@@ -780,7 +780,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     lockflight.dev/aggregate-to-attester: 'true'
     lockflight.dev/aggregate-to-waiver: 'true'
 rules:
@@ -801,7 +801,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     lockflight.dev/aggregate-to-deputy: 'true'
 rules:
 - apiGroups:
@@ -820,7 +820,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     lockflight.dev/aggregate-to-relay: 'true'
 rules:
 - apiGroups:
@@ -840,7 +840,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     lockflight.dev/aggregate-to-governor: 'true'
     lockflight.dev/aggregate-to-platform-admin: 'true'
 rules:
@@ -866,7 +866,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     lockflight.dev/aggregate-to-platform-admin: 'true'
 rules:
 - apiGroups:
@@ -898,7 +898,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     lockflight.dev/aggregate-to-platform-admin: 'true'
 rules:
 - apiGroups:
@@ -926,7 +926,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     lockflight.dev/aggregate-to-incident-manager: 'true'
 rules:
 - apiGroups:
@@ -951,7 +951,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     lockflight.dev/aggregate-to-auditor: 'true'
 rules:
 - apiGroups:
@@ -1006,7 +1006,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -1024,7 +1024,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 rules:
 - apiGroups:
   - lockflight.dev
@@ -1043,7 +1043,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 rules:
 - apiGroups:
   - coordination.k8s.io
@@ -1078,7 +1078,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 rules:
 - apiGroups:
   - coordination.k8s.io
@@ -1097,7 +1097,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 rules:
 - apiGroups:
   - lockflight.dev
@@ -1120,7 +1120,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1138,7 +1138,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1156,7 +1156,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1174,7 +1174,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 spec:
   selector:
     app.kubernetes.io/name: lockflight
@@ -1193,7 +1193,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 spec:
   replicas: 1
   strategy:
