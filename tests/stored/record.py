@@ -45,6 +45,7 @@ HAS_FORMAT_3 = "ChangeSystem" in first("api.kinds:BY_NAME")
 HAS_FORMAT_4 = "delete_data" in first("api.release:ReleaseSpec").model_fields
 HAS_FORMAT_5 = "together" in SPEC
 HAS_FORMAT_6 = "undoes" in first("api.changerequest:ChangeRequestStatus").model_fields
+HAS_FORMAT_7 = "current_images" in first("api.release:ReleaseSpec").model_fields
 INTERRUPTED = object()
 """What a situation returns if the operator must not work any more."""
 
@@ -58,6 +59,8 @@ if HAS_FORMAT_5:
     import since_format_5
 if HAS_FORMAT_6:
     import since_format_6
+if HAS_FORMAT_7:
+    import since_format_7
 
 
 async def data_classes(fake):
@@ -362,11 +365,13 @@ async def main():
     recorded = {name: await record(make) for name, make in situations.items()}
     for make, world in since_format_3().items() if HAS_FORMAT_3 else ():
         recorded[make.__name__.replace("_", " ")] = await record(make, world)
-    for make, world in since_format_4.WORLDS.items() if HAS_FORMAT_4 else ():
+    surrounded = (since_format_4.WORLDS if HAS_FORMAT_4 else {}) | (since_format_7.WORLDS if HAS_FORMAT_7 else {})
+    for make, world in surrounded.items():
         recorded[make.__name__.replace("_", " ")] = await record_with_surroundings(make, world)
     in_folders = (
         *(since_format_5.SITUATIONS if HAS_FORMAT_5 else ()),
         *(since_format_6.SITUATIONS if HAS_FORMAT_6 else ()),
+        *(since_format_7.SITUATIONS if HAS_FORMAT_7 else ()),
     )
     for make in in_folders:
         with tempfile.TemporaryDirectory() as folder:

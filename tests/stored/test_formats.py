@@ -38,6 +38,7 @@ SINCE_FORMAT_3 = FORMATS[FORMATS.index("format-3") :]
 SINCE_FORMAT_4 = FORMATS[FORMATS.index("format-4") :]
 SINCE_FORMAT_5 = FORMATS[FORMATS.index("format-5") :]
 SINCE_FORMAT_6 = FORMATS[FORMATS.index("format-6") :]
+SINCE_FORMAT_7 = FORMATS[FORMATS.index("format-7") :]
 
 
 def _leaves(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:
@@ -495,6 +496,24 @@ async def test_what_stopped_a_candidate_or_let_it_go_still_does(format_: str, na
     world.clock.move_to(datetime.fromisoformat("2027-02-23T08:00Z"))
     await world.settle()
     assert (await world.running("production") == {"app": "1.1.0"}) == leaves
+
+
+@pytest.mark.parametrize("format_", SINCE_FORMAT_7)
+@pytest.mark.parametrize(
+    ("name", "day", "runs"),
+    [
+        ("candidate waits for its train", "2027-02-23", "1.1.0"),
+        ("candidate approved under a condition", "2027-02-23", "1.0.0"),
+        ("change of a candidate held", "2027-02-23", "1.0.0"),
+        ("successor contains what was rolled back", "2027-03-23", "1.0.0"),
+        ("return of what was rolled back accepted", "2027-03-23", "1.2.0"),
+    ],
+)
+async def test_a_train_takes_only_what_nobody_has_stopped(format_: str, name: str, day: str, runs: str) -> None:
+    world = await _upgraded(Stored(format_, name))
+    world.clock.move_to(datetime.fromisoformat(f"{day}T08:00Z"))
+    await world.settle()
+    assert await world.running("production") == {"app": runs}
 
 
 @pytest.mark.parametrize("version", FORMATS)

@@ -45,12 +45,14 @@ def test_the_records_give_the_delivery_figures_of_the_objects(format_: str) -> N
             for each in promotions
             if recorded.archived_before or not (each.status.phase and each.status.phase.final)
         ]
+        # A change is recorded with its rollbacks when it ends.
+        open_changes = [each for each in changes if not (each.status.phase and each.status.phase.ended)]
         environments = sorted({each.spec.environment_ref.name for each in promotions})
         of_objects, of_trail = (
             recent_figures(history.promotions, history.releases, history.changes, environments, now)
             for history in (
                 DeliveryRecords().history(promotions, releases, changes),
-                recorded.history(kept, releases, ()),
+                recorded.history(kept, releases, open_changes),
             )
         )
         assert (of_trail, recorded.has_unreadable) == (of_objects, False), stored
