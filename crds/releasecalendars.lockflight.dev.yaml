@@ -1034,6 +1034,10 @@ spec:
                       description: Name of the train.
                       maxLength: 253
                       type: string
+                    postponed:
+                      description: 'true: its time has come, but it is held by an edit of the calendar that would delay
+                        it.'
+                      type: boolean
                     production:
                       description: When the train may enter tier Production.
                       format: date-time
@@ -1133,6 +1137,10 @@ spec:
                       description: Name of the train.
                       maxLength: 253
                       type: string
+                    postponed:
+                      description: 'true: its time has come, but it is held by an edit of the calendar that would delay
+                        it.'
+                      type: boolean
                     production:
                       description: When the train may enter tier Production.
                       format: date-time

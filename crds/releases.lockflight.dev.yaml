@@ -2442,8 +2442,8 @@ spec:
               trains:
                 description: Release trains assigned by the calendars of the stack's environments.
                 items:
-                  description: The release train assigned by a calendar. Later edits of the calendar only change it if
-                    they move this train.
+                  description: The release train assigned by a calendar. Its times follow the approved calendar until
+                    the release is live.
                   properties:
                     calendar:
                       description: The ReleaseCalendar, as namespace/name.
@@ -2458,6 +2458,16 @@ spec:
                       description: Cut-off of the train.
                       format: date-time
                       pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                    firstDay:
+                      description: First day of the train's first sprint.
+                      maxLength: 10
+                      pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}$
+                      type: string
+                    lastDay:
+                      description: Last day of its last sprint, from which its times count.
+                      maxLength: 10
+                      pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}$
                       type: string
                     missed:
                       description: Trains that the release missed.

@@ -7,8 +7,8 @@ from unittest.mock import patch
 import pytest
 
 from lockflight.api.next_steps import StepAction
+from lockflight.policy.changes.rule_steps import rule_steps
 from lockflight.policy.steps import due_dates, stops
-from lockflight.policy.steps.changes import rule_steps
 from lockflight.policy.steps.deadlines import deadlines_of
 from tests.simulation.history import Outcome, Step, play
 from tests.simulation.judge.model import UAT

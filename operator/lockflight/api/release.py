@@ -613,13 +613,16 @@ class EarlierPassage(Schema):
 
 _CalendarKey = Annotated[str, Field(max_length=63 + 1 + 253)]
 """namespace/name."""
+_Day = Annotated[str, Field(pattern=r"^[0-9]{4}-[0-9]{2}-[0-9]{2}$", max_length=10)]
 
 
 class Boarded(Schema):
-    """The release train assigned by a calendar. Later edits of the calendar only change it if they move this train."""
+    """The release train assigned by a calendar. Its times follow the approved calendar until the release is live."""
 
     calendar: _CalendarKey = Field(description="The ReleaseCalendar, as namespace/name.")
     name: ObjectName = Field(description="Name of the train.")
+    first_day: _Day | None = Field(None, description="First day of the train's first sprint.")
+    last_day: _Day | None = Field(None, description="Last day of its last sprint, from which its times count.")
     cut_off: Time = Field(description="Cut-off of the train.")
     candidate: Time = Field(description="When the train enters tier UAT.")
     production: Time = Field(description="When the train enters tier Production.")

@@ -434,6 +434,9 @@ class TrainStatus(Schema):
     candidate: Time = Field(description="When the train may enter tier UAT.")
     production: Time = Field(description="When the train may enter tier Production.")
     production_until: Time = Field(description="When the train's time to enter production ends.")
+    postponed: bool | None = Field(
+        None, description="true: its time has come, but it is held by an edit of the calendar that would delay it."
+    )
 
 
 class FrozenTrain(Schema):

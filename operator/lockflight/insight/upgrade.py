@@ -21,6 +21,7 @@ from lockflight.api.standardchange import StandardChange
 from lockflight.insight.stack_objects import StackObjects
 from lockflight.insight.upgrade_fixes import waiting_releases
 from lockflight.insight.upgrade_tickets import ticket_concerns
+from lockflight.insight.upgrade_trains import new_times
 from lockflight.policy.analysis.reach import LONG_RANGE
 from lockflight.policy.analysis.rules import SHORTEN_RANGE, waits_for_ranges
 from lockflight.policy.approvals.failures import legacy_evidence, standing_failures
@@ -128,6 +129,7 @@ def findings(installation: Installation, version: str, now: datetime) -> list[Fi
         found += _standing_failures(objects)
         found += _exchanged_changes(namespace, objects, shared)
         found += _replanned_rollbacks(objects)
+        found += _train_times(objects, shared, now)
         for obj in objects:
             found += _deciders(obj, persons)
             if isinstance(obj, ChangeRequest):
@@ -222,6 +224,14 @@ def _undone_fixes(stack: str, root: str, objects: Sequence[AnyObject], now: date
         reason = reasons.HOTFIX_NOT_INCLUDED if is_refused else waiting_reason(undone)
         ways = describe_ways_on(release, undone, change)
         yield _about(release, Level.ATTENTION, reason, message, ways if is_refused else f"after the upgrade, {ways}")
+
+
+def _train_times(objects: Sequence[AnyObject], shared: Sequence[AnyObject], now: datetime) -> Iterator[Finding]:
+    for each in new_times(objects, shared, now):
+        meta, fix = each.release.metadata, "nothing, if the calendar is right"
+        if each.is_earlier:
+            fix += f"; otherwise, before the upgrade: lockflight -n {meta.namespace} hold {meta.name} --reason WHY"
+        yield _about(each.release, Level.ATTENTION, reasons.TRAIN_TIMES_CHANGE, each.message, fix)
 
 
 def _giving_way(stack: StackObjects) -> Iterator[Finding]:

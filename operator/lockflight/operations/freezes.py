@@ -23,7 +23,6 @@ from lockflight.api.in_force import as_written
 from lockflight.api.kinds import FREEZE_WINDOW, RELEASE
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.insight.views.rule import rejection_of
 from lockflight.operations.builds import list_present
 from lockflight.operations.errors import ForbiddenError, InputError
 from lockflight.operations.manifests import Manifest
@@ -43,6 +42,7 @@ from lockflight.policy.calendar.freezes import ActiveFreeze, describe_frozen_tra
 from lockflight.policy.calendar.recurrence import Span
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.windows import Target, critical_freezes, freeze_occurrences, freeze_selects
+from lockflight.policy.terms.edits import rejection_of
 from lockflight.policy.terms.services import service_of
 
 END_OF_HOLD: Final = {"lift": {"reason": "The hold has ended."}}

@@ -15,7 +15,6 @@ from lockflight.api.release import Release
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.decisions import DEFERRED
 from lockflight.insight.roles import required_roles
-from lockflight.insight.views.rule import rejection_of
 from lockflight.policy.approvals.decisions import separates_functions
 from lockflight.policy.approvals.required import (
     barred_from_approving,
@@ -32,6 +31,7 @@ from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.environments.fates import Fate
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.baselines import baseline_for_tier
+from lockflight.policy.terms.edits import rejection_of
 from lockflight.policy.terms.persons import Persons
 from lockflight.policy.terms.rights import APPROVE, RELEASE_MANAGER
 

@@ -296,8 +296,10 @@ async def reconcile_calendar(deps: Deps, calendar: ReleaseCalendar) -> datetime 
         freezes = deps.store.list_cached(FreezeWindow, deps.options.root_namespace, calendar.metadata.namespace)
         frozen = frozen_trains(calendar, freezes, now)
         calendar_status = calendar_status.with_fields(**periods, frozen_trains=frozen)
-        ready, reason = True, reasons.VALID
-        next_check = min((t for t in (next_check, next_period_change) if t is not None), default=None)
+        unknown = trains_of(calendar).unknown_moves(now)
+        ready, reason = not unknown, reasons.MOVED_TRAIN_UNKNOWN if unknown else reasons.VALID
+        message = trains.describe_unknown_moves(unknown) if unknown else message
+        next_check = min(filter(None, (next_check, next_period_change, *unknown.values())), default=None)
     except InvalidTime as error:
         calendar_status, ready, reason = ReleaseCalendarStatus(), False, reasons.CALENDAR_INVALID
         calendar_status = calendar_status.with_fields(past_trains=calendar.status.past_trains)
@@ -362,22 +364,18 @@ def _sprints_trains_and_meeting(
     calendar: ReleaseCalendar, now: datetime
 ) -> tuple[ReleaseCalendarStatus, datetime | None, str]:
     """The status, when it changes, and a message about the next cut-off. Raises InvalidTime."""
-    meta, calendar_trains, meeting = calendar.metadata, trains_of(calendar), next_meeting(calendar, now)
+    calendar_trains, meeting = trains_of(calendar), next_meeting(calendar, now)
     status = ReleaseCalendarStatus(
         next_meeting=MeetingStatus(name=meeting.name, at=meeting.at, submit_by=meeting.submit_by) if meeting else None
     )
     if not calendar_trains:
         return status, meeting.at if meeting else None, "no release trains: releases may start in any change window"
     state = trains.calendar_state(calendar_trains, now)
-    boarding, unknown = state.boarding, calendar_trains.unknown_moves()
+    calendar_trains.check_moves()
+    boarding = state.boarding
     message = (
         f"releases made before {local_and_utc(boarding.cut_off, calendar_trains.zone)} are on train {boarding.name}"
     )
-    if unknown:
-        message += (
-            f"; spec.movedTrains names {', '.join(unknown)}, which no train is called: see lockflight -n "
-            f"{meta.namespace} calendar --calendar {meta.name}"
-        )
     sprint = state.sprint
     status = status.with_fields(
         sprint=SprintStatus(

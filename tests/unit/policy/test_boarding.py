@@ -73,20 +73,49 @@ def test_after_a_missed_train_the_next_one_is_assigned() -> None:
     assert assign_train(made(CUT_OFF - SECOND), CALENDAR, until - SECOND).row.name == "2026.12"
 
 
-def test_an_assigned_train_is_kept_when_the_calendar_changes() -> None:
+def test_a_release_keeps_its_train_under_an_earlier_cut_off_and_gets_its_new_times() -> None:
     decided = assign_train(made(CUT_OFF - SECOND), CALENDAR, CUT_OFF).row
     stricter = calendar(train={"cutOff": "-9bd 09:00", "production": "+5bd 09:00"})
     assert assign_train(made(CUT_OFF - SECOND), stricter, CUT_OFF).row.name == "2026.13"
-    assert assign_train(on(made(CUT_OFF - SECOND), decided), stricter, CUT_OFF).row == decided
+    for now in (CUT_OFF, decided.production_until):
+        row = assign_train(on(made(CUT_OFF - SECOND), decided), stricter, now).row
+        assert (row.name, row.missed, row.production) == ("2026.12", (), trains(stricter).train(0).production)
 
 
-def test_after_a_missed_train_the_current_calendar_counts() -> None:
-    decided = assign_train(made(CUT_OFF - SECOND), CALENDAR, CUT_OFF).row
-    changed = calendar(train={"production": "+5bd 09:00"})
-    taken = assign_train(on(made(CUT_OFF - SECOND), decided), changed, decided.production_until)
-    # Under the changed calendar train 2026.12 is still to come.
-    assert (taken.row.name, taken.row.missed) == ("2026.12", ("2026.12",))
-    assert taken.row.production == trains(changed).train(0).production
+HOLIDAY = {"holidays": {"dates": ["2026-12-01"]}}
+
+
+@pytest.mark.parametrize(
+    ("edit", "day", "day_without_sprints"),
+    [
+        (HOLIDAY, "12-02", "12-02"),
+        ({"train": {"sprints": 1}}, "12-01", "12-01"),
+        ({"train": {"sprints": 1}, **HOLIDAY}, "12-02", "12-02"),
+        ({"train": {"sprints": 3}}, "12-01", "12-01"),
+        ({"train": {"sprints": 3}, **HOLIDAY}, "12-02", "12-01"),
+        ({"train": {"every": "Quarter"}}, "12-01", "12-01"),
+        ({"sprint": {"start": "2026-11-02", "length": "3w"}}, "12-01", "12-01"),
+        ({"sprint": {"start": "2026-11-09"}}, "12-08", "12-01"),
+        ({"train": {"production": "+11bd 09:00"}}, "12-15", "12-15"),
+        ({"train": {"sprints": 1, "production": "+11bd 09:00"}}, "12-15", "12-01"),
+    ],
+)
+def test_a_train_is_known_by_its_sprints(edit: dict[str, Any], day: str, day_without_sprints: str) -> None:
+    """Earlier versions did not record the sprints. In doubt, their releases keep the times that they have."""
+    release_ = made(CUT_OFF - SECOND)
+    decided = assign_train(release_, CALENDAR, CUT_OFF).row
+    for row, expected in ((decided, day), (decided.with_fields(first_day=None, last_day=None), day_without_sprints)):
+        kept = assign_train(on(release_, row), calendar(**edit), CUT_OFF).row
+        assert (kept.name, kept.missed, f"{kept.production:%m-%d}") == ("2026.12", (), expected)
+
+
+def test_a_missed_train_takes_its_releases_back_if_it_is_delayed_but_another_of_that_name_does_not() -> None:
+    release_, after = made(CUT_OFF - SECOND), FOUND.train(0).until
+    missed = on(release_, assign_train(release_, CALENDAR, after).row)
+    assert assign_train(missed, calendar(**HOLIDAY), after).row.name == "2026.12"
+    longer = calendar(train={"sprints": 3})
+    row = missed.status.trains[0].with_fields(missed=(trains(longer).train(0).name,))
+    assert assign_train(on(release_, row), longer, after).row == row
 
 
 def test_each_calendar_assigns_its_own_trains() -> None:

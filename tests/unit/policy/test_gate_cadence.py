@@ -135,14 +135,14 @@ def test_requesting_an_earlier_train_has_no_effect() -> None:
     assert "(spec.train 2026.12 is an earlier train and is ignored)" in found.message
 
 
-def test_the_assigned_train_counts_after_the_calendar_changed() -> None:
+def test_the_assigned_train_has_the_times_of_the_calendar() -> None:
     s = scene()
     assert s.release is not None
     row = assign_train(s.release, calendar(), BEFORE_CUT_OFF).row
     shipped = s.release.model_copy(update={"status": s.release.status.model_copy(update={"trains": (row,)})})
     later = calendar(train={"production": "+5bd 09:00"})
     assert judge(scene(kept=later), PRODUCTION).outcome is Outcome.WAITING
-    assert judge(replace(s, calendar=later, release=shipped), PRODUCTION).outcome is Outcome.PASSED
+    assert judge(replace(s, calendar=later, release=shipped), PRODUCTION).outcome is Outcome.WAITING
 
 
 def test_a_release_is_not_late_for_its_own_train_after_the_cut_off_was_moved() -> None:

@@ -242,12 +242,13 @@ async def test_a_freeze_lists_the_promotions_that_it_holds():
 PLACE = assign_train(RELEASE, calendar(), NOW).row
 BROKEN = calendar(timeZone="Nowhere/Land")
 NO_TRAINS = with_spec(calendar(), sprint=None)
-OLDER = PLACE.with_fields(name="older", production=day(8, 9), production_until=day(8, 17))
+LEFT_OUT = PLACE.with_fields(first_day="2026-11-02", last_day="2026-12-13")
+OLDER = LEFT_OUT.with_fields(name="older", production=day(8, 9), production_until=day(8, 17))
 FORMER = with_status(
     RELEASE,
     trains=(
         OLDER,
-        PLACE.with_fields(name="old", production=day(12, 9), production_until=day(12, 17)),
+        LEFT_OUT.with_fields(name="old", production=day(12, 9), production_until=day(12, 17)),
     ),
 )
 

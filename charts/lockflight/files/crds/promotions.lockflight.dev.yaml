@@ -1519,6 +1519,130 @@ spec:
                         type: string
                       maxItems: 64
                       type: array
+                    steps:
+                      description: What opens this gate. status.nextSteps has them
+                        in order.
+                      items:
+                        description: One thing that has to happen.
+                        properties:
+                          action:
+                            description: What kind of step it is. With Wait and UnderWay,
+                              nobody has to act.
+                            enum:
+                            - Approve
+                            - Ratify
+                            - Confirm
+                            - AcceptLoss
+                            - SignOff
+                            - Report
+                            - Review
+                            - RaiseChange
+                            - EditChange
+                            - Submit
+                            - Promote
+                            - Unhold
+                            - Repair
+                            - End
+                            - Wait
+                            - UnderWay
+                            type: string
+                          at:
+                            description: 'The step is not due before this time. With
+                              Wait: when the wait ends.'
+                            format: date-time
+                            pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                            type: string
+                          barred:
+                            description: 'For a decision: up to 16 people who may
+                              not give it, or have given it already.'
+                            items:
+                              maxLength: 253
+                              type: string
+                            maxItems: 16
+                            type: array
+                          by:
+                            description: The deadline, which leaves time for the steps
+                              that follow.
+                            format: date-time
+                            pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                            type: string
+                          command:
+                            description: How to do it with lockflight. Replace the
+                              words in capitals.
+                            maxLength: 2048
+                            type: string
+                          count:
+                            description: 'For a decision: how many more people have
+                              to give it.'
+                            format: int64
+                            type: integer
+                          displaces:
+                            description: The release whose test or place this step
+                              would end.
+                            maxLength: 253
+                            type: string
+                          gate:
+                            description: The closed gate that asks for it.
+                            maxLength: 32
+                            type: string
+                          kubectl:
+                            description: How to do it with kubectl. Replace the words
+                              in capitals.
+                            maxLength: 4096
+                            type: string
+                          later:
+                            description: 'true: its turn comes after the steps before
+                              it.'
+                            type: boolean
+                          object:
+                            description: An object, by its kind and name.
+                            properties:
+                              kind:
+                                description: Its kind.
+                                maxLength: 32
+                                type: string
+                              name:
+                                description: Its name.
+                                maxLength: 253
+                                type: string
+                              namespace:
+                                description: Its namespace.
+                                maxLength: 63
+                                type: string
+                            required:
+                            - kind
+                            - namespace
+                            - name
+                            type: object
+                          reason:
+                            description: The reason of that gate.
+                            maxLength: 64
+                            type: string
+                          timeZone:
+                            description: The time zone of the release calendar, in
+                              which people are shown both times.
+                            maxLength: 64
+                            type: string
+                          what:
+                            description: What to do or to wait for, in a few words.
+                            maxLength: 512
+                            type: string
+                          who:
+                            description: A role, or requester, delivery team, or platform
+                              team. Absent if nobody has to act.
+                            maxLength: 128
+                            type: string
+                          why:
+                            description: Why that is needed.
+                            maxLength: 1024
+                            type: string
+                        required:
+                        - action
+                        - what
+                        - object
+                        type: object
+                      maxItems: 8
+                      type: array
                   required:
                   - name
                   - outcome

@@ -1123,6 +1123,10 @@ spec:
                       description: Name of the train.
                       maxLength: 253
                       type: string
+                    postponed:
+                      description: 'true: its time has come, but it is held by an
+                        edit of the calendar that would delay it.'
+                      type: boolean
                     production:
                       description: When the train may enter tier Production.
                       format: date-time
@@ -1224,6 +1228,10 @@ spec:
                       description: Name of the train.
                       maxLength: 253
                       type: string
+                    postponed:
+                      description: 'true: its time has come, but it is held by an
+                        edit of the calendar that would delay it.'
+                      type: boolean
                     production:
                       description: When the train may enter tier Production.
                       format: date-time

@@ -161,7 +161,7 @@ def _of_calendars(process: Process) -> Iterator[Finding]:
         try:
             coming = _coming_trains(calendar, process.now)
             next_meeting(calendar, process.now)
-            yield from _of_trains(calendar, coming)
+            yield from _of_trains(calendar, coming, process.now)
             for stage in (each for each in productions if _follows_uat(each, following)):
                 yield from _of_soak(stage, coming)
             for freezes in {tuple(map(key_of, each)): each for each in freeze_sets}.values():
@@ -179,11 +179,12 @@ def _coming_trains(calendar: ReleaseCalendar, now: datetime) -> list[Train]:
     return [train for train in in_time if now < train.until]
 
 
-def _of_trains(calendar: ReleaseCalendar, coming: Sequence[Train]) -> Iterator[Finding]:
+def _of_trains(calendar: ReleaseCalendar, coming: Sequence[Train], now: datetime) -> Iterator[Finding]:
     schedule, cab = trains(calendar), calendar.spec.cab
-    for unknown in schedule.unknown_moves() if schedule else ():
+    schedule.check_moves()
+    for unknown in schedule.unknown_moves(now):
         names = listed([train.name for train in coming])
-        yield Finding(name_of(calendar), f"spec.movedTrains names {unknown}, but the next trains are {names}")
+        yield Finding(name_of(calendar), f"spec.movedTrains names {unknown.name}, but the next trains are {names}")
     lead_time = cab.min_lead_time.get(ChangeType.NORMAL) if cab else None
     if lead_time is None:
         return

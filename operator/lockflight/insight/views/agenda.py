@@ -16,7 +16,7 @@ from lockflight.insight.views.brief import history_beside_topics
 from lockflight.insight.views.change import conflicts, dump_history, freezes, subject
 from lockflight.insight.views.drift import running_now
 from lockflight.insight.views.next_steps import current, describe_step, dump_steps
-from lockflight.insight.views.rule import changed_settings, rejection_of, rule_warnings
+from lockflight.insight.views.rule import changed_settings, rule_warnings
 from lockflight.policy.account import account_of
 from lockflight.policy.account.request import HIGH_RISK as HIGH_RISK
 from lockflight.policy.account.request import NO_SCHEDULE as NO_SCHEDULE
@@ -28,6 +28,7 @@ from lockflight.policy.changes.readiness import why_not_ready
 from lockflight.policy.changes.story import describe_rollback_plan, story_of
 from lockflight.policy.gates.rules import changes_since_approval
 from lockflight.policy.terms.debts import open_debts
+from lockflight.policy.terms.edits import rejection_of
 from lockflight.policy.terms.undone_text import awaiting_acceptance
 
 _TO_DECIDE: Final = (None, ChangePhase.NEW, ChangePhase.ASSESS, ChangePhase.AUTHORIZE, ChangePhase.ON_HOLD)

@@ -19,13 +19,13 @@ from lockflight.insight.documents.model import Document, Paragraph, Section, doc
 from lockflight.insight.population import decider
 from lockflight.insight.ratifications import decision_words
 from lockflight.insight.views.agenda import Agenda, Rule, is_to_decide, rule_name
-from lockflight.insight.views.rule import rejection_of
 from lockflight.policy.account import account_of
 from lockflight.policy.account.statements import Part, by_label
 from lockflight.policy.approvals.conditions import condition_of, remark_of
 from lockflight.policy.calendar.freezes import is_lifted
 from lockflight.policy.changes.asked import roles_required
 from lockflight.policy.changes.ratifications import describe_decision
+from lockflight.policy.terms.edits import rejection_of
 from lockflight.policy.terms.undone_text import awaiting_acceptance
 
 _STATES: Final = {

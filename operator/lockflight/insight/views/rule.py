@@ -8,7 +8,6 @@ from typing import Any, Final, get_args
 from pydantic import BaseModel
 
 from lockflight.api import reasons
-from lockflight.api.changerequest import Approval
 from lockflight.api.common import Schema, find
 from lockflight.api.environment import Environment, EnvironmentSpec
 from lockflight.api.freezewindow import FreezeWindow, versions_in_force
@@ -18,6 +17,7 @@ from lockflight.api.standardchange import StandardChange
 from lockflight.insight.strategy.rules import describe, is_left_out
 from lockflight.insight.strategy.words import spelled_out
 from lockflight.insight.text import on_one_line
+from lockflight.policy.terms.edits import rejection_of
 from lockflight.policy.terms.references import names_warning
 
 NOT_SET: Final = "not set"
@@ -86,13 +86,6 @@ def rule_title(rule: Rule, root: str) -> str:
     if isinstance(rule, Environment) and rule.metadata.namespace == root:
         return f"Minimum rules for tier {rule.spec.tier.value}"
     return f"{_KINDS[rule.kind]} {rule.metadata.name}"
-
-
-def rejection_of(rule: Rule) -> Approval | None:
-    """The entry that has rejected the current version."""
-    current = ("Rejected", rule.metadata.generation, rule.status.plan_digest)
-    entries = rule.status.approvals
-    return next((each for each in entries if (each.decision, each.generation, each.plan_digest) == current), None)
 
 
 def describe_versions(rule: Rule) -> str | None:

@@ -14,8 +14,10 @@ from lockflight.api.next_steps import StepAction
 from lockflight.api.release import Release
 from lockflight.insight.views.train_tasks import Task, Way
 from lockflight.policy.calendar.freezes import freezes_for_target
+from lockflight.policy.calendar.trains import trains
 from lockflight.policy.calendar.windows import critical_freezes, windows_for
 from lockflight.policy.changes.override import target_in
+from lockflight.policy.terms.edits import has_open_edit
 from lockflight.policy.terms.services import service_of
 
 _UNUSUAL: Final = (StepAction.END, StepAction.REPAIR, StepAction.UNHOLD, StepAction.ACCEPT_LOSS)
@@ -39,6 +41,8 @@ def is_in_doubt(way: Way, tasks: Sequence[Task], freezes: Iterable[FreezeWindow]
     """
     actions = {(each.step.action, each.late) for each in tasks if each.step is not None}
     if not tasks or any(action in _UNUSUAL or (is_late and action in _START_LEAD_TIME) for action, is_late in actions):
+        return True
+    if has_open_edit(way.calendar) or trains(way.calendar).unknown_moves(way.now):
         return True
     if way.release.status.obstacles or any(each.spec.schedule for each in way.changes):
         return True

@@ -1,6 +1,7 @@
 """The items of the steps that delay releases: take them off the train, and move the train."""
 
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 from functools import cache
@@ -12,7 +13,6 @@ from lockflight.api.changerequest import ENDED, ChangeRequest
 from lockflight.api.in_force import as_written
 from lockflight.api.kinds import CHANGE_REQUEST, PROMOTION, RELEASE_CALENDAR
 from lockflight.api.releasecalendar import MovedTrain, ReleaseCalendar
-from lockflight.insight.views.rule import rejection_of
 from lockflight.insight.views.train import Standing, TrainView
 from lockflight.insight.views.train_move import Move, preview_move
 from lockflight.operations.changes import cancel_change, edit_change
@@ -26,7 +26,9 @@ from lockflight.operations.train.holding import to_hold as to_hold
 from lockflight.operations.train.holding import to_unhold as to_unhold
 from lockflight.operations.train.listing import Answers, Item, Member, Train
 from lockflight.policy.calendar.times import YEARS, InvalidTime, parse_wall_time, wall_time_to_instant
+from lockflight.policy.calendar.trains import trains
 from lockflight.policy.terms.companions import can_wait_for_others, group_of, is_open, own_names
+from lockflight.policy.terms.edits import rejection_of
 from lockflight.policy.terms.rights import APPROVAL_ROLES, RELEASE_MANAGER
 
 _MAX_NAMED: Final = 3
@@ -151,6 +153,13 @@ def _left_out_by_schedule(members: Sequence[Member], move: Move) -> Iterator[str
         yield f"these changes have a schedule of their own outside of its time, and need an edit: {', '.join(names)}"
 
 
+def _unknown_moves(calendar: ReleaseCalendar, now: datetime) -> Iterator[MovedTrain]:
+    for version in (calendar, as_written(calendar)):
+        # The preview of the move says what is wrong with an invalid version.
+        with suppress(InvalidTime):
+            yield from trains(version).unknown_moves(now)
+
+
 def _move(whole: Train, view: TrainView, to: datetime, reason: str) -> Item:
     app = whole.in_namespace(view.calendar.partition("/")[0])
     name, train = view.calendar.partition("/")[2], view.train
@@ -161,7 +170,9 @@ def _move(whole: Train, view: TrainView, to: datetime, reason: str) -> Item:
     calendar, rejection = as_written(in_force), rejection_of(in_force)
     before = (in_force if rejection else calendar).spec.moved_trains
     earlier = next((each for each in before if each.name == train.name), None)
-    if earlier is not None and parse_wall_time(earlier.production) == to:
+    # An entry for the same time whose name is no train was meant for this one.
+    misspelled = [each for each in _unknown_moves(in_force, app.now()) if parse_wall_time(each.production) == to]
+    if earlier is not None and parse_wall_time(earlier.production) == to and set(before).isdisjoint(misspelled):
         return replace(item, text=view.unapproved or f"train {train.name} is moved to that time", is_done=True)
     if wall_time_to_instant(to, view.zone) <= app.now():
         return replace(item, text=f"{to:%Y-%m-%d %H:%M} has passed in {view.zone.key}: choose a later time")
@@ -176,7 +187,7 @@ def _move(whole: Train, view: TrainView, to: datetime, reason: str) -> Item:
             )
         except ValidationError as error:
             raise invalid(error) from error
-        return (*(each for each in before if each is not earlier), move)
+        return (*(each for each in before if each is not earlier and each not in misspelled), move)
 
     try:
         moved = calendar.with_fields(spec=calendar.spec.with_fields(moved_trains=moves(reason)))
@@ -199,12 +210,14 @@ def _move(whole: Train, view: TrainView, to: datetime, reason: str) -> Item:
         )
         if calendar.status.plan_digest is None:
             return "moved"
-        return f"it moves once others have run {app.command(f'rule approve releasecalendar/{name}')}"
+        held = "; until they decide, it is held" if preview.period.start > train.production else ""
+        return f"it moves once others have run {app.command(f'rule approve releasecalendar/{name}')}{held}"
 
     times = f"from {train.production.astimezone(view.zone):%a %Y-%m-%d %H:%M} to {to:%a %Y-%m-%d %H:%M}"
     text = f"move train {train.name} {times} ({view.zone.key}), for all stacks that follow this calendar"
     scheduled = _left_out_by_schedule([each for each in whole.members if each.view is view], preview)
-    # Conflicts are no topics: a script that postpones the train must not end well without having moved it.
-    topics, conflicts = (view.unapproved,) if view.unapproved else (), (*preview.conflicts, *scheduled)
+    # These are no topics: a script that postpones the train must not end well without having moved it.
+    conflicts = (*preview.conflicts, *scheduled)
+    warnings = (*filter(None, [view.unapproved]), *conflicts)
     basis = calendar.metadata.uid, calendar.metadata.generation, *conflicts
-    return replace(item, text=text, act=act, topics=topics, warnings=conflicts, basis=basis, move=preview)
+    return replace(item, text=text, act=act, warnings=warnings, basis=basis, move=preview)

@@ -12,7 +12,7 @@ from functools import cached_property
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.release import Boarded, Release
 from lockflight.api.releasecalendar import ReleaseCalendar, TrainStatus
-from lockflight.policy.calendar.boarding import TrainAssignment, assign_train, calendar_key
+from lockflight.policy.calendar.boarding import TrainAssignment, assign_train, calendar_key, train_in
 from lockflight.policy.calendar.trains import Train, trains
 
 AnyTrain = Boarded | TrainStatus | FreezeWindow
@@ -42,9 +42,7 @@ class Place:
     @property
     def train_name(self) -> str:
         """The name that its train has today, which a new cadence changes."""
-        known = identify(self.calendar, self.train)
-        is_same_day = known is not None and _day_of(self.calendar, known) == _day_of(self.calendar, self.train)
-        return known.name if known is not None and is_same_day else self.train.name
+        return (train_in(self.calendar, self.train) or self.train).name
 
     @cached_property
     def recorded(self) -> Boarded | None:
@@ -137,25 +135,27 @@ def lift_command(stop: FreezeWindow) -> str:
 
 def identify(calendar: ReleaseCalendar, train: AnyTrain) -> Train | None:
     """The calendar's train that is meant; None if a change of the cadence has left none. Raises InvalidTime."""
-    return trains(calendar).identify(*_name_and_day(calendar, train))
+    known = train_in(calendar, train) if isinstance(train, Boarded) else None
+    return known or trains(calendar).identify(*_name_and_day(calendar, train))
 
 
 def is_same_train(calendar: ReleaseCalendar, one: AnyTrain, other: AnyTrain) -> bool:
     """Whether both mean one train, although it may have been moved or renamed in between. Raises InvalidTime."""
+    (name, day), (other_name, other_day) = _name_and_day(calendar, one), _name_and_day(calendar, other)
+    if name == other_name and abs((day - other_day).days) < trains(calendar).sprint_days:
+        # New holidays or offsets may have put another train, or none, on the day that a hold names.
+        return True
     known = identify(calendar, one)
     if known is not None and (other_known := identify(calendar, other)) is not None:
         return known.index == other_known.index
-    return _name_and_day(calendar, one)[1] == _name_and_day(calendar, other)[1]
+    return day == other_day
 
 
 def former_trains(calendar: ReleaseCalendar, releases: Iterable[Release]) -> list[TrainStatus]:
     """The trains that releases keep, although the calendar has none on that day anymore. Raises InvalidTime."""
     key, found = calendar_key(calendar), dict[datetime, TrainStatus]()
     for row in (row for release in releases for row in release.status.trains if row.calendar == key):
-        known = identify(calendar, row)
-        follows_move = known is not None and (row.moved or trains(calendar).moved_to(known.name) is not None)
-        is_on_its_day = known is not None and _day_of(calendar, known) == _day_of(calendar, row)
-        if not follows_move and not is_on_its_day:
+        if train_in(calendar, row) is None:
             found[row.production] = TrainStatus.model_validate(row.dump(), extra="ignore")
     return list(found.values())
 

@@ -1,4 +1,8 @@
-"""Assigns each release to a train: the first one whose cut-off it makes, or a later one on request."""
+"""Assigns each release to a train: the first one whose cut-off it makes, or a later one on request.
+
+The status of a release says which train that is. The times come from the calendar, and only ``with_current_times``
+derives them. The status repeats them for those who read it.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -39,8 +43,6 @@ def calendar_key(calendar: ReleaseCalendar) -> str:
 def assign_train(release: Release, calendar: ReleaseCalendar, now: datetime) -> TrainAssignment:
     """The train of ``release`` at ``now``. A train in its status is kept until it has left.
 
-    A train that is moved after it has left gets back the releases that missed it.
-
     Raises InvalidTime, and UnknownTrain if spec.train does not exist.
     """
     calendar_trains, created = trains(calendar), release.metadata.creation_timestamp or now
@@ -52,7 +54,7 @@ def assign_train(release: Release, calendar: ReleaseCalendar, now: datetime) -> 
         )
         assigned = _row(calendar, train)
     else:
-        assigned = _follow_move(calendar_trains, calendar, _return_to_missed(calendar_trains, calendar, assigned, now))
+        assigned = kept_train(calendar, assigned, now)
     if now >= assigned.production_until:
         next_train = next(t for t in calendar_trains.since(_day(calendar_trains, now)) if now < t.until)
         missed_at = max(assigned.production_until, _end_of_previous(calendar_trains, next_train, now))
@@ -63,14 +65,20 @@ def assign_train(release: Release, calendar: ReleaseCalendar, now: datetime) -> 
     return TrainAssignment(assigned, late_for if is_earlier else None, ignored)
 
 
-def _return_to_missed(calendar_trains: Trains, calendar: ReleaseCalendar, row: Boarded, now: datetime) -> Boarded:
-    """The train that the release missed last, if that was moved and has time left; otherwise ``row``."""
+def kept_train(calendar: ReleaseCalendar, row: Boarded, now: datetime) -> Boarded:
+    """The train of ``row`` as ``calendar`` has it, or the one that it missed last, if that was delayed since.
+
+    Raises InvalidTime.
+    """
+    calendar_trains, row = trains(calendar), with_current_times(calendar, row)
     # Earlier versions wrote no missedAt. Their releases stay where they are, so that an upgrade starts nothing.
-    if not row.missed or row.missed_at is None or calendar_trains.moved_to(row.missed[-1]) is None:
+    if not row.missed or row.missed_at is None:
         return row
     train, missed = calendar_trains.find_train(row.missed[-1], row.production), row.missed[:-1]
-    # After a change of the cadence, a later train may have that name.
     if train is None or now >= train.until or train.production >= row.production:
+        return row
+    # After a change of the cadence, a later train may have that name.
+    if calendar_trains.moved_to(train.name) is None and train.end > _day(calendar_trains, row.missed_at):
         return row
     return _row(calendar, train, missed, _end_of_previous(calendar_trains, train, now) if missed else None)
 
@@ -79,14 +87,38 @@ def _end_of_previous(calendar_trains: Trains, train: Train, now: datetime) -> da
     return min(calendar_trains.train(train.index - 1).until, now)
 
 
-def _follow_move(calendar_trains: Trains, calendar: ReleaseCalendar, row: Boarded) -> Boarded:
-    """``row`` with the current times of its train, which may have been moved."""
-    if not calendar_trains.moved and not row.moved:
+def with_current_times(calendar: ReleaseCalendar, row: Boarded) -> Boarded:
+    """``row`` with the times that the holidays, offsets, and moves of ``calendar`` give it. Raises InvalidTime."""
+    calendar_trains, train = trains(calendar), train_in(calendar, row)
+    if train is None and not row.moved and (days := _sprint_days(row)) is not None:
+        train = calendar_trains.former(row.name, *days)
+        return _row(calendar, train, row.missed, row.missed_at).with_fields(moved=None, replaces=row.replaces)
+    if train is None:
         return row
+    current = _row(calendar, train, row.missed, row.missed_at)
+    # It keeps the name under which it boarded, unless a move has used the new one.
+    return current.with_fields(name=current.name if row.moved or current.moved else row.name, replaces=row.replaces)
+
+
+def train_in(calendar: ReleaseCalendar, row: Boarded) -> Train | None:
+    """The calendar's train that ``row`` stands for; None if a new cadence has left it out. Raises InvalidTime."""
+    calendar_trains, days = trains(calendar), _sprint_days(row)
+    if days is not None and (train := calendar_trains.with_sprints(row.name, *days)) is not None:
+        return train
     train = calendar_trains.identify(row.name, _day(calendar_trains, row.production))
-    if train is None or not (row.moved or calendar_trains.moved_to(train.name)):
-        return row
-    return _row(calendar, train, row.missed, row.missed_at)
+    # People move a train by its name, so that is the only way to move one that was left out.
+    if train is None or row.moved or calendar_trains.moved_to(train.name):
+        return train
+    # Earlier versions did not record the sprints, so only the times tell that it is the same train.
+    times = ((row.cut_off, train.cut_off), (row.production, train.production))
+    is_close = any(calendar_trains.is_close(then.date(), today.date()) for then, today in times)
+    return train if days is None and is_close else None
+
+
+def _sprint_days(row: Boarded) -> tuple[date, date] | None:
+    if row.first_day is None or row.last_day is None:
+        return None
+    return date.fromisoformat(row.first_day), date.fromisoformat(row.last_day)
 
 
 def _first_train_for(calendar_trains: Trains, created: datetime) -> Train:
@@ -108,7 +140,7 @@ def board_late(
         release.status.trains if release else (),
     )
     if taken := next((row for row in rows if (row.calendar, row.name, row.replaces) == wanted), None):
-        return _follow_move(trains(calendar), calendar, taken).with_fields(name=taken.name, replaces=taken.replaces)
+        return with_current_times(calendar, taken).with_fields(name=taken.name, replaces=taken.replaces)
     train = trains(calendar).find_train(replacement.train, now)
     return _row(calendar, train).with_fields(replaces=replacement.release) if train is not None else None
 
@@ -150,6 +182,8 @@ def _row(
     return Boarded(
         calendar=calendar_key(calendar),
         name=train.name,
+        first_day=train.start.isoformat(),
+        last_day=train.end.isoformat(),
         cut_off=train.cut_off,
         candidate=train.candidate,
         production=train.production,

@@ -5,7 +5,7 @@ from the day after its last sprint.
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from datetime import date, datetime, time, timedelta
 from functools import lru_cache
@@ -14,6 +14,7 @@ from typing import Final
 from zoneinfo import ZoneInfo
 
 from lockflight.api import releasecalendar as api
+from lockflight.api.in_force import as_written
 from lockflight.api.releasecalendar import Every, HolidayRule, MovedTrain, ReleaseCalendar, TrainRule, TrainStatus
 from lockflight.policy.calendar.times import (
     BusinessDay,
@@ -29,6 +30,7 @@ from lockflight.policy.calendar.times import (
     wall_time_to_instant,
 )
 from lockflight.policy.calendar.times import instant_at as business_days_at
+from lockflight.policy.terms.edits import has_open_edit
 
 _MONTHS: Final = {Every.MONTH: 1, Every.QUARTER: 3}
 
@@ -113,13 +115,41 @@ class Trains:
         cached = self._cached_trains.get(index)
         if cached is not None:
             return cached
-        train = self._times(index)
-        if not train.cut_off <= train.candidate <= train.production < train.until:
-            raise InvalidTime(self._order_problem(train))
+        train = self._in_order(self._times(index))
         if self.moved_to(train.name) is not None:
             self._check_neighbors(train)
         self._cached_trains[index] = train
         return train
+
+    def _in_order(self, train: Train) -> Train:
+        if not train.cut_off <= train.candidate <= train.production < train.until:
+            raise InvalidTime(self._order_problem(train))
+        return train
+
+    def with_sprints(self, name: str, start: date, end: date) -> Train | None:
+        """The train that had this name and these sprints under other rules. Raises InvalidTime.
+
+        That is the one whose last sprint ends on the same day, whatever a new cadence calls it. If the sprints were
+        shifted by some days, it is the nearest one of the same length. None if a new cadence has left no such train.
+        """
+        sprint = self.sprint(end)
+        index = self.of_sprint(sprint)
+        if sprint.end == end:
+            return self.train(index) if self._days(index)[1] == end else None
+        days = {each: self._days(each) for each in (index, index - 1)}
+        shifted = [each for each, (first, last) in days.items() if last - first == end - start]
+        nearest = min(
+            shifted, key=lambda each: (abs(days[each][1] - end), self._name(days[each][1]) != name), default=None
+        )
+        return self.train(nearest) if nearest is not None else None
+
+    def former(self, name: str, start: date, end: date) -> Train:
+        """The times for a train that a new cadence has left out, and that releases keep. Raises InvalidTime."""
+        return self._in_order(self._times_of(self.of_sprint(self.sprint(end)), name, (start, end), None))
+
+    def is_close(self, one: date, other: date) -> bool:
+        """Whether holidays or other offsets explain the difference. A new cadence shifts trains by whole sprints."""
+        return 2 * abs((one - other).days) < self.sprint_days
 
     def moved_to(self, name: str) -> MovedTrain | None:
         """The new times of the train with that name; None if it was not moved."""
@@ -132,14 +162,17 @@ class Trains:
 
     def find_train(self, name: str, near: datetime) -> Train | None:
         """The train of that name with a time around ``near``. Raises InvalidTime."""
-        nearby = self._nearby(near.astimezone(self.zone).date())
-        return next((self.train(i) for i in nearby if self._name(self._days(i)[1]) == name), None)
+        index = self._named(name, near.astimezone(self.zone).date())
+        return self.train(index) if index is not None else None
+
+    def _named(self, name: str, near: date) -> int | None:
+        return next((index for index in self._nearby(near) if self._name(self._days(index)[1]) == name), None)
 
     def identify(self, name: str, day: date) -> Train | None:
         """The train that had this name when it was due on that day. Raises InvalidTime.
 
         A move changes the day, and a new cadence the name. So the day counts first. The name counts only between the
-        trains before and after it, which no move can overtake.
+        trains before and after it, which no move can overtake. If both have changed, it is the train close to that day.
         """
         if (name, day) not in self._identified:
             self._identified[name, day] = self._identify(name, day)
@@ -152,12 +185,13 @@ class Trains:
         def is_due(index: int) -> bool:
             return day in (day_of(self.planned_start(index)), day_of(self._times(index).production))
 
-        nearby = self._nearby(day)
-        named = next((index for index in nearby if self._name(self._days(index)[1]) == name), None)
+        nearby, named = self._nearby(day), self._named(name, day)
         found = named if named is not None and is_due(named) else next(filter(is_due, nearby), None)
         if found is None and named is not None:
             before, after = (day_of(self._times(index).production) for index in (named - 1, named + 1))
             found = named if before <= day <= after else None
+        if found is None:
+            found = next((index for index in nearby if self.is_close(day, day_of(self.planned_start(index)))), None)
         return self.train(found) if found is not None else None
 
     def planned_start(self, index: int) -> datetime:
@@ -169,16 +203,26 @@ class Trains:
         index = self.of_sprint(self.sprint(day))
         return sorted(range(index - _NEARBY, index + _NEARBY + 1), key=lambda neighbor: abs(neighbor - index))
 
-    def unknown_moves(self) -> tuple[str, ...]:
-        """Names in spec.movedTrains that do not exist."""
-        return tuple(row.name for row in self.moved if self.find_train(row.name, self._instant(row.production)) is None)
+    def unknown_moves(self, now: datetime) -> dict[MovedTrain, datetime]:
+        """The moves to a time after ``now`` whose name no train has, each with that time. Raises InvalidTime."""
+        coming = ((row, time) for row in self.moved if (time := self._instant(row.production)) > now)
+        return {row: time for row, time in coming if self._named(row.name, time.astimezone(self.zone).date()) is None}
+
+    def check_moves(self) -> None:
+        """Raise InvalidTime if a moved train has times that are not possible, however far away it is."""
+        for row in self.moved:
+            self.find_train(row.name, self._instant(row.production))
 
     def _times(self, index: int) -> Train:
         """The train with that index. Its times may be out of order."""
-        rule, (start, end) = self.rule, self._days(index)
-        name, day = self._name(end), end + timedelta(days=1)
-        production = self.planned_start(index)
-        new_times = self.moved_to(name)
+        days = self._days(index)
+        name = self._name(days[1])
+        return self._times_of(index, name, days, self.moved_to(name))
+
+    def _times_of(self, index: int, name: str, days: tuple[date, date], new_times: MovedTrain | None) -> Train:
+        rule, (start, end) = self.rule, days
+        day = end + timedelta(days=1)
+        production = self._at(rule.production or api.DEFAULT_PRODUCTION, day)
         if new_times is not None:
             # Cut-off and candidate move by as many days.
             planned, production = production, self._instant(new_times.production)
@@ -308,6 +352,12 @@ def _trains(
         raise InvalidTime(str(error)) from error
 
 
+def describe_unknown_moves(moves: Iterable[MovedTrain]) -> str:
+    """What is wrong with these entries, and what follows from it."""
+    names = ", ".join(each.name for each in moves)
+    return f"spec.movedTrains names {names}, which no train is called, so no train leaves until that is corrected"
+
+
 def business_days(calendar: ReleaseCalendar) -> Holidays:
     """The business days of ``calendar``. Raises InvalidTime."""
     free = calendar.spec.holidays or HolidayRule()
@@ -376,7 +426,8 @@ def train_status(train: Train) -> TrainStatus:
 def past_trains(calendar: ReleaseCalendar, now: datetime) -> tuple[TrainStatus, ...]:
     """The trains whose production time has begun, the oldest first. Raises InvalidTime.
 
-    Those that were recorded before keep their name and times, even if the calendar has other rules by now.
+    Those that were recorded before keep their name and times, even if the calendar has other rules by now. Only one
+    that an edit has held since its time came has not left, and gets the times that are in force after the decision.
     """
     calendar_trains, past, upcoming = trains(calendar), calendar.status.past_trains, calendar.status.trains
     last_production = past[-1].production if past else None
@@ -384,7 +435,7 @@ def past_trains(calendar: ReleaseCalendar, now: datetime) -> tuple[TrainStatus, 
     rows = [
         *past,
         *(
-            row
+            row.with_fields(postponed=is_postponed(calendar, row) or None)
             for row in upcoming
             if row.production <= now and (last_production is None or row.production > last_production)
         ),
@@ -394,7 +445,34 @@ def past_trains(calendar: ReleaseCalendar, now: datetime) -> tuple[TrainStatus, 
         day = calendar_trains.first_day if after is None else after.astimezone(calendar_trains.zone).date()
         computed = takewhile(lambda train: train.production <= now, calendar_trains.since(day))
         rows += [train_status(train) for train in computed if after is None or train.production > after]
-    return tuple(row for row in rows if not calendar_trains.is_moved_beyond(row.name, now))[-PAST_TRAINS:]
+    rows = [_once_decided(calendar, row) if row.postponed else row for row in rows]
+    begun = (row for row in rows if row.production <= now and not calendar_trains.is_moved_beyond(row.name, now))
+    return tuple(begun)[-PAST_TRAINS:]
+
+
+def _once_decided(calendar: ReleaseCalendar, row: TrainStatus) -> TrainStatus:
+    if is_postponed(calendar, row):
+        return row
+    train = _today(trains(calendar), row)
+    return train_status(train) if train is not None else row.with_fields(postponed=None)
+
+
+def _today(calendar_trains: Trains, row: TrainStatus) -> Train | None:
+    day = row.production.astimezone(calendar_trains.zone).date()
+    return calendar_trains.identify(row.name, day) if calendar_trains else None
+
+
+def is_postponed(calendar: ReleaseCalendar, row: TrainStatus) -> bool:
+    """Whether an open edit would delay this train to production, or leaves it no valid times. Raises InvalidTime."""
+    train = _today(trains(calendar), row) if has_open_edit(calendar) else None
+    if train is None:
+        return False
+    try:
+        edited = trains(as_written(calendar))
+        later = edited.with_sprints(train.name, train.start, train.end) if edited else None
+    except InvalidTime:
+        return True
+    return later is not None and later.production > train.production
 
 
 def all_trains(calendar: ReleaseCalendar, since: datetime, now: datetime) -> Iterator[TrainStatus]:

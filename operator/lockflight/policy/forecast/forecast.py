@@ -238,6 +238,9 @@ def _until(row: NamedVerdict, at: datetime) -> datetime | None:
     """Return when the gate may open by itself; None if it does not."""
     if row.verdict.opens_at is not None:
         return row.verdict.opens_at
+    if row.gate == reasons.CADENCE and row.verdict.steps:
+        # People have yet to settle when the train leaves, so there is no time to forecast.
+        return None
     until = row.verdict.retry_at
     by_itself = row.gate in _CLOCKED or row.verdict.reason in (reasons.PAUSE_BETWEEN_CLUSTERS, reasons.TICKET_NOT_DUE)
     return until if by_itself and until is not None and at < until < FOREVER else None

@@ -16,6 +16,7 @@ from lockflight.policy.changes.replacement import place_in, replaced_by
 from lockflight.policy.changes.route import Route, route_of
 from lockflight.policy.changes.route_advice import how_to_go_as_standard, how_to_permit, how_to_replace
 from lockflight.policy.environments.settings import emergency_terms
+from lockflight.policy.gates.train_moves import unsettled_time
 from lockflight.policy.snapshot import PLANNED_UID, GateInput, needs_release_and_environment
 from lockflight.policy.terms.commands import emergency_rollback_command
 from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
@@ -68,8 +69,10 @@ def _evaluate(inputs: GateInput, calendar: ReleaseCalendar, now: datetime) -> Ve
     if (replaced := _replaced(inputs, route)) is not None:
         return replaced
     place = place_in(inputs.snapshot, inputs.release, calendar, route.replaces, now)
-    train = _dropped(inputs, route, place) or _train(inputs, route, place, schedule, now)
-    if too_early is None:
+    train = _dropped(inputs, route, place) or _unsettled(inputs, route, place)
+    train = train or _train(inputs, route, place, schedule, now)
+    # While people have yet to settle when the train leaves, nobody can tell whether the lead time matters.
+    if too_early is None or train.steps:
         return train
     if train.open:
         return too_early
@@ -98,6 +101,12 @@ def _dropped(inputs: GateInput, route: Route, place: Place) -> Verdict | None:
         return None
     message = f"{describe_stop(drop)}; it takes the next train, unless you run {lift_command(drop)}"
     return waiting(reasons.DROPPED_FROM_TRAIN, message, place.train.production_until).because_of(drop)
+
+
+def _unsettled(inputs: GateInput, route: Route, place: Place) -> Verdict | None:
+    if route.is_emergency or inputs.rollback:
+        return None
+    return unsettled_time(place, is_production=inputs.effective.spec.tier is Tier.PRODUCTION)
 
 
 def _train(inputs: GateInput, route: Route, place: Place, schedule: Trains, now: datetime) -> Verdict:

@@ -34,10 +34,11 @@ from lockflight.policy.changes.lifecycle import (
 from lockflight.policy.changes.readiness import why_not_ready
 from lockflight.policy.changes.review import reviewing_role as reviewing_role
 from lockflight.policy.changes.route_status import route_warnings
+from lockflight.policy.changes.rule_steps import rule_steps
 from lockflight.policy.notifications.message import Item, item_id, plain
 from lockflight.policy.promotion.attesting import results_to_report
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.steps.changes import review_step, rule_steps, steps_to_authorize
+from lockflight.policy.steps.changes import review_step, steps_to_authorize
 from lockflight.policy.steps.started import sign_off_step
 from lockflight.policy.terms.debts import describe_debt, open_debts
 from lockflight.policy.terms.persons import BUILT_IN, Persons

@@ -1,4 +1,4 @@
-"""The steps that are taken on a change or on a rule, according to its status."""
+"""The steps that are taken on a change, according to its status."""
 
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
@@ -10,13 +10,12 @@ from lockflight.api.change_records import ReviewOutcome
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import find
 from lockflight.api.environment_rules import RATIFICATION, REVIEW, Debt
-from lockflight.api.kinds import BY_NAME, Rule
 from lockflight.api.next_steps import DELIVERY_TEAM, REQUESTER, NextStep, StepAction
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.approvals.conditions import how_to_confirm, list_conditions
 from lockflight.policy.approvals.decisions import how_to_approve, how_to_review
-from lockflight.policy.approvals.required import barred_from_reviewing, editors_of, same_person
+from lockflight.policy.approvals.required import barred_from_reviewing
 from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.asked import roles_asked, roles_for_next_start, roles_required
 from lockflight.policy.changes.back_out import review_waits_until
@@ -422,27 +421,3 @@ def review_step(
 def is_settled_by_decisions(debt: Debt) -> bool:
     """Whether the ratification or the review settles it, so that it needs no step of its own."""
     return debt.gate in (RATIFICATION, REVIEW, *SETTLED_BY_REVIEW)
-
-
-def rule_steps(rule: Rule, purpose: str = "") -> Iterator[NextStep]:
-    """The approvals that a rule, or its edit, waits for. ``purpose`` says what that edit does."""
-    meta, status = rule.metadata, rule.status
-    name = f"{BY_NAME[rule.kind].short}/{meta.name}"
-    current = (
-        each
-        for each in status.approvals
-        if (each.generation, each.plan_digest) == (meta.generation, status.plan_digest)
-    )
-    last = {(same_person(each.on_behalf_of or each.by or ""), each.role): each.decision for each in current}
-    for need in roles_asked(status) if status.how_to_approve else ():
-        decided = (person for (person, role), decision in last.items() if (role, decision) == (need.role, "Approved"))
-        yield step(
-            StepAction.APPROVE,
-            need.role,
-            f"approve {purpose}{rule.kind} {meta.name}",
-            rule,
-            count=need.count,
-            barred=(*editors_of(meta, "the rule"), *decided) or None,
-            command=f"lockflight -n {meta.namespace} rule approve {name} --role {need.role}",
-            kubectl=how_to_approve(rule, need.role, status.plan_digest),
-        )

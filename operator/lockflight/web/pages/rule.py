@@ -15,6 +15,7 @@ from lockflight.insight.views.train_move import pending_moves
 from lockflight.operations.matters import APPROVALS, APPROVED, REJECTED, WITHDRAWN, asked_to_approve_rule, why_closed
 from lockflight.policy.changes.asked import roles_asked
 from lockflight.policy.environments.upstream import declared_upstream
+from lockflight.policy.terms.edits import rejection_of
 from lockflight.web import decisions
 from lockflight.web.decisions import Unsent
 from lockflight.web.person import Right
@@ -41,7 +42,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         stacks = await visit.stacks() if stack == visit.site.root else [stack]
         freezes = (await visit.objects(stacks)).all(FreezeWindow, (*stacks, visit.site.root))
         moves = pending_moves(rule, freezes, visit.now)
-    short_name, rejection = f"{kind.short}/{name}", view.rejection_of(rule)
+    short_name, rejection = f"{kind.short}/{name}", rejection_of(rule)
     return visit.page(
         "rule.html",
         status=status,

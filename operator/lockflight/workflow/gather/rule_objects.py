@@ -421,7 +421,8 @@ async def assign_trains(
     """The trains of ``release``, and when to assign them again.
 
     A new release gets a train. It moves to the next one only if its train departs while a deployment is waiting,
-    and not once it is live. Where rules need approval, a calendar without an approved version changes nothing.
+    and not once it is live. Its times follow the calendar until it starts in production. Where rules need approval, a
+    calendar without an approved version changes nothing.
     """
     if release.spec.adopts is not None:
         return (), None
@@ -430,28 +431,29 @@ async def assign_trains(
     production = [name for name, each in effective_environments.items() if each.spec.tier is Tier.PRODUCTION]
     deployments = [p for p in promotions if is_open(p) and p.spec.action is Action.DEPLOY]
     deployments = [] if is_live(release, production) else deployments
+    follows_calendar = _has_yet_to_start(release, deployments, production)
     times: list[datetime] = []
     needs = merge_role_counts(map(required_rule_approvals, effective_environments.values()))
     # One that was brought back is only asked about once it is promoted.
     fresh = release.status.observed_generation == 0 or (bool(release.status.earlier_passages) and not rows)
     for calendar, names in _calendars_in_use(deps, stack, effective_environments):
-        if calendar.spec.sprint is None:
-            continue
         waits = any(p.spec.environment_ref.name in names for p in deployments)
         boarded = rows.get(calendar_key(calendar))
         if boarded is not None and boarded.replaces is not None:
             # Its route gives and takes this place. Assigned here, the place would outlast the change that permits it.
             continue
-        # The calendar may not have been approved yet when the release was new.
-        if not waits and not (boarded is None and (fresh or needs)):
-            continue
-        if boarded is None or now >= boarded.production_until or boarded.moved or calendar.spec.moved_trains:
+        if boarded is not None:
+            may_change = waits if now >= boarded.production_until else follows_calendar
+        else:
+            # The calendar may not have been approved yet when the release was new.
+            may_change = waits or fresh or bool(needs)
+        if may_change:
             try:
                 row = place_of(release, calendar, now).train
             except (InvalidTime, UnknownTrain):
                 # The gate reports it. No train is assigned until the calendar is fixed.
                 continue
-            if row.missed and not waits and not fresh:
+            if not waits and not fresh and not set(row.missed) <= set(boarded.missed if boarded else ()):
                 continue
             if row != boarded and not await calendar_approved(deps, calendar, needs, stack):
                 if calendar.status.approvals:
@@ -464,14 +466,21 @@ async def assign_trains(
     return tuple(rows.values()), min(times, default=None)
 
 
+def _has_yet_to_start(release: Release, deployments: Sequence[Promotion], production: Sequence[str]) -> bool:
+    """Whether it has not started in production, or one of its open ``deployments`` is still to come."""
+    started = {each.spec.environment_ref.name for each in deployments if each.status.execution}
+    started.update(each.name for each in release.status.environments)
+    return started.isdisjoint(production) or any(each.status.execution is None for each in deployments)
+
+
 def _calendars_in_use(
     deps: Deps, stack: str, effective_environments: Mapping[str, EffectiveEnvironment]
 ) -> list[tuple[ReleaseCalendar, frozenset[str]]]:
-    """The calendars of the stack, each with the environments that use it."""
+    """The calendars with trains that the stack follows, each with the environments that use it."""
     calendars: dict[str, tuple[ReleaseCalendar, frozenset[str]]] = {}
     for name, environment in sorted(effective_environments.items()):
         calendar = calendar_of(deps, stack, environment)
-        if calendar is not None:
+        if calendar is not None and calendar.spec.sprint is not None:
             names = calendars.get(calendar_key(calendar), (calendar, frozenset()))[1]
             calendars[calendar_key(calendar)] = calendar, names | {name}
     return list(calendars.values())

@@ -363,7 +363,9 @@ def _of_status(obj: AnyObject) -> object:
             pasts = places, obj.status.renames, obj.status.departures, fixes
             return obj.status.approvals, obj.status.governance, servers, invalid_queries(obj), drift, soaks, pasts
         case ReleaseCalendar():
-            return obj.status.approvals, obj.status.governance
+            # Gate Cadence names who has to approve an edit that would delay a train.
+            asked = obj.status.how_to_approve, obj.status.missing_approvals
+            return obj.status.approvals, obj.status.governance, asked
         case Cluster():
             return tuple((each.type, each.status, each.reason) for each in obj.status.conditions)
         case ChangeSystem():

@@ -340,7 +340,7 @@ def test_a_train_is_not_moved_to_what_is_no_time(to):
         "where it was moved to": ((moved((TRAIN.name, LATER)),), {}, LATER, "done", "is moved to that time"),
         "that is not approved yet": ((moved((TRAIN.name, LATER)),), {"unapproved": "it waits"}, LATER, "done", "waits"),
         "again": ((moved((TRAIN.name, on_clock(TRAIN.production + 2 * DAY))),), {}, LATER, "chosen", "move train"),
-        "while another edit waits": ((), {"unapproved": "it waits"}, LATER, "to discuss", "move train"),
+        "while another edit waits": ((), {"unapproved": "it waits"}, LATER, "chosen", "move train"),
     },
 )
 def test_whether_a_train_can_be_moved(given, view, to, state, phrase):

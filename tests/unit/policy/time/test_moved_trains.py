@@ -56,9 +56,10 @@ def test_a_train_cannot_overtake_another_one() -> None:
         trains(calendar(**moved(production="2027-02-01T09:00:00"))).train(1)
 
 
-def test_a_name_that_no_train_has_is_reported_and_changes_nothing() -> None:
+def test_a_name_that_no_train_has_is_reported_until_its_time_and_moves_nothing() -> None:
     found = trains(calendar(**moved("2026.31")))
-    assert found.unknown_moves() == ("2026.31",)
+    ((move, time),) = found.unknown_moves(NOW).items()
+    assert (move.name, found.unknown_moves(time)) == ("2026.31", {})
     assert found.train(1) == trains(calendar()).train(1)
 
 

@@ -78,12 +78,14 @@ async def test_a_waiting_release_follows_its_train_when_that_is_moved_and_moved_
     assert (moved.production > first.production, back) == (True, first)
 
 
-async def test_a_release_that_nobody_promotes_is_not_written_again_when_its_train_is_moved() -> None:
-    site = Rules(BASELINE, b.environment(**CALENDAR), b.calendar())
-    await site.decide(b.calendar())
+@cases("passed, follows", {"nobody promotes it": ((), True), "it was in production": (("production",), False)})
+async def test_a_release_follows_the_times_of_its_train_until_it_goes_live(passed: Any, follows: bool) -> None:
+    site = Rules(b.environment(**CALENDAR), b.calendar())
     (first,), _ = await trains(site, FRESH)
-    once_moved = first.with_fields(moved="a holiday", production=first.production + timedelta(days=2))
-    assert await trains(site, with_status(KNOWN, trains=[once_moved])) == ((once_moved,), None)
+    site.put(b.calendar(train={"production": "+1bd 20:00"}))
+    known = with_status(KNOWN, trains=[first], environments=[b.passage(name) for name in passed])
+    (row,), again = await trains(site, known)
+    assert (row.production - first.production, again) == (timedelta(hours=11 if follows else 0), None)
 
 
 async def test_with_two_calendars_the_first_departure_is_awaited() -> None:

@@ -1,0 +1,34 @@
+"""The steps with which a rule, or its edit, is approved."""
+
+from collections.abc import Iterator
+
+from lockflight.api.kinds import BY_NAME, Rule
+from lockflight.api.next_steps import NextStep, StepAction
+from lockflight.policy.approvals.decisions import how_to_approve
+from lockflight.policy.approvals.required import editors_of, same_person
+from lockflight.policy.changes.asked import roles_asked
+from lockflight.policy.terms.steps import step
+
+
+def rule_steps(rule: Rule, purpose: str = "") -> Iterator[NextStep]:
+    """The approvals that a rule, or its edit, waits for. ``purpose`` says what that edit does."""
+    meta, status = rule.metadata, rule.status
+    name = f"{BY_NAME[rule.kind].short}/{meta.name}"
+    current = (
+        each
+        for each in status.approvals
+        if (each.generation, each.plan_digest) == (meta.generation, status.plan_digest)
+    )
+    last = {(same_person(each.on_behalf_of or each.by or ""), each.role): each.decision for each in current}
+    for need in roles_asked(status) if status.how_to_approve else ():
+        decided = (person for (person, role), decision in last.items() if (role, decision) == (need.role, "Approved"))
+        yield step(
+            StepAction.APPROVE,
+            need.role,
+            f"approve {purpose}{rule.kind} {meta.name}",
+            rule,
+            count=need.count,
+            barred=(*editors_of(meta, "the rule"), *decided) or None,
+            command=f"lockflight -n {meta.namespace} rule approve {name} --role {need.role}",
+            kubectl=how_to_approve(rule, need.role, status.plan_digest),
+        )
