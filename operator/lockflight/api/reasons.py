@@ -194,6 +194,7 @@ STARTING_COMMIT_MISSING = "StartingCommitMissing"
 HISTORY_DIVERGED = "HistoryDiverged"
 
 RELEASE_HELD = "ReleaseHeld"
+REPLACEMENT_REQUESTED = "ReplacementRequested"
 CHANGE_HELD = "ChangeHeld"
 TRAIN_HELD = "TrainHeld"
 ENVIRONMENT_HELD = "EnvironmentHeld"

@@ -33,6 +33,7 @@ from lockflight.operations.freezes import (
     wall_clock,
 )
 from lockflight.operations.manifests import Manifest
+from lockflight.operations.successors import successors_that_go_on
 from lockflight.operations.under_way import note_not_aborted, note_too_late
 from lockflight.policy.calendar.aboard import describe_stop, lift_command
 from lockflight.policy.terms.services import service_of
@@ -250,7 +251,8 @@ def hold(app: App, release: str | None, environment: str | None, application: st
     """Put a release, or the promotions in an environment, on hold.
 
     A release on hold is deployed nowhere: neither to further environments, nor again where it runs, as with new values.
-    It can still be removed, and the deployment that replaced it can be rolled back.
+    It can still be removed, and the deployment that replaced it can be rolled back. Of later releases, only its Config
+    releases and late fixes wait with it.
 
     A hold on an environment blocks all its promotions: automatic and manual ones, rollbacks, and removals. You need the
     verb govern on the environment.
@@ -265,6 +267,8 @@ def hold(app: App, release: str | None, environment: str | None, application: st
     manifest, is_changed = hold_release(app, str(release), reason)
     output.show_object(app, manifest, RELEASE.plural, "held" if is_changed else "unchanged")
     note_too_late(app, lambda each: each.spec.release_ref.name == release)
+    for each in successors_that_go_on(app, str(release)):
+        output.note(f"! {each}")
 
 
 def _is_held_there(environment: str, application: str | None, promotion: Promotion) -> bool:

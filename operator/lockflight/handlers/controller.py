@@ -76,6 +76,7 @@ _WATCHED_REASONS = (
     reasons.CHANGE_MISSING,
     reasons.NO_MATCHING_CHANGE,
     reasons.RELEASE_HELD,
+    reasons.REPLACEMENT_REQUESTED,
     reasons.CHANGE_HELD,
     reasons.TRAIN_HELD,
     reasons.APPLICATION_HELD,

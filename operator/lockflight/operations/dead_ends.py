@@ -27,7 +27,7 @@ from lockflight.operations.session import Session
 from lockflight.operations.stacks import read_stack
 from lockflight.policy.changes.bulk import change_name_in_stack, qualified_name
 from lockflight.policy.changes.expected_route import SOMEBODY
-from lockflight.policy.changes.giving_way import incidents_ahead, tests_for_changes
+from lockflight.policy.changes.giving_way import incidents_ahead, place_kept, tests_for_changes
 from lockflight.policy.gates.way_ahead import environments_ahead
 from lockflight.policy.promotion.dead_ends import DeadEnd, Way, find_dead_end
 from lockflight.policy.promotion.refusals import change_refusal, only_waits, release_refusal
@@ -106,6 +106,11 @@ class Foresight:
             self._app.note(
                 f"! {other} has a change, and is still being tested in {self._environment}: once {self._name} is "
                 "deployed there, that test ends, and has to be repeated"
+            )
+        if s is not None and (kept := place_kept(s, self._app.now())) is not None:
+            self._app.note(
+                f"! {kept.spec.release_ref.name} is approved, and has yet to be tested in {self._environment}: once "
+                f"{self._name} is deployed there, it has lost that place"
             )
 
     def note_waiting_work(self, emergency: str) -> None:

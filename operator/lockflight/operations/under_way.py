@@ -20,13 +20,12 @@ _BY_PEOPLE = (Strategy.MANUAL, Strategy.RESTORE, Strategy.ROLL_FORWARD)
 
 
 def note_too_late(app: Session, is_meant: Callable[[Promotion], bool], *, in_all_stacks: bool = False) -> None:
-    """Warn of the deployments that a hold or a decision does not stop: gates are only asked before a component."""
+    """Warn of the deployments that a hold or a decision does not stop: no gate is asked once everything is applied."""
     for each in filter(is_meant, _begun(app, in_all_stacks=in_all_stacks)):
         meta, phase = each.metadata, each.status.phase
-        if phase is not None and phase.executing:
-            effect = "may come too late for" if phase is Phase.DEPLOYING else "does not stop"
+        if phase is Phase.VERIFYING:
             abort = f"lockflight -n {meta.namespace} abort {meta.name}"
-            app.note(f"! this {effect} promotion {meta.name}, which is {phase}: to stop it, run {abort}")
+            app.note(f"! this does not stop promotion {meta.name}, which is {phase}: to stop it, run {abort}")
         elif phase in DEPLOYED_AND_WAITING and each.status.change is not None:
             app.note(f"! this does not stop promotion {meta.name}, and {_what_stays(each)}")
 

@@ -402,6 +402,10 @@ class Snapshot(_WithAnswers):
     """If the release has an emergency: the environments of tier Production to which this one leads."""
     submitted_changes: tuple[ChangeRequest, ...] = ()
     """The open changes, for any environment, of the releases that run in the target or have an open promotion there."""
+    given_up: frozenset[str] = frozenset()
+    """Those of the same releases that people have given up, by name: see ``is_given_up``."""
+    replacement_requests: tuple[ChangeRequest, ...] = ()
+    """In tier Production: the submitted changes of the stack that ask for the place of a candidate."""
     incidents: tuple[OpenIncident, ...] = ()
     """In tier Production: those of all services in the environment."""
     handed_over: frozenset[tuple[str, str]] = frozenset()

@@ -101,9 +101,9 @@ def test_no_emergency_waits_for_planned_work_that_waits_for_an_emergency(seed: i
                 if name in before:
                     assert not is_held
                 elif len(fixes) == 1:
-                    assert is_held == (
-                        each.spec.application in (name, *(mate.spec.application for mate in mates[name]))
-                    )
+                    specs = [member.spec for member in (planned[name], *mates[name])]
+                    related = {row.application for spec in specs for row in (spec, *spec.requires)}
+                    assert is_held == (each.spec.application in related)
     assert held
 
 

@@ -509,3 +509,10 @@ async def test_buttons_replace_a_candidate_and_bring_back_what_a_hotfix_displace
     raised = api.get("ChangeRequest", "payments", f"{late}-production")
     assert raised["spec"]["replaces"] == {"release": "payments-1.1.0", "train": "2027.02"}
     assert "asks to replace it" in (await show(browser, "/trains")).text
+
+
+async def test_the_form_for_a_hold_names_the_waiting_release_that_contains_it(api, opened: Open):
+    browser = await opened("jo")
+    assert "payments-2.4.1 contains payments-2.3.1, and is not stopped" in (
+        (await show(browser, "/hold/payments/payments-2.3.1")).text
+    )

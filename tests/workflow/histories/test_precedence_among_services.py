@@ -117,3 +117,41 @@ async def test_a_fix_goes_on_once_a_test_environment_is_handed_back_to_the_old_n
     await company.advance(minutes=1)
 
     assert await company.running("production") == {"app": "1.4.1"}
+
+
+# Requirements
+
+
+@beginning
+async def release_day_of_a_dependent(company: Company) -> None:
+    """ledger 1.1.0 requires payments, which has no release on this train."""
+    await share_namespaces(company, "ledger")
+    ledger = await company.build("ledger", "1.1.0", requires=[{"application": "payments", "version": ">=1.0.0"}])
+    await company.run("jo", f"{NEW} {ledger}")
+    await board(company, f"{ledger}-production")
+    await until_release_day(company, ledger)
+
+
+@pytest.mark.parametrize("end", ["canceled", "deployed", "a day later"])
+async def test_planned_work_waits_for_an_incident_of_a_service_that_it_requires(tmp_path: Path, end: str) -> None:
+    company = await live(tmp_path)
+    await release_day_of_a_dependent(company)
+    assert "promotion ledger-1.1.0-production waits for inc" in await emergency(company)
+    await company.until("2027-02-23", 10)
+    assert await company.gate("ledger-1.1.0-production", "Concurrency") == WAITS
+    if end == "canceled":
+        await company.run("jo", "change cancel inc --reason 'False alarm'")
+    elif end == "deployed":
+        await company.run("erin", "approve inc --role ecab")
+        await company.advance(minutes=10)
+    else:
+        await company.until("2027-02-24", 10)
+    assert await runs(company, application="ledger") == "1.1.0"
+
+
+async def test_a_dependent_does_not_wait_for_an_emergency_that_needs_it(tmp_path: Path) -> None:
+    company = await live(tmp_path)
+    await release_day_of_a_dependent(company)
+    await emergency(company, requires=[{"application": "ledger", "version": ">=1.1.0"}])
+    await company.until("2027-02-23", 10)
+    assert await runs(company, application="ledger") == "1.1.0"

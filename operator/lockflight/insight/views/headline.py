@@ -55,6 +55,7 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
     Tone.DRIFT: {reasons.DRIFT_DETECTED: "Blocked by drift", reasons.DRIFT_CHANGED: "Drift has changed"},
     Tone.HELD: {
         reasons.RELEASE_HELD: "Release on hold",
+        reasons.REPLACEMENT_REQUESTED: "Stopped by its late fix",
         reasons.CHANGE_HELD: "Change on hold",
         reasons.TRAIN_HELD: "Train on hold",
         reasons.POSTPONEMENT_PENDING: "Train may be postponed",

@@ -19,7 +19,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus
-from lockflight.api.reasons import CADENCE, CANDIDATE_REPLACED, SUCCEEDED, VERSION
+from lockflight.api.reasons import CADENCE, CANDIDATE_REPLACED, REPLACEMENT_REQUESTED, SUCCEEDED, VERSION
 from lockflight.api.release import Boarded, Release, ReleaseType
 from lockflight.api.releasecalendar import FrozenTrain, ReleaseCalendar, TrainStatus
 from lockflight.insight.views.headline import Headline, Tone
@@ -945,8 +945,9 @@ def _without_deadlines(tasks: Iterable[Task]) -> tuple[Task, ...]:
     return tuple(replace(task, by=None) for task in tasks)
 
 
-def _standing_with(tasks: Iterable[Task]) -> Standing:
-    return Standing.AT_RISK if any(task.late for task in tasks) else Standing.ON_TRACK
+def _standing_with(tasks: Sequence[Task]) -> Standing:
+    is_challenged = any(task.step is not None and task.step.reason == REPLACEMENT_REQUESTED for task in tasks)
+    return Standing.AT_RISK if is_challenged or any(task.late for task in tasks) else Standing.ON_TRACK
 
 
 def _decisive_deployment(

@@ -11,33 +11,38 @@ from datetime import datetime
 from lockflight.api import reasons
 from lockflight.api.common import Tier, parse_duration
 from lockflight.api.next_steps import StepObject
-from lockflight.api.promotion import Action, Phase, Promotion, WaitingFor
+from lockflight.api.promotion import Action, Promotion, WaitingFor
 from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.approvals.external import external_verifications, running_verifications
 from lockflight.policy.changes.back_out import undoes_installation
 from lockflight.policy.changes.route import route_of
-from lockflight.policy.changes.two_lines import displaced_release, is_on_its_way
+from lockflight.policy.changes.two_lines import displaced_release, is_on_its_way, tests_under_way
 from lockflight.policy.environments.handovers import is_automatic
-from lockflight.policy.environments.precedence import Rank, open_incidents, rank_of
-from lockflight.policy.environments.queue import next_to_be_tested, removes_drift
+from lockflight.policy.environments.precedence import Rank, is_approved, open_incidents, rank_of
+from lockflight.policy.environments.queue import (
+    approved_and_waiting,
+    next_to_be_tested,
+    removes_drift,
+    yields_to_approval,
+)
 from lockflight.policy.environments.soak_time import soak_ends_at
-from lockflight.policy.snapshot import Snapshot, TargetPromotions
+from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.commands import promote_command
 from lockflight.policy.terms.incidents import OpenIncident
 from lockflight.policy.terms.verdicts import Verdict, format_utc, waiting
 
-_UNDER_TEST = (Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
-
 
 def incidents_ahead(s: Snapshot, now: datetime) -> list[OpenIncident]:
-    """The incidents of its service or its group that a promotion waits for."""
+    """The incidents that a promotion waits for: those of its service, of its group, and of what these require."""
     incidents = list(open_incidents(s, now))
     if not incidents or s.release is None or s.effective is None or s.promotion.status.execution is not None:
         return []
     if rank_of(s, s.promotion, now) is Rank.INCIDENT or s.adopts or removes_drift(s) or undoes_installation(s, now):
         return []
     group = (s.release, *(each.release for each in (s.companions.others if s.companions else ())))
-    names = {name for each in group for name in s.effective.names_of(each)}
+    is_removal = s.promotion.spec.action is Action.REMOVE
+    required = () if is_removal else (row.application for each in group for row in each.spec.requires)
+    names = {name for each in (*group, *required) for name in s.effective.names_of(each)}
     return [each for each in incidents if each.application in names]
 
 
@@ -67,7 +72,8 @@ def gives_way(s: Snapshot, now: datetime) -> Verdict | None:
     if not is_automatic(s) or spec.confirmed or spec.action is not Action.DEPLOY or s.promotion.status.execution:
         return None
     command = promote_command(s.stack, release.metadata.name, s.effective.name)
-    if spec.follows is not None and (higher := displaced_release(s)) is not None:
+    higher = displaced_release(s) if spec.follows is not None else None
+    if higher is not None and higher.metadata.name not in s.given_up:
         person = WaitingFor(who="delivery team", what=f"decide whether it displaces {higher.metadata.name}: {command}")
         message = f"it would displace {higher.metadata.name}, which is a person's decision: run {command}"
         return waiting(reasons.WOULD_DISPLACE, message, waiting_for=[person]).because_of(higher)
@@ -77,28 +83,38 @@ def gives_way(s: Snapshot, now: datetime) -> Verdict | None:
     if is_ranked:
         own = rank_of(s, s.promotion, now)
         tests = [*(each for each in tests_for_changes(s, now) if rank_of(s, each[0], now) <= own), *tests]
+    if is_approved(s, release.metadata.name):
+        tests = [each for each in tests if not yields_to_approval(s, each[0])]
     for other, until in tests:
         end = f", at most until {format_utc(until)}" if until else ""
         message = f"{other} is being tested here{end}: wait, or displace it with {command}"
-        under_test = (each for each in _tests(s) if each.spec.release_ref.name == other)
+        under_test = (each for each in tests_under_way(s) if each.spec.release_ref.name == other)
         return waiting(reasons.TEST_IN_PROGRESS, message, until).because_of(*under_test)
-    if is_ranked and (ahead := next_to_be_tested(s, now)) is not None:
+    if is_ranked and (ahead := next_to_be_tested(s, now) or place_kept(s, now)) is not None:
         message = f"{ahead.spec.release_ref.name} is next to be tested here: wait, or go ahead with {command}"
         return waiting(reasons.TEST_IN_PROGRESS, message).because_of(ahead)
     return None
 
 
-def _tests(s: Snapshot) -> Iterator[Promotion]:
-    for peer in TargetPromotions.of(s.other_promotions).open:
-        if peer.status.phase in _UNDER_TEST and not peer.spec.abort:
-            yield peer
+def place_kept(s: Snapshot, now: datetime) -> Promotion | None:
+    """The promotion of an approved release that has yet to be tested here. A fix has its own rules for going first."""
+    is_ordinary = not s.route_changes and rank_of(s, s.promotion, now) is not Rank.INCIDENT
+    is_for_tests = s.promotion.spec.environment_ref.name not in s.production_environments
+    return approved_and_waiting(s, now) if is_ordinary and is_for_tests else None
+
+
+def displaced_by_approval(s: Snapshot, now: datetime) -> str | None:
+    """The approved release that keeps its place in this environment only until ours is approved, too."""
+    kept = place_kept(s, now)
+    names = [*(name for name, _ in tests_for_changes(s, now)), *([kept.spec.release_ref.name] if kept else ())]
+    return next((name for name in names if yields_to_approval(s, name)), None)
 
 
 def _protected_verifications(s: Snapshot, release: Release, now: datetime) -> Iterator[tuple[str, datetime | None]]:
     """The releases whose results are awaited, each with the end of its protection. No fix waits for them."""
     if s.effective is None:
         return
-    for peer in _tests(s):
+    for peer in tests_under_way(s):
         awaited, since = (
             {each.name for each in running_verifications(peer.status.verification)},
             peer.status.deployed_at,
@@ -118,10 +134,10 @@ def tests_for_changes(s: Snapshot, now: datetime) -> Iterator[tuple[str, datetim
     release, environment = s.release, s.promotion.spec.environment_ref.name
     if release is None or environment in s.production_environments:
         return
-    under_test = {each.spec.release_ref.name for each in _tests(s)}
+    under_test = {each.spec.release_ref.name for each in tests_under_way(s)}
     running = (each.release for each in s.environment.targets_of(release.spec.application)) if s.environment else ()
     replaced = {each.spec.replaces.release for each in s.route_changes if each.spec.replaces}
-    for name in sorted({*under_test, *running} - {release.metadata.name, *replaced}):
+    for name in sorted({*under_test, *running} - {release.metadata.name, *replaced, *s.given_up}):
         other = s.releases_by_name.get(name)
         if other is None or rank_of(s, name, now) is Rank.BUILD or not is_on_its_way(s, other):
             continue

@@ -7,6 +7,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from lockflight.api.promotion import Action, Promotion
+from lockflight.api.release import ReleaseType
 from lockflight.api.routes import MAX_LATE_FIXES, Replacement, RouteKind
 from lockflight.policy.environments.health_text import health_warnings
 from lockflight.policy.terms.versions import version_order
@@ -81,6 +82,16 @@ def earlier_candidates(release: Release, wanted: Replacement, releases: Mapping[
         if version_order(each.spec.version) < version_order(release.spec.version)
         and not replaced.isdisjoint((name, *(place.release for place in each.status.late_for or ())))
     ]
+
+
+def config_bases(release: Release, releases: Mapping[str, Release]) -> list[Release]:
+    """The releases whose code a Config release has: its base and, if that is a Config release too, the base of that."""
+    chain = {release.metadata.name: release}
+    while release.spec.type is ReleaseType.CONFIG and (base := release.spec.based_on):
+        if base.name not in releases or base.name in chain:
+            break
+        chain[base.name] = release = releases[base.name]
+    return list(chain.values())[1:]
 
 
 def describe_lateness(replaces: Replacement) -> str:

@@ -12,6 +12,7 @@ from lockflight.api.routes import MAX_ROUTE_TEXT, MAX_WARNINGS, RouteKind, Route
 from lockflight.policy.changes.base_release import has_reached_production, is_behind_production
 from lockflight.policy.changes.replacement import current_train, replaced_by
 from lockflight.policy.changes.route import Route, route_of
+from lockflight.policy.environments.precedence import is_approved
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
 from lockflight.policy.terms.verdicts import NamedVerdict
@@ -38,8 +39,14 @@ def right_to_displace(s: Snapshot, route: Route, now: datetime) -> str | None:
     if route.may_displace:
         return f"it {route}"
     displaced = displaced_release(s)
-    train = _earlier_train(s, s.release, displaced, now) if displaced is not None else None
-    return f"it is on the earlier train {train.name}" if train is not None else None
+    if displaced is None:
+        return None
+    if (train := _earlier_train(s, s.release, displaced, now)) is not None:
+        return f"it is on the earlier train {train.name}"
+    takes_place_back = is_approved(s, s.release.metadata.name) and is_on_its_way(s, s.release)
+    if takes_place_back and displaced.metadata.name in s.given_up and s.enables(RouteKind.TRAIN):
+        return f"it is approved, and {displaced.metadata.name} was given up"
+    return None
 
 
 def later_migrations(s: Snapshot) -> tuple[str, ...]:
@@ -52,6 +59,13 @@ def later_migrations(s: Snapshot) -> tuple[str, ...]:
     return tuple(sorted((each for each in earlier | in_place if version_order(each) > own), key=version_order))
 
 
+def tests_under_way(s: Snapshot) -> Iterator[Promotion]:
+    """Yield the other promotions whose release is being tested in the target, unless people have given it up."""
+    for peer in TargetPromotions.of(s.other_promotions).open:
+        if peer.status.phase in _UNDER_TEST and not peer.spec.abort and peer.spec.release_ref.name not in s.given_up:
+            yield peer
+
+
 def protected_test(s: Snapshot, route: Route, now: datetime) -> Promotion | None:
     """Return a test in progress that this promotion must not cut short.
 
@@ -60,9 +74,9 @@ def protected_test(s: Snapshot, route: Route, now: datetime) -> Promotion | None
     if s.release is None or route.kind is not RouteKind.TRAIN or not _deploys_for_test(s):
         return None
     is_automatic = s.promotion.metadata.may_be_by_operator and not s.promotion.spec.confirmed
-    for peer in TargetPromotions.of(s.other_promotions).open:
+    for peer in tests_under_way(s):
         other = s.releases_by_name.get(peer.spec.release_ref.name)
-        if other is None or peer.status.phase not in _UNDER_TEST or peer.spec.abort:
+        if other is None:
             continue
         if (kind := _route_under_test(other, peer)) is not None:
             if is_automatic and s.enables(kind) and is_on_its_way(s, other):

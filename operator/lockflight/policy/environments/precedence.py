@@ -10,6 +10,7 @@ from datetime import datetime
 from enum import IntEnum
 
 from lockflight.api import reasons
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import find
 from lockflight.api.promotion import Action, Promotion
 from lockflight.policy.environments.urgency import is_emergency
@@ -41,12 +42,28 @@ def rank_of(s: Snapshot, subject: Promotion | str, now: datetime) -> Rank:
     changes = [each for each in s.submitted_changes if Work(each.spec.release, each.spec.removes) == work]
     is_controlled = s.effective is not None and s.effective.spec.change_control is not None
     for change in filter(is_emergency, changes):
-        approved = find(change.status.conditions, reasons.APPROVED)
         is_for_here = is_controlled and s.promotion.spec.environment_ref.name in change.spec.environments
-        if is_for_here or (approved is not None and approved.status == "True"):
+        if is_for_here or _is_approved(change):
             return Rank.INCIDENT
     needs_change = is_controlled and not isinstance(subject, str)
     return Rank.CHANGE if changes or needs_change or has_begun else Rank.BUILD
+
+
+def is_approved(s: Snapshot, release: str) -> bool:
+    """Whether a release that runs in the target, or is promoted there, has an approved change, and is still wanted."""
+    changes = (each for each in s.submitted_changes if Work(each.spec.release, each.spec.removes) == Work(release))
+    return release not in s.given_up and any(map(_is_approved, changes))
+
+
+def _is_approved(change: ChangeRequest) -> bool:
+    approved = find(change.status.conditions, reasons.APPROVED)
+    return approved is not None and approved.status == "True"
+
+
+def is_abandoned(s: Snapshot, peer: Promotion, now: datetime) -> bool:
+    """Whether it has yet to deploy a release that was given up. An incident keeps its rank even then."""
+    is_unstarted = peer.spec.action is Action.DEPLOY and peer.status.execution is None
+    return is_unstarted and peer.spec.release_ref.name in s.given_up and rank_of(s, peer, now) is not Rank.INCIDENT
 
 
 def open_incidents(s: Snapshot, now: datetime) -> Iterator[OpenIncident]:

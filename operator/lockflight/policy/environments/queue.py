@@ -1,5 +1,6 @@
 """Orders promotions that wait for the same target, and estimates how long each one takes."""
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Final
@@ -10,7 +11,7 @@ from lockflight.api.promotion import Action, Outcome, Phase, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.routes import RouteKind
 from lockflight.policy.analysis.rules import verification_time
-from lockflight.policy.environments.precedence import rank_of
+from lockflight.policy.environments.precedence import is_abandoned, is_approved, rank_of
 from lockflight.policy.environments.running import redeploys_current_release as redeploys_current_release
 from lockflight.policy.environments.urgency import waives_metrics
 from lockflight.policy.environments.waves import is_between_clusters
@@ -31,8 +32,8 @@ _NEVER: Final = datetime.max.replace(tzinfo=UTC)
 def superseded_by(s: Snapshot) -> Promotion | None:
     """The promotion of a higher version that supersedes this one, if any.
 
-    It must be of the same release type and of no later train, with gate Order open and no gate denied. Promotions with
-    a change are never superseded.
+    It must be of the same release type and of no later train, with gate Order open and no gate denied. A promotion is
+    never superseded if it has a change for this environment, or one that asks for a route.
     """
     spec = s.promotion.spec
     if (
@@ -50,14 +51,23 @@ def superseded_by(s: Snapshot) -> Promotion | None:
         if release is None or release.spec.adopts or peer.spec.action is not Action.DEPLOY or peer.spec.abort:
             continue
         is_higher = _type(release) is _type(s.release) and version_order(release.spec.version) > own_version
-        if is_higher and not _takes_later_train(s, release, s.release) and not _has_to_wait_for_us(s, peer):
+        if is_higher and not _takes_later_train(s, release, s.release) and not _leaves_us_our_place(s, peer):
             return peer
     return None
 
 
-def _has_to_wait_for_us(s: Snapshot, peer: Promotion) -> bool:
-    """Whether it is an automatic promotion of a lower rank that has not begun. Integration takes every build."""
-    if s.effective is None or s.effective.spec.tier.rank <= Tier.INTEGRATION.rank or peer.status.execution:
+def _leaves_us_our_place(s: Snapshot, peer: Promotion) -> bool:
+    """Whether a promotion that has not begun supersedes nothing yet.
+
+    That goes for a release that was given up, for one that lacks the approval that ours has, and for an automatic
+    promotion of a lower rank, except in Integration, which takes every build.
+    """
+    if s.effective is None or peer.status.execution:
+        return False
+    own, other = s.promotion.spec.release_ref.name, peer.spec.release_ref.name
+    if is_abandoned(s, peer, _NEVER) or (is_approved(s, own) and not is_approved(s, other)):
+        return True
+    if s.effective.spec.tier.rank <= Tier.INTEGRATION.rank:
         return False
     is_unasked = peer.metadata.may_be_by_operator and not peer.spec.confirmed
     return is_unasked and rank_of(s, peer, _NEVER) > rank_of(s, s.promotion, _NEVER)
@@ -66,11 +76,39 @@ def _has_to_wait_for_us(s: Snapshot, peer: Promotion) -> bool:
 def next_to_be_tested(s: Snapshot, now: datetime) -> Promotion | None:
     """A promotion of a higher rank that has waited for nothing but the end of another release's test."""
     own = rank_of(s, s.promotion, now)
-    for peer in TargetPromotions.of(s.other_promotions).open:
+    for peer in _wanted_peers(s, now):
         has_waited = any(gate.reason == reasons.TEST_IN_PROGRESS for gate in peer.status.gates)
-        if has_waited and _waits_only_for_its_turn(peer) and not peer.spec.abort and rank_of(s, peer, now) < own:
+        if has_waited and _waits_only_for_its_turn(peer) and rank_of(s, peer, now) < own:
             return peer
     return None
+
+
+def approved_and_waiting(s: Snapshot, now: datetime) -> Promotion | None:
+    """The promotion of an approved release that this one, which is not approved, would turn into a downgrade."""
+    if s.release is None or is_approved(s, s.release.metadata.name):
+        return None
+    for peer in _wanted_peers(s, now):
+        other = s.releases_by_name.get(peer.spec.release_ref.name)
+        if other is None or peer.spec.action is not Action.DEPLOY or peer.status.execution is not None:
+            continue
+        is_lower = version_order(other.spec.version) < version_order(s.release.spec.version)
+        if is_lower and is_approved(s, other.metadata.name) and not _takes_later_train(s, other, s.release):
+            return peer
+    return None
+
+
+def yields_to_approval(s: Snapshot, name: str) -> bool:
+    """Whether that release is an approved, lower candidate of the same train, whose place ours gets by its approval."""
+    own, other = s.release, s.releases_by_name.get(name)
+    if own is None or other is None or s.route_changes or other.status.route is not None:
+        return False
+    is_lower = version_order(other.spec.version) < version_order(own.spec.version)
+    return is_lower and is_approved(s, name) and not _takes_later_train(s, own, other)
+
+
+def _wanted_peers(s: Snapshot, now: datetime) -> Iterator[Promotion]:
+    peers = TargetPromotions.of(s.other_promotions).open
+    return (each for each in peers if not each.spec.abort and not is_abandoned(s, each, now))
 
 
 def removes_drift(s: Snapshot) -> bool:
@@ -124,7 +162,7 @@ def promotion_ahead(
     passes_busy_cluster = urgent and s.environment is not None and len(s.environment.clusters) > 1
     earlier = [
         p
-        for p in TargetPromotions.of(s.other_promotions).open
+        for p in _wanted_peers(s, now)
         if _waits_only_for_time(p)
         and (rank_of(s, p, now), place := _queue_order(s, p)) < own_turn
         # A higher rank that came later keeps nothing waiting until its own time, and interrupts nothing.

@@ -155,11 +155,12 @@ def with_passage(release: Release, row: Passage) -> Release:
 
 
 def _releases_hold(s: Snapshot, verdict: Verdict, at: datetime, now: datetime) -> Snapshot:
-    """Hold: the holds on the release, its candidate, its change, and its train are removed."""
+    """Hold: the holds on the release, its candidate, its change, and its train end, as do requests for its place."""
     release = s.release and _without_hold(s.release)
     releases = ApplicationReleases({name: _without_hold(each) for name, each in s.releases_by_name.items()})
     changes = tuple(c.with_fields(spec=c.spec.with_fields(hold=None)) for c in s.changes)
     freezes = tuple(each for each in s.freezes if each.spec.train is None or is_drop(each))
+    s = replace(s, replacement_requests=())
     return replace(s, release=release, releases_by_name=releases, changes=changes, freezes=freezes)
 
 

@@ -11,6 +11,7 @@ from lockflight.operations.canaries import choose_paused, resume_canary
 from lockflight.operations.freezes import hold_release
 from lockflight.operations.objects import get
 from lockflight.operations.promotions import DEPLOYED_AND_WAITING, abort_promotion, has_ended
+from lockflight.operations.successors import successors_that_go_on
 from lockflight.operations.under_way import left_by_abort
 from lockflight.web import actions, forms
 from lockflight.web.actions import Action
@@ -155,7 +156,11 @@ async def _hold_form(visit: Visit, values: Values, *, holds: bool) -> Form:
             back=back,
             button="Put on hold" if holds else "Resume",
             fields=fields if holds else (),
-            happens=[first, *(Line(f"The promotion to {p.spec.environment_ref.name} {verb}.") for p in waiting)],
+            happens=[
+                first,
+                *(Line(f"The promotion to {p.spec.environment_ref.name} {verb}.") for p in waiting),
+                *map(Line, successors_that_go_on(app, name) if holds else ()),
+            ],
             # A hold is never too late to be wanted, but whoever ends one has to know what starts.
             basis=[release.metadata.uid, held and [held.reason, [p.metadata.uid for p in waiting]]],
             command=app.command(f"hold {name} --reason WHY" if holds else f"unhold {name}"),

@@ -29,7 +29,7 @@ from lockflight.policy.approvals.lasting import rejected_change, rejection_subje
 from lockflight.policy.audit.facts import UnreadableRecordError
 from lockflight.policy.changes.adverse import was_deployed_since, with_voiding_events
 from lockflight.policy.changes.risk import running_digest
-from lockflight.policy.changes.route_status import earlier_candidates
+from lockflight.policy.changes.route_status import config_bases, earlier_candidates
 from lockflight.policy.environments.handovers import is_unwatched
 from lockflight.policy.environments.revisions import rollback_targets
 from lockflight.policy.environments.settings import drift_mode
@@ -292,16 +292,18 @@ async def _read_route_changes(deps: Deps, objects: Objects) -> tuple[ChangeReque
 
 
 async def _refresh_what_can_stop_it(deps: Deps, objects: Objects, changes: Iterable[ChangeRequest]) -> None:
-    """Update in the store the change that the promotion follows, and the releases whose hold a late fix inherits."""
+    """Update in the store the change that the promotion follows, and the releases whose hold its release inherits."""
     stack, follows, release = objects.promotion.metadata.namespace, objects.promotion.spec.follows, objects.release
     keys: set[Key] = set()
     if follows is not None:
         namespace, _, name = follows.change.rpartition("/")
         keys.add(Key("ChangeRequest", namespace or stack, name))
-    for change in changes:
-        if release is not None and (wanted := change.spec.replaces) is not None:
-            candidates = earlier_candidates(release, wanted, deps.store.siblings(stack, release.spec.application))
-            keys.update(Key("Release", stack, each.metadata.name) for each in candidates)
+    if release is not None:
+        siblings = deps.store.siblings(stack, release.spec.application)
+        places = filter(None, (each.spec.replaces for each in changes))
+        candidates = [each for wanted in places for each in earlier_candidates(release, wanted, siblings)]
+        bases = (each for one in (release, *candidates) for each in config_bases(one, siblings))
+        keys.update(Key("Release", stack, each.metadata.name) for each in (*candidates, *bases))
     get = deps.shared_reads.of(deps.hub.get)
     for obj in await asyncio.gather(*(get(key.kind, key.namespace, key.name) for key in sorted(keys))):
         if obj is not None:

@@ -1,6 +1,7 @@
 """Find what decides who goes first, in the store. Does no I/O."""
 
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from datetime import datetime
 
 from lockflight.api import reasons
@@ -9,7 +10,9 @@ from lockflight.api.common import Tier, find
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
-from lockflight.policy.approvals.required import lacks_submission
+from lockflight.policy.approvals.required import is_person, lacks_submission
+from lockflight.policy.changes.asked_route import is_production
+from lockflight.policy.changes.stopped import is_given_up
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
 from lockflight.policy.terms.companions import can_wait_for_others, closed_gates, group_of, is_open, own_names
 from lockflight.policy.terms.incidents import MAX_WAIT, OpenIncident, Planned, Work, needed_work
@@ -18,8 +21,8 @@ from lockflight.workflow.runtime.keys import Index
 from lockflight.workflow.runtime.store import Store
 
 
-def submitted_changes(store: Store, s: Snapshot, bulk_parts: Iterable[ChangeRequest]) -> tuple[ChangeRequest, ...]:
-    """The open, submitted changes of the releases that run in the target or have an open promotion there."""
+def with_precedence(store: Store, s: Snapshot, bulk_parts: Iterable[ChangeRequest], now: datetime) -> Snapshot:
+    """The snapshot with the incidents, and with how the releases stand that run in the target or are promoted there."""
     promotions = (s.promotion, *TargetPromotions.of(s.other_promotions).open)
     running = s.environment.targets_of(s.release.spec.application) if s.environment and s.release else ()
     names = sorted({*(each.spec.release_ref.name for each in promotions), *(each.release for each in running)})
@@ -27,15 +30,36 @@ def submitted_changes(store: Store, s: Snapshot, bulk_parts: Iterable[ChangeRequ
         *(each for name in names for each in store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, s.stack, name)),
         *(each for each in bulk_parts if each.spec.release in names),
     ]
-    return tuple(each for each in changes if _is_submitted(s, each))
+    deploying = {
+        name: [each for each in changes if each.spec.release == name and not each.spec.removes] for name in names
+    }
+    known = (name for name in names if name in s.releases_by_name)
+    return replace(
+        s,
+        submitted_changes=tuple(each for each in changes if _is_submitted(s, each)),
+        given_up=frozenset(name for name in known if is_given_up(s, s.releases_by_name[name], deploying[name], now)),
+        replacement_requests=tuple(_replacement_requests(store, s)),
+        incidents=_incidents_in(store, s, now),
+    )
 
 
 def _is_submitted(s: Snapshot, change: ChangeRequest) -> bool:
-    is_pending = is_open(change) and change.status.phase is not ChangePhase.REVIEW
-    return is_pending and not lacks_submission(change, s.rights.persons)
+    return _is_pending(change) and not lacks_submission(change, s.rights.persons)
 
 
-def incidents_in(store: Store, s: Snapshot, now: datetime) -> tuple[OpenIncident, ...]:
+def _is_pending(change: ChangeRequest) -> bool:
+    return is_open(change) and change.status.phase is not ChangePhase.REVIEW
+
+
+def _replacement_requests(store: Store, s: Snapshot) -> Iterator[ChangeRequest]:
+    """An edit by a program has to be submitted again. That must not set the candidate free in the meantime."""
+    for change in store.by_index(ChangeRequest, Index.CHANGES_REPLACING, s.stack, "") if is_production(s) else ():
+        was_submitted = any(is_person(each.by or "", s.rights.persons) for each in change.status.submissions)
+        if _is_submitted(s, change) or (was_submitted and _is_pending(change)):
+            yield change
+
+
+def _incidents_in(store: Store, s: Snapshot, now: datetime) -> tuple[OpenIncident, ...]:
     """The incidents of all services in a production environment, oldest first."""
     environment = s.environment
     if environment is None or environment.spec.tier is not Tier.PRODUCTION:

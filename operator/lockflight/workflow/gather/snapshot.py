@@ -52,7 +52,7 @@ from lockflight.policy.upstream import may_have_withdrawn_results
 from lockflight.workflow.audit.adverse_events import shown_events
 from lockflight.workflow.gather.claims import other_owners
 from lockflight.workflow.gather.companions import companions_of
-from lockflight.workflow.gather.precedence import incidents_in, submitted_changes
+from lockflight.workflow.gather.precedence import with_precedence
 from lockflight.workflow.gather.rule_lookup import calendar_of, change_systems_of, standard_change_of, untracked_uses_of
 from lockflight.workflow.runtime.context import ReadContext
 from lockflight.workflow.runtime.keys import Index, Key, key_of, target_value
@@ -151,12 +151,8 @@ def build_snapshot(context: ReadContext, objects: Objects) -> Snapshot:
         others, releases = with_former_names(context, environment, release, other_promotions)
         snapshot = replace(snapshot, other_promotions=others, releases_by_name=releases)
     bulk_parts = (own_part for _, own_part in bulk_changes(context, stack))
-    return replace(
-        snapshot,
-        companions=companions_of(context.store, snapshot),
-        submitted_changes=submitted_changes(context.store, snapshot, bulk_parts),
-        incidents=incidents_in(context.store, snapshot, context.now()),
-    )
+    snapshot = replace(snapshot, companions=companions_of(context.store, snapshot))
+    return with_precedence(context.store, snapshot, bulk_parts, context.now())
 
 
 def _where_it_acts(s: Snapshot) -> Snapshot:

@@ -357,17 +357,25 @@ async def _apply_components(
         if unplanned is not None:
             return unplanned
     applied = len(run.planned.plan.components)
-    stopped = await canaries.follow(run, applied) or await _run_external_steps(run, applied)
+    stopped = await canaries.follow(run, applied) or await _run_external_steps(run, applied) or await _last_stop(run)
     if stopped is not None:
         return stopped
-    if run.running.aborted.is_set():
-        return Failure(run.running.abort_message, aborted=True)
     # The verification has to see what will run. Data waits for its result, because no rollback brings that back.
     with suppress(RefusedError):
         # A refusal is no fault of the release. It is reported when this is tried again, after the verification.
         await prune(run)
     await _begin_verification(run)
     return None
+
+
+async def _last_stop(run: PlannedRun) -> Failure | None:
+    """What stops a bundle between two components also stops it after the last one, and so stops a single chart."""
+    asks_gates = run.status.phase is not Phase.VERIFYING and not run.running.aborted.is_set()
+    revoked = await permission_revoked(run.deps, run.promotion) if asks_gates else None
+    if run.running.aborted.is_set():
+        return Failure(run.running.abort_message, aborted=True)
+    summary = "A gate closed during the deployment"
+    return Failure(f"during the deployment: {revoked}", summary=summary) if revoked is not None else None
 
 
 async def _needs_repair(run: PlannedRun, target: Revision) -> bool:

@@ -90,6 +90,7 @@ class Index(StrEnum):
     PROMOTIONS_UNDER_WAY = "promotions that have started and not ended"
     CHANGES_NAMING = "changes that name a release, whatever their status"
     CHANGES_TOGETHER = "changes whose release belongs together with others in an environment"
+    CHANGES_REPLACING = "open changes that ask for the place of a candidate"
     EMERGENCIES_FOR = "open emergencies that name a release and an environment"
     OPEN_ROLLBACKS_IN = "rollbacks in an environment that have not ended"
 
@@ -158,6 +159,8 @@ def _change_entries(change: ChangeRequest) -> Iterable[tuple[Index, str]]:
     if change.spec.release:
         yield Index.CHANGES_OF_RELEASE, change.spec.release
         yield Index.CHANGES_NAMING, change.spec.release
+    if change.spec.replaces is not None and is_open(change):
+        yield Index.CHANGES_REPLACING, ""
     if change.spec.schedule is not None:
         yield Index.CHANGES_SCHEDULED, ""
     if change.spec.standard_change_ref is not None:

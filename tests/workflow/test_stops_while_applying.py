@@ -1,0 +1,94 @@
+"""A stop that arrives while the last or only component is applied ends the deployment, as it does between two."""
+
+from collections.abc import Awaitable, Callable
+
+import pytest
+
+from tests.workflow.test_deployers import ARGO_CD, TARGET, ToolWorld
+from tests.workflow.test_metrics_with_deployers import FakeToolsWithFlux
+from tests.workflow.test_waves import approved, regions, versions
+from tests.workflow.world import INTEGRATION, PRODUCTION, SMOKE, FakeWorld
+
+RELEASE, CHANGE, WHY = "payments-1.1.0", "chg-1.1.0", {"reason": "found in triage"}
+FREEZE = {"reason": "found in triage", "timeZone": "UTC", "start": "2020-01-01T00:00:00", "onRunning": "Abort"}
+Stop = Callable[[FakeWorld], Awaitable[None]]
+STOPS: dict[str, Stop] = {
+    "hold": lambda world: world.edit("Release", RELEASE, hold=WHY),
+    "hold of the environment": lambda world: world.edit("Environment", "production", hold=WHY),
+    "hold of the change": lambda world: world.edit("ChangeRequest", CHANGE, hold=WHY),
+    "cancellation": lambda world: world.edit("ChangeRequest", CHANGE, cancel=WHY),
+    "rejection": lambda world: world.approve(CHANGE, "bob", "Rejected"),
+    "withdrawal": lambda world: world.approve(CHANGE, "alice", "Withdrawn"),
+    "freeze that aborts": lambda world: world.create("FreezeWindow", "stop", FREEZE),
+}
+
+
+def stop_during(world: FakeWorld, stop: Stop, namespace: str, helm_release: str) -> None:
+    upgrade = world.helm.upgrade
+
+    async def interrupted(job, *arguments, **options):
+        if (job.namespace, job.helm_release) == (namespace, helm_release):
+            await stop(world)
+        return await upgrade(job, *arguments, **options)
+
+    world.helm.upgrade = interrupted
+
+
+async def deploy(world: FakeWorld, version: str, components: tuple[str, ...], strategy: str) -> str:
+    release = await world.release(version, values={name: {} for name in components})
+    await world.change(f"chg-{version}", release, strategy)
+    promotion = await world.promote(release, "production")
+    await world.settle()
+    await world.approve(f"chg-{version}")
+    await world.advance(minutes=1)
+    return promotion
+
+
+@pytest.mark.parametrize("stop", STOPS)
+@pytest.mark.parametrize("components", [("app",), ("app", "web"), ("web", "app")], ids=["only", "first", "last"])
+async def test_a_stop_has_the_same_effect_during_any_component(fake: FakeWorld, components, stop: str) -> None:
+    await fake.environment("production", PRODUCTION)
+    await deploy(fake, "1.0.0", components, "Uninstall")
+    stop_during(fake, STOPS[stop], "payments-production", "payments-app")
+    promotion = await deploy(fake, "1.1.0", components, "HelmRollback")
+    assert await fake.phase(promotion) == "RolledBack"
+    assert await fake.running("production") == dict.fromkeys(components, "1.0.0")
+
+
+async def test_a_freeze_that_does_not_abort_lets_the_only_component_stay(fake: FakeWorld) -> None:
+    await fake.environment("production", PRODUCTION)
+    stop_during(fake, FakeWorld.freeze, "payments-production", "payments-app")
+    assert await fake.phase(await deploy(fake, "1.0.0", ("app",), "Uninstall")) == "Succeeded"
+
+
+async def test_a_stopped_release_is_not_verified_and_its_promotion_says_why(fake: FakeWorld) -> None:
+    await fake.environment("integration", {**INTEGRATION, "exit": SMOKE})
+    stop_during(fake, STOPS["hold"], "payments-integration", "payments-app")
+    promotion = await fake.promote(await fake.release("1.1.0"), "integration")
+    await fake.settle()
+    assert "during the deployment: gate Hold closed" in await fake.succeeded_message(promotion)
+    assert "found in triage" in await fake.succeeded_message(promotion)
+    assert [action for action, _ in fake.helm.calls] == ["upgrade", "uninstall"]
+
+
+async def test_a_stop_takes_the_release_out_of_the_last_cluster(fake: FakeWorld) -> None:
+    await regions(fake)
+    await approved(fake)
+    await fake.advance(hours=3)
+    stop_during(fake, STOPS["rejection"], "us/payments-production", "payments-app")
+    promotion = await approved(fake, "1.1.0", strategy="HelmRollback")
+    await fake.advance(hours=3)
+    assert (await fake.phase(promotion), versions(fake)) == ("Failed", {"eu": "1.1.0", "us": "1.0.0"})
+
+
+@pytest.mark.parametrize("tool", ["ArgoCD", "Flux"])
+async def test_a_stop_while_a_tool_applies_pins_the_release_before(tool: str) -> None:
+    world = ToolWorld()
+    world.tools = world.process.deps.tools = tools = FakeToolsWithFlux(world.helm, world.faults.around)
+    world.cluster.lives = tools.live
+    (tools.add_kustomization if tool == "Flux" else tools.add_application)(TARGET, "payments/integration/payments-app")
+    await world.environment("integration", {**INTEGRATION, "deployer": {**ARGO_CD, "type": tool}})
+    await world.deploy("1.0.0")
+    world.faults.meanwhile["push"] = lambda: STOPS["hold"](world)
+    assert await world.phase(await world.deploy("1.1.0")) == "RolledBack"
+    assert await world.running("integration") == {"app": "1.0.0"}
