@@ -6,7 +6,7 @@ import shlex
 import pytest
 
 from tests.workflow.company import Company, live
-from tests.workflow.fixes import candidate_approved, emergency_is_live
+from tests.workflow.fixes import candidate_approved, emergency_is_live, hotfix_in_uat
 from tests.workflow.histories.test_stopped_trains import late_fix, runs_on, set_cadence
 from tests.workflow.world import ROOT
 
@@ -119,7 +119,8 @@ async def test_without_the_move_the_old_time_counts(bank, is_undone, day, then_r
     else:
         reject = f"lockflight -n {ROOT} rule reject lfcal/releases --comment WHY"
         assert reject in await said(bank, f"why {CANDIDATE}")
-        await bank.run("carl", filled_in(reject))
+        told = " ".join((await bank.run("carl", filled_in(reject))).split())
+        assert ("at once if that has come" if then_runs == NEW else "the releases take the next train") in told
     assert await bank.running("production") == {"app": then_runs}
     last = calendar_of(bank)["status"]["pastTrains"][-1]
     assert (last["production"], last.get("postponed")) == ("2027-02-23T08:00:00Z", None)
@@ -158,6 +159,32 @@ async def test_an_emergency_and_its_rollback_do_not_wait(tmp_path, spec):
     await bank.promote("payments-1.0.0", "production", name="back", action="Rollback", changeRequestRef={"name": "inc"})
     await bank.advance(minutes=5)
     assert await bank.running("production") == {"app": OLD}
+
+
+@pytest.mark.parametrize("spec", [HOLIDAY, {"movedTrains": [ENTRY | {"name": "2027.2"}]}], ids=["holiday", "typo"])
+async def test_a_hotfix_does_not_wait(tmp_path, spec):
+    bank = await live(tmp_path)
+    await edit(bank, spec)
+    fix = await hotfix_in_uat(bank)
+    await bank.run("bea", f"sign-off {fix}-uat --role business")
+    await bank.run("cora", f"approve {fix}-production --role cab")
+    assert await runs_on(bank, "2027-02-04") == "1.0.1"
+
+
+async def test_a_release_without_a_promotion_shows_the_new_times_and_waits_for_uat(tmp_path):
+    bank = await live(tmp_path)
+    await bank.build("payments", "1.1.0")
+    idle = await bank.copy()
+    for each in (bank, idle):
+        await each.until("2027-02-10")
+        await edit(each, {"movedTrains": [ENTRY]})
+    await idle.approve_rules()
+    assert (await idle.status("Release", CANDIDATE))["trains"][0]["production"] == "2027-03-02T08:00:00Z"
+
+    await bank.run("quinn", f"sign-off {CANDIDATE}-system-test --role qa")
+    await bank.promote(CANDIDATE, "uat")
+    await bank.until("2027-02-16")
+    assert await bank.gate(f"{CANDIDATE}-uat", "Cadence") == "PostponementPending"
 
 
 async def test_a_late_fix_waits_and_moves_with_its_train(tmp_path):

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final, get_args
 
@@ -13,10 +14,13 @@ from lockflight.api.environment import Environment, EnvironmentSpec
 from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.in_force import as_written, has_edit
 from lockflight.api.kinds import Rule
+from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.strategy.rules import describe, is_left_out
 from lockflight.insight.strategy.words import spelled_out
 from lockflight.insight.text import on_one_line
+from lockflight.policy.calendar.times import InvalidTime
+from lockflight.policy.calendar.trains import is_postponed
 from lockflight.policy.terms.edits import rejection_of
 from lockflight.policy.terms.references import names_warning
 
@@ -101,7 +105,27 @@ def describe_versions(rule: Rule) -> str | None:
         return f"{stays}, because {rejection.by} has rejected version {generation}{both}"
     if is_processed and approved is not None and approved.reason == reasons.EDIT_INVALID:
         return approved.message
-    return f"{stays} until version {generation} is approved{both}{_effect_of_governance(rule)}"
+    return f"{stays} until version {generation} is approved{both}{_effect_of_governance(rule)}{_held_train(rule)}"
+
+
+def _held_train(rule: Rule) -> str:
+    """The first train that the edit of a calendar holds, and what a rejection would mean for it."""
+    if not isinstance(rule, ReleaseCalendar):
+        return ""
+    open_trains = {each.name for each in rule.status.trains}
+    if gone := [each for each in rule.status.past_trains if each.postponed and each.name not in open_trains]:
+        return (
+            f"; the edit has held train {gone[-1].name} beyond its old time: if it is rejected or undone, the releases "
+            "take the next train"
+        )
+    # The calendar's status says if the version in force is invalid.
+    with suppress(InvalidTime):
+        if held := next((each for each in rule.status.trains if is_postponed(rule, each)), None):
+            return (
+                f"; the edit holds train {held.name}: if it is rejected or undone, that leaves at its old time, or at "
+                "once if that has come"
+            )
+    return ""
 
 
 def _effect_of_governance(rule: Rule) -> str:

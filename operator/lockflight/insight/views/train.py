@@ -48,7 +48,7 @@ from lockflight.policy.calendar.aboard import (
 from lockflight.policy.calendar.boarding import calendar_key
 from lockflight.policy.calendar.freezes import describe_frozen_train, frozen_trains
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone, read_day
-from lockflight.policy.calendar.trains import all_trains, is_postponed, trains
+from lockflight.policy.calendar.trains import all_trains, trains
 from lockflight.policy.calendar.windows import FOREVER
 from lockflight.policy.changes.fixes.acceptance import undone_fixes
 from lockflight.policy.changes.route_status import successor_of, takes_train
@@ -409,7 +409,7 @@ def train_view(
         passengers=tuple(sorted(passengers, key=lambda p: (order.index(p.standing), p.stack, p.application))),
         others=tuple(_other_changes(train, contents, {row.change for row in passengers if row.change})),
         frozen=describe_frozen_train(frozen, calendar) if frozen else None,
-        unapproved=_unapproved(calendar, train, now),
+        unapproved=_unapproved(calendar),
         frozen_by=frozen,
         stops=tuple(each for each in stops_in_force(freezes.values()) if is_same_train(calendar, each, train)),
         planned_start=_planned_start(calendar, train),
@@ -442,14 +442,12 @@ def _planned_start(calendar: ReleaseCalendar, train: TrainStatus) -> datetime | 
     return planned if planned != train.production else None
 
 
-def _unapproved(calendar: ReleaseCalendar, train: TrainStatus, now: datetime) -> str | None:
+def _unapproved(calendar: ReleaseCalendar) -> str | None:
     if calendar.status.how_to_approve is None:
         return None
     effect = describe_versions(calendar) or (
         "until then, releases keep their trains, and nothing starts in environments whose rules need approval"
     )
-    if now < train.production_until and is_postponed(calendar, train):
-        effect += f"; the edit would delay train {train.name}, which is held until it is approved, rejected, or undone"
     summary = calendar.status.approvals_summary
     return f"calendar {calendar_key(calendar)} was changed and is not approved yet ({summary}): {effect}"
 
