@@ -153,6 +153,16 @@ class GitServerContract:
         assert (pull.base_branch, standing_approvals(pull)) == ("main", set())
         assert not any(review.is_for_same_changes for review in pull.reviews)
 
+    @pytest.mark.parametrize("style", ["merge", "squash"])
+    async def test_an_approval_does_not_cover_what_a_force_push_drops_from_the_base(self, server, repository, style):
+        repository.move("feature", repository.push("main", "dana"), "dana")
+        repository.push("feature", "dana")
+        number = repository.open("feature", "dana")
+        repository.review(number, "rita")
+        repository.move("main", repository.first, "dana")
+        pull = await merged(server, repository, repository.merge(number, style))
+        assert (standing_approvals(pull), [each.is_for_same_changes for each in pull.reviews]) == (set(), [False])
+
     async def test_branches_part_at_their_merge_base(self, server, repository):
         fork = repository.push("main", "dana")
         side, head = repository.push("side", "dana"), repository.push("main", "dana")

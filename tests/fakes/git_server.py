@@ -38,8 +38,10 @@ class FakePull:
     opened_at: datetime
     reviews: list[Review] = field(default_factory=list)
     retargeted_at: datetime | None = None
-    earlier_base: str | None = None
-    """The head of its base branch before that."""
+    earlier_branch: str | None = None
+    """Its base branch before that."""
+    is_retargeted_by_server: bool = False
+    """As happens when its base branch is merged and deleted."""
     style: MergeStyle | None = None
     own_commits: tuple[str, ...] = ()
     """Newest first; known after the merge."""
@@ -93,9 +95,18 @@ class FakeRepository:
         self.pulls[number] = FakePull(number, by, branch, base, self._tick())
         return number
 
-    def retarget(self, number: int, base: str) -> None:
-        self.pulls[number].earlier_base = self.branches[self.pulls[number].base]
-        self.pulls[number].base, self.pulls[number].retargeted_at = base, self._tick()
+    def retarget(self, number: int, base: str, *, by_server: bool = False) -> None:
+        pull = self.pulls[number]
+        pull.earlier_branch, pull.is_retargeted_by_server = pull.base, by_server
+        pull.base, pull.retargeted_at = base, self._tick()
+
+    def is_forced(self, push: Push) -> bool:
+        return push.before is not None and push.before not in self.ancestors(push.after)
+
+    def head_at(self, branch: str, time: datetime) -> str:
+        """Also of a branch that a test has set without a push."""
+        later = (push.before for push in self.pushes if push.branch == branch and push.at > time)
+        return next(filter(None, later), self.branches[branch])
 
     def review(self, number: int, by: str, decision: Decision = Decision.APPROVED) -> None:
         pull = self.pulls[number]
@@ -125,6 +136,7 @@ class FakeRepository:
         # Those before an earlier merge of the same branch do not belong to this pull request.
         earlier = self.ancestors(tip) if len(pushes) > 1 else set()
         pushes = pushes[max((index for index, push in enumerate(pushes) if push.before in earlier), default=0) :]
+        rewrites = [push.at for push in self.pushes if push.branch == pull.base and self.is_forced(push)]
         self.move(pull.base, added[0], pull.opener, is_merge=style != "by-hand")
         pull.style, pull.own_commits = style, tuple(commit.sha for commit in own)
         pull.merged = PullRequest(
@@ -144,7 +156,7 @@ class FakeRepository:
                 {p for c in own for p in c.authors[1:] if p.email not in {each.authors[0].email for each in own}}
             ),
             pushers=tuple(sorted({push.account for push in pushes})),
-            last_push=max(pushes[-1].at, pull.retargeted_at or pushes[-1].at),
+            last_push=max(pushes[-1].at, pull.retargeted_at or pushes[-1].at, *rewrites),
             reviews=(),
         )
         return added[0]

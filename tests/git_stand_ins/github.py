@@ -195,15 +195,21 @@ class GitHubStandIn(StandIn):
         return self._list(request, pulls)
 
     async def _activity(self, request):
-        ref = request.query.get("ref")
-        pushes = [push for push in reversed(self._find(request).pushes) if ref in (None, f"refs/heads/{push.branch}")]
+        repository, ref = self._find(request), request.query.get("ref")
+        pushes = [push for push in reversed(repository.pushes) if ref in (None, f"refs/heads/{push.branch}")]
+
+        def type_of(push):
+            if push.is_merge:
+                return "pr_merge"
+            return "force_push" if repository.is_forced(push) else "push" if push.before else "branch_creation"
+
         entries = [
             {
                 "ref": f"refs/heads/{push.branch}",
                 "before": push.before or "0" * 40,
                 "after": push.after,
                 "timestamp": _time(push.at),
-                "activity_type": "pr_merge" if push.is_merge else "push" if push.before else "branch_creation",
+                "activity_type": type_of(push),
                 "actor": {"login": push.account},
             }
             for push in pushes
@@ -223,7 +229,8 @@ class GitHubStandIn(StandIn):
 
         events = [reviewed(review.account, _STATES[review.decision], review.at) for review in pull.reviews]
         events += [reviewed(review.account, "commented", merged_at or review.at) for review in pull.reviews]
-        for name, at in (("base_ref_changed", pull.retargeted_at), ("merged", merged_at)):
+        retargeted = "automatic_base_change_succeeded" if pull.is_retargeted_by_server else "base_ref_changed"
+        for name, at in ((retargeted, pull.retargeted_at), ("merged", merged_at)):
             events += [{"event": name, "created_at": _time(at)}] if at else []
         return self._list(request, events)
 

@@ -1,7 +1,6 @@
 """GitLab, with a project that keeps approvals after a push. It has no style ``rebase``, but ``fast-forward``."""
 
 import zlib
-from dataclasses import replace
 
 from aiohttp import web
 
@@ -190,24 +189,36 @@ class GitLabStandIn(StandIn):
 
     async def _versions(self, request):
         repository, pull = self._find(request), self._pull(request)
-        merged = pull.merged
-        start = repository.commits[merged.commits[-1]].parents[0] if merged else repository.branches[pull.base]
-        pushes = [push for push in repository.pushes if push.branch == pull.branch]
-        pushes = [push for push in pushes if merged is None or push.at < merged.merged_at]
-        first = sum(push.at < pull.opened_at for push in pushes) - 1
-        retargeted_at, earlier = pull.retargeted_at or pushes[0].at, pull.earlier_base
-        # Another target branch makes a new version of the same head.
-        pushes += [replace(pushes[-1], at=retargeted_at)] if pushes[-1].at < retargeted_at else []
-        versions = [
-            {
-                "id": number,
-                "head_commit_sha": push.after,
-                "base_commit_sha": merge_base(repository, earlier if push.at < retargeted_at else start, push.after),
-                "start_commit_sha": start,
-                "created_at": _time(max(push.at, pull.opened_at)),
-            }
-            for number, push in enumerate(pushes[first:], 1)
-        ]
+        versions = []
+
+        def target_at(time):
+            return pull.earlier_branch if pull.retargeted_at and time < pull.retargeted_at else pull.base
+
+        def add_version(time):
+            head, start = repository.head_at(pull.branch, time), repository.head_at(target_at(time), time)
+            versions.append(
+                {
+                    "id": len(versions) + 1,
+                    "head_commit_sha": head,
+                    "base_commit_sha": merge_base(repository, start, head),
+                    "start_commit_sha": start,
+                    "created_at": _time(time),
+                }
+            )
+
+        def changes_diff(push):
+            """A push to the target branch does only if it is forced, or brings commits of the merge request."""
+            if push.branch != target_at(push.at):
+                return push.branch == pull.branch
+            base = merge_base(repository, push.after, versions[-1]["head_commit_sha"])
+            return repository.is_forced(push) or base != versions[-1]["base_commit_sha"]
+
+        add_version(pull.opened_at)
+        pushes = {push.at: push for push in repository.pushes}
+        for time in sorted([*pushes, *filter(None, [pull.retargeted_at])]):
+            is_open = time > pull.opened_at and (pull.merged is None or time < pull.merged.merged_at)
+            if is_open and (time == pull.retargeted_at or changes_diff(pushes[time])):
+                add_version(time)
         return self._list(request, versions[::-1])
 
     async def _notes(self, request):
@@ -217,9 +228,11 @@ class GitLabStandIn(StandIn):
         last = pull.merged.merged_at if pull.merged else self._find(request).now
         notes += [(last, review.account, _NOTES[Decision.APPROVED], False) for review in pull.reviews]
         if pull.retargeted_at:
-            notes.append(
-                (pull.retargeted_at, pull.opener, f"changed target branch from `other` to `{pull.base}`", True)
-            )
+            text = f"changed target branch from `{pull.earlier_branch}` to `{pull.base}`"
+            if pull.is_retargeted_by_server:
+                text = f"deleted the `{pull.earlier_branch}` branch. "
+                text += f"This merge request now targets the `{pull.base}` branch"
+            notes.append((pull.retargeted_at, pull.opener, text, True))
         found = [
             {"id": number, "created_at": _time(at), "author": _user(account), "body": text, "system": is_system}
             for number, (at, account, text, is_system) in enumerate(sorted(notes), 1)

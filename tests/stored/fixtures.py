@@ -136,6 +136,7 @@ def _revision(row: dict[str, Any]) -> StoredRevision:
     chart = PulledChart(row["chart"], Path("chart.tgz"), row["chart"])
     timeout = timedelta(minutes=5)
     job = HelmJob(row["namespace"], revision.helm_release, chart, row["values"], timeout, row["labels"])
+    job = replace(job, images=row.get("images", {}))
     return StoredRevision(revision, row["chart"], row["values"], job)
 
 

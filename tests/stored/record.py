@@ -328,6 +328,7 @@ def _revision(namespace, kept):
         "chart": job.chart.digest,
         "values": job.values,
         "labels": job.labels,
+        "images": getattr(job, "images", {}),
         "number": getattr(job, "revision", 1),
     }
 

@@ -8,7 +8,7 @@ from tests.workflow import test_moved_tags as moved_tags
 from tests.workflow import test_own_secrets as own_secrets
 from tests.workflow.company import live
 from tests.workflow.histories import test_taken_back as taken_back
-from tests.workflow.world import IMAGE, SMOKE, FakeWorld
+from tests.workflow.world import SMOKE, FakeWorld
 
 
 async def candidate_waits_for_its_train(folder):
@@ -68,7 +68,7 @@ async def emergency_with_current_images(folder):
     """It runs, and owes the sign-offs that it has skipped."""
     company = await live(folder)
     await moved_tags.in_production(company)
-    company.images.push(IMAGE, "patched")
+    company.images.push(moved_tags.IMAGE, "patched")
     evidence = " ".join(f"--evidence {each}=Passed" for each in moved_tags.EVIDENCE)
     await company.run("jo", f"{moved_tags.EMERGENCY} --current-images {evidence}")
     await company.run("erin", "approve inc-1-payments-1.1.1-production --role ecab")

@@ -77,3 +77,17 @@ async def test_where_the_bases_conflict_both_sides_have_to_agree(server, resolut
     expected = git.edited(git.branches["main"], 100)
 
     assert await verdicts(server, None if is_clean else expected) == (is_clean, is_clean)
+
+
+@pytest.mark.parametrize(("text", "stands"), [("upper", True), ("line", False)])
+async def test_approval_of_a_whole_stack_covers_its_rest_unless_that_undoes_the_lower_part(server, text, stands):
+    git = server.create()
+    git.push("lower", "dana", line=10, text="lower")
+    git.push("upper", "dana", start="lower", line=10, text=text)
+    git.push("upper", "dana")
+    git.review(upper := git.open("upper", "dana", "develop"), "rita")
+    git.merge(git.open("lower", "dana"))
+    git.retarget(upper, "main")
+    merged = git.merge(upper)
+    pull = await server.pull_request(REPOSITORY, Commit(sha=merged, parents=(upper.onto, upper.head), authors=()))
+    assert [each.is_for_same_changes for each in pull.reviews] == [stands]

@@ -82,6 +82,13 @@ class Checkout:
         """Whether the clone lacks older commits."""
         return self.run("rev-parse", "--is-shallow-repository") == "true"
 
+    def is_cut_off_since(self, start: str | None) -> bool:
+        """Whether a shallow clone ends among the commits that ``start`` lacks, before the history itself does."""
+        ends = self.run("rev-list", "--max-parents=0", *_since(start)).split()
+        # Only the object itself still names the parents that were not fetched.
+        headers = (self.run("cat-file", "commit", end).partition("\n\n")[0] for end in ends)
+        return any("\nparent " in header for header in headers)
+
     def fetch_history(self) -> None:
         """Try to make a shallow clone complete. The working tree and local branches stay as they are."""
         self._fetch("--unshallow", "origin")

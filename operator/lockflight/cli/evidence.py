@@ -2,7 +2,8 @@
 
 import hashlib
 import re
-from collections.abc import Sequence
+import shlex
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
@@ -12,9 +13,10 @@ import click
 from lockflight.api.evidence import Evidence
 from lockflight.cli.commands import Command
 from lockflight.cli.readers import LEVELS, Format, ReportError, Source, Totals, judge, read_source
-from lockflight.cli.readers.files import MAX_BYTES, check_size, count_tests, read_file
+from lockflight.cli.readers.files import MAX_BYTES, Report, check_size, count_tests, read_file
+from lockflight.cli.readers.kinds import FAILSAFE_SUMMARY, LOAD_TESTS
 from lockflight.cli.readers.sarif import count_findings
-from lockflight.cli.readers.text import decode
+from lockflight.cli.readers.text import decode, quote
 from lockflight.cli.readers.xml_stream import MAX_DEPTH
 from lockflight.memory import files
 
@@ -70,8 +72,33 @@ class ParsedEvidence:
 def from_reports(kind: str, sources: Sequence[Source], fail_on: str = "error") -> ParsedEvidence:
     """One piece of evidence from all of these reports. Raises ReportError."""
     verdict = judge(sources, fail_on)
+    if kind == UNIT_TESTS:
+        _require_unit_tests([report for source in sources for report in source.reports])
     evidence = Evidence(type=kind, result="Passed" if verdict.passed else "Failed", digest=verdict.digest)
     return ParsedEvidence(evidence, f"{kind}: {verdict.summary}")
+
+
+def _require_unit_tests(reports: Sequence[Report]) -> None:
+    """Raise ReportError for a load test, and if all reports are known to be of something else than unit tests."""
+    # Failsafe writes JUnit, so only the summary in the same folder shows that these are integration tests.
+    of_failsafe = {report.path.parent for report in reports if report.kind is FAILSAFE_SUMMARY}
+    tests = [report for report in reports if report.format is Format.TESTS]
+    if load_test := next((report for report in reports if report.kind in LOAD_TESTS), None):
+        path, what, fitting = load_test.path, "a load test", "performance"
+    elif not tests:
+        path, what, fitting = reports[0].path, "a scan", STATIC_ANALYSIS
+    elif all(report.path.parent in of_failsafe for report in tests):
+        path, what, fitting = tests[0].path.parent, "a run of Failsafe", "integration-tests"
+    else:
+        return
+    name = quote(path, 300)
+    msg = (
+        f"{name}: it is {what}, which does not count as {UNIT_TESTS}: give it a type of its own, as with attest --type "
+        f"{fitting} or --evidence {shlex.quote(f'{fitting}={name}')}"
+    )
+    if load_test and any(report.kind not in LOAD_TESTS for report in tests):
+        msg += f"; to record only the other reports, add --ignore-report {shlex.quote(name)}"
+    raise ReportError(msg)
 
 
 def parse_evidence(values: Sequence[str], leave_out: Sequence[str] = ()) -> list[ParsedEvidence]:
@@ -94,11 +121,24 @@ def parse_evidence(values: Sequence[str], leave_out: Sequence[str] = ()) -> list
                 if kind not in sources:
                     entries.append(kind)
                 sources.setdefault(kind, []).append(source)
+        if UNIT_TESTS in sources:
+            sources[UNIT_TESTS] = _without_load_tests_of_other_types(sources)
         return [from_reports(entry, sources[entry]) if isinstance(entry, str) else entry for entry in entries]
     except ReportError as error:
         raise click.BadParameter(str(error)) from error
     except ValidationError as error:
         raise click.BadParameter(first_problem(error)) from error
+
+
+def _without_load_tests_of_other_types(sources: Mapping[str, Sequence[Source]]) -> list[Source]:
+    """The sources of unit tests. Their folder may also have a load test that the command names with its own type."""
+    others = [source for kind, of_kind in sources.items() if kind != UNIT_TESTS for source in of_kind]
+    named = {report.digest for source in others for report in source.reports if report.kind in LOAD_TESTS}
+    return [
+        # A source that has nothing else stays as it is, and is refused.
+        replace(source, reports=tuple(each for each in source.reports if each.digest not in named) or source.reports)
+        for source in sources[UNIT_TESTS]
+    ]
 
 
 def _stated(value: str) -> Evidence | None:

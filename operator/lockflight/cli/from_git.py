@@ -63,8 +63,8 @@ def read_source(
 ) -> tuple[Source, tuple[str, ...]]:
     """Read repository, revision, branch, tag, and authors of HEAD in ``folder``. Also returns warnings.
 
-    Includes the authors of all commits since the previous release. Raises CliError without Git or a repository, and if
-    there are too many authors; click.UsageError for an invalid version.
+    Includes the authors of all commits since the previous release. Raises CliError without Git or a repository, if the
+    clone lacks some of those commits, and if there are too many authors; click.UsageError for an invalid version.
     """
     try:
         parse_version(version)
@@ -202,6 +202,13 @@ class _History:
             covered = coverage("", self._new, self._known.releases, (release.spec.version,))
             yield commit, _folded(each.name for each in covered.authors)
 
+    def is_complete_since(self, start: _Start | None) -> bool:
+        """Whether a shallow clone has every commit since ``start``, and since each release that is in use."""
+        in_use = [each for each in self._earlier if each.status.in_use and self._revision(each)]
+        commits = [commit for _, commit in self._commits(in_use)]
+        starts = (start.commit if start else None, *commits)
+        return len(commits) == len(in_use) and not any(map(self._checkout.is_cut_off_since, starts))
+
     def _commits(self, releases: Sequence[Release]) -> Iterator[tuple[Release, str]]:
         """Those of the releases whose commit is in the clone, with that commit."""
         revisions = [(each, self._revision(each)) for each in releases]
@@ -234,17 +241,19 @@ def _authors(checkout: Checkout, history: _History, given: Sequence[str], remark
         # Even if it reaches some earlier release, it may lack the one that runs.
         checkout.fetch_history()
     start = history.start()
+    if checkout.is_shallow() and not history.is_complete_since(start):
+        msg = (
+            "the clone is shallow, and its history cannot be fetched, so the authors of the missing commits could "
+            "approve their own work: run git fetch --unshallow, or let CI check out everything (fetch-depth: 0, "
+            f"GIT_DEPTH: 0); or instead of --from-git, {WITHOUT_GIT}"
+        )
+        raise CliError(msg)
     authors = [*given, *checkout.authors(start.commit if start else None)]
     # Releases in between may have been deleted, built from other branches, or created with too few authors.
     for commit, barred in history.in_use():
         authors += (name for name in checkout.authors(commit) if name.casefold() not in barred)
     authors = distinct(authors)
-    if checkout.is_shallow():
-        remarks.append(
-            "! the clone is shallow, and git fetch --unshallow failed: authors may be missing, and could approve "
-            "their own work. Check out the whole history (fetch-depth: 0, GIT_DEPTH: 0), and create another version"
-        )
-    elif start is None:
+    if start is None:
         remarks.append("this clone has no earlier release or tag of a version: all authors in its history count")
     if len(authors) <= MAX_AUTHORS:
         return authors

@@ -127,7 +127,7 @@ class PullRequest:
     pushers: tuple[str, ...] | None
     """None if the server does not name all of them. A reviewer who has only updated the branch is not among them."""
     last_push: datetime | None
-    """Or a later change of the base branch, which also changes what reviewers see. None if the server does not tell."""
+    """Or a later change or force push of the base branch, which changes what reviewers see. None if it is unknown."""
     reviews: tuple[Review, ...]
     """Oldest first. It includes those after the merge."""
     head_branch: str | None = None

@@ -254,8 +254,8 @@ def test_a_second_run_changes_nothing_although_all_else_has_moved(project: Proje
     assert "source.revision" in project.create("1.1.0").stderr
 
 
-def _check_out_like_ci(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Only the commit of the tag v1.1.0."""
+def _check_out_like_ci(project: Project, monkeypatch: pytest.MonkeyPatch, depth: int = 1) -> None:
+    """Only the last commits of the tag v1.1.0."""
     project.commit("alice")
     project.commit("jo")
     project.git("tag", "v1.1.0")
@@ -263,7 +263,7 @@ def _check_out_like_ci(project: Project, monkeypatch: pytest.MonkeyPatch) -> Non
     project.git("init", "../ci")
     monkeypatch.chdir("../ci")
     project.git("remote", "add", "origin", origin.as_uri())
-    project.git("fetch", "--no-tags", "--depth=1", "origin", "+refs/tags/v1.1.0:refs/tags/v1.1.0")
+    project.git("fetch", "--no-tags", f"--depth={depth}", "origin", "+refs/tags/v1.1.0:refs/tags/v1.1.0")
     project.git("checkout", "v1.1.0")
 
 
@@ -274,12 +274,50 @@ def test_a_shallow_clone_is_completed(project: Project, monkeypatch: pytest.Monk
     assert (source["branch"], source["tag"]) == ("main", "v1.1.0")
 
 
-def test_a_clone_that_stays_shallow_causes_a_warning(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("is_first_release", [False, True])
+def test_a_clone_that_lacks_commits_creates_no_release_until_it_has_them(
+    project: Project, monkeypatch: pytest.MonkeyPatch, is_first_release: bool
+) -> None:
+    project.api = FakeApi() if is_first_release else project.api
     _check_out_like_ci(project, monkeypatch)
     Path("../origin").rename("../gone")
     result = project.create("1.1.0")
-    assert result.exit_code == 0
-    assert "could approve their own work" in result.stderr
+    assert (result.exit_code, ("Release", STACK, "payments-1.1.0") in project.api.objects) == (1, False)
+    assert "run git fetch --unshallow" in " ".join(result.stderr.split())
+
+    project.git("fetch", "--unshallow", Path("../gone").resolve().as_uri())
+    assert project.authors("1.1.0") == {"alice", "jo", *(("founder", "old") if is_first_release else ())}
+
+
+@pytest.mark.parametrize(("depth", "is_first_release"), [(3, False), (4, True)])
+def test_a_shallow_clone_that_has_all_commits_in_question_is_enough(
+    project: Project, monkeypatch: pytest.MonkeyPatch, depth: int, is_first_release: bool
+) -> None:
+    project.api = FakeApi() if is_first_release else project.api
+    _check_out_like_ci(project, monkeypatch, depth)
+    Path("../origin").rename("../gone")
+    assert project.git("rev-parse", "--is-shallow-repository") == "true"
+    assert project.authors("1.1.0") == {"alice", "jo", *(("founder", "old") if is_first_release else ())}
+
+
+def test_a_shallow_clone_has_to_reach_the_release_that_runs(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
+    project.commit("unnamed")
+    project.commit("bob")
+    project.has("1.0.5", "bob")
+    _check_out_like_ci(project, monkeypatch, 3)
+    Path("../origin").rename("../gone")
+    assert "the clone is shallow" in project.create("1.1.0").stderr
+
+
+def test_a_shallow_clone_has_to_have_all_of_a_merged_branch(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
+    project.git("checkout", "-b", "feature")
+    for author in ("early", "bob", "bob", "bob"):
+        project.commit(author)
+    project.git("checkout", "main")
+    project.git("merge", "--no-ff", "--no-edit", "feature")
+    _check_out_like_ci(project, monkeypatch, 5)
+    Path("../origin").rename("../gone")
+    assert "the clone is shallow" in project.create("1.1.0").stderr
 
 
 @pytest.mark.parametrize(

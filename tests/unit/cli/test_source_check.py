@@ -49,6 +49,66 @@ def problems(result):
     return [message for level, message in result[1] if level == "problem"]
 
 
+@pytest.mark.parametrize("by_server", [False, True])
+async def test_a_commit_that_is_dropped_from_the_lower_pull_request_is_not_reviewed_with_the_upper(
+    check, repository, by_server
+):
+    wanted = repository.push("lower", "dana", file="limits")
+    repository.move("upper", repository.push("lower", "dana", file="login-for-debugging"), "dana")
+    repository.push("upper", "dana", file="screen")
+    lower, upper = repository.open("lower", "dana"), repository.open("upper", "dana", base="lower")
+    repository.review(upper, "rita")
+    repository.move("lower", wanted, "dana")
+    repository.review(lower, "rita")
+    repository.merge(lower)
+    repository.retarget(upper, "main", by_server=by_server)
+    merged = repository.merge(upper)
+    (problem,) = problems(await check())
+    assert problem.startswith(f"{merged[:12]} (pull request 2)")
+    assert "rita approved before the last push" in problem
+
+
+@pytest.mark.parametrize("server", ["GitLab"], indirect=True)
+@pytest.mark.parametrize("base", ["lower", "main"])
+async def test_on_gitlab_the_upper_merge_request_of_a_stack_keeps_its_approval(check, repository, base):
+    repository.move("upper", repository.push("lower", "dana"), "dana")
+    repository.push("upper", "dana")
+    lower, upper = repository.open("lower", "dana"), repository.open("upper", "dana", base=base)
+    for number in (upper, lower):
+        repository.review(number, "rita")
+    repository.merge(lower)
+    if base == "lower":
+        repository.retarget(upper, "main", by_server=True)
+    repository.merge(upper)
+    assert (await check())[0] == 0
+
+
+@pytest.mark.parametrize("server", ["GitLab"], indirect=True)
+async def test_an_approval_does_not_cover_a_push_that_gitlab_did_not_show_yet(check, repository, server):
+    def with_a_late_version(path, content):
+        if path.endswith("/versions"):
+            content[0]["created_at"] = f"{repository.now:%Y-%m-%dT%H:%M:%S}.000Z"
+        return content
+
+    server.edit = with_a_late_version
+    repository.push("feature", "dana")
+    number = repository.open("feature", "dana")
+    repository.push("feature", "dana")
+    repository.review(number, "rita")
+    repository.merge(number)
+    assert "rita approved before the last push" in problems(await check())[0]
+
+
+async def test_a_force_push_that_drops_nothing_of_a_pull_request_leaves_its_approval(check, repository):
+    repository.push("feature", "dana")
+    repository.push("main", "emil")
+    number = repository.open("feature", "dana")
+    repository.review(number, "rita")
+    repository.move("main", repository.first, "emil")
+    repository.merge(number)
+    assert (await check())[0] == 0
+
+
 async def test_it_judges_as_the_gates_do(check, repository, server):
     reviewed = repository.change()
     repository.tag("v1", reviewed)

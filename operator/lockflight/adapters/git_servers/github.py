@@ -322,6 +322,7 @@ class GitHub(Server):
                 account=item["actor"] and login_of(item["actor"]),
                 at=time_of(item["timestamp"]),
                 is_server_merge=item["activity_type"] in ("pr_merge", "merge_queue_merge"),
+                is_forced=item["activity_type"] in ("force_push", "branch_deletion"),
             )
             for item in self._http.objects(answer.content, "the activity of a branch")
         ]

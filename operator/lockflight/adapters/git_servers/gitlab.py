@@ -1,6 +1,7 @@
 """GitLab, of any tier. It does not tell who made a merge commit, so its content is compared with what was reviewed."""
 
 from collections.abc import AsyncIterator, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
 from typing import Final
@@ -28,7 +29,6 @@ _OBJECTIONS: Final = {
     "unapproved this merge request": Decision.DISMISSED,
     "requested changes": Decision.CHANGES_REQUESTED,
 }
-_RETARGETED: Final = "changed target branch from "
 
 
 class GitLab(Server):
@@ -107,10 +107,16 @@ class GitLab(Server):
             raise self._http.incomplete(f"the commits of merge request {request['iid']}")
         notes = [note async for note in self._notes(path)]
 
-        async def base_at(time: datetime) -> str | None:
+        def shown_at(time: datetime, end: str) -> str | None:
+            """The base or the head of the version that reviewers saw at that time."""
             earlier = (version for version in versions if time_of(version["created_at"]) < time)
             seen = max(earlier, key=lambda version: version["id"], default=None)
-            return sha_of(seen["base_commit_sha"]) if seen else None
+            return sha_of(seen[end]) if seen and seen[end] else None
+
+        async def base_at(time: datetime) -> str | None:
+            return shown_at(time, "base_commit_sha")
+
+        reviews = await self._reviews(repository, path, notes)
 
         proposal = Proposal(
             number=request["iid"],
@@ -123,12 +129,17 @@ class GitLab(Server):
             opener=request["author"]["username"],
             until=until,
             pushes=await self._pushes(repository, request, own, until),
-            other_changes=[time_of(last["created_at"])],
-            retargeted=[at for _, text, at in notes if text.startswith(_RETARGETED)],
+            # Another target branch makes a new version, whoever has chosen it. Versions do not name their target.
+            retargeted=[time_of(version["created_at"]) for version in versions],
             base_at=base_at,
-            reviews=await self._reviews(repository, path, notes),
+            reviews=tuple(replace(review, commit=shown_at(review.at, "head_commit_sha")) for review in reviews),
         )
         return proposal, last["head_commit_sha"] == head
+
+    async def _rewrites(self, repository: Repository, proposal: Proposal) -> list[datetime]:
+        """A force push to the target branch makes a new version, too, so the log adds nothing."""
+        del repository, proposal
+        return []
 
     async def _folder(self, repository: Repository, folder: Folder) -> Mapping[str, Entry]:
         query = {**PAGE, "pagination": "keyset", "ref": folder.commit, **({"path": folder.path} if folder.path else {})}

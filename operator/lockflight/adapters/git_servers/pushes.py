@@ -31,6 +31,8 @@ class Push:
     at: datetime
     is_server_merge: bool = False
     """Only GitHub tells."""
+    is_forced: bool | None = None
+    """Whether it dropped commits from the branch. None if the server does not tell."""
 
 
 Page = tuple[Sequence[Push], Query | None]

@@ -30,6 +30,8 @@ from lockflight.ports.operator import Clock
 
 LOG_DELAY: Final = timedelta(minutes=5)
 """How long a server may take to log a push."""
+_SECOND: Final = timedelta(seconds=1)
+"""Servers count whole seconds, so a push in the second of a review may have come after it."""
 _MAX_CACHES: Final = 50
 _MAX_PUSHED_FILES: Final = 16
 _MAX_MERGES_OF_BASES: Final = 32
@@ -51,6 +53,7 @@ class Cache:
 
     logs: dict[str, PushLog] = field(default_factory=dict)
     can_write: dict[str, bool] = field(default_factory=dict)
+    is_forced: dict[Push, bool] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -72,9 +75,11 @@ class Proposal:
     other_changes: Sequence[datetime] = ()
     """Further times at which the server has noted a new head."""
     retargeted: Sequence[datetime]
-    """When its base branch was changed."""
+    """When it got another base branch, or may have."""
     base_at: Callable[[datetime], Awaitable[str | None]] | None = None
     """What ``base`` was before one of those times, where the server tells."""
+    rewritten: Sequence[datetime] = ()
+    """When its base branch lost commits after an approval. Those that the head still has are then merged with it."""
     reviews: tuple[Review, ...]
 
 
@@ -300,7 +305,9 @@ class Server(ABC):
     ) -> PullRequest:
         """``merged`` is None unless the server confirms that the branch got the changes of the head."""
         updates = await self._updates_by_reviewers(repository, proposal)
-        pushed = self._pushed(proposal.pushes, [*proposal.other_changes, *proposal.retargeted], proposal.until)
+        proposal = replace(proposal, rewritten=await self._rewrites(repository, proposal))
+        changes = [*proposal.other_changes, *proposal.retargeted, *proposal.rewritten]
+        pushed = self._pushed(proposal.pushes, changes, proposal.until)
         pushers = pushed.by and tuple(
             sorted({push.account for push in proposal.pushes or () if push.account and push not in updates})
         )
@@ -331,6 +338,28 @@ class Server(ABC):
             earlier_pushers=await self._earlier_pushers(repository, proposal),
         )
 
+    async def _rewrites(self, repository: Repository, proposal: Proposal) -> list[datetime]:
+        """The times of the force pushes to its base branch between its first approval and its merge."""
+        approvals = [review.at for review in proposal.reviews if review.decision is Decision.APPROVED]
+        pushes = await self._log(repository).since(min(approvals)) if approvals else ()
+        to_base = (push for push in pushes if push.branch == proposal.base_branch and push.at <= proposal.until)
+        return [push.at for push in to_base if await self._is_forced(repository, push)]
+
+    async def _is_forced(self, repository: Repository, push: Push) -> bool:
+        if push.is_forced is not None:
+            return push.is_forced
+        if push.before is None or push.after is None:
+            # The branch was created anew.
+            return True
+        known = self._cache(repository).is_forced
+        if push not in known:
+            try:
+                known[push] = not await self._is_ancestor(repository, push.before, push.after)
+            except GoneError:
+                # The server has cleaned up a commit that no branch has any more.
+                known[push] = True
+        return known[push]
+
     async def _updates_by_reviewers(self, repository: Repository, proposal: Proposal) -> dict[Push, str | None]:
         """Their pushes that left the changes as they were, each with its merge commit unless it was a rebase."""
         reviewers = {review.account for review in proposal.reviews if review.decision is Decision.APPROVED}
@@ -350,7 +379,7 @@ class Server(ABC):
     async def _carried(
         self, repository: Repository, proposal: Proposal, review: Review, merged: Merged, last_push: datetime
     ) -> Review:
-        """An approval outlasts later pushes and another base branch if exactly the changes that it saw were merged."""
+        """An approval outlasts later pushes and another base if exactly the changes that it saw were merged."""
         is_for_other_head = review.commit not in (None, proposal.head)
         if review.decision is not Decision.APPROVED or (review.at > last_push and not is_for_other_head):
             return review
@@ -362,10 +391,30 @@ class Server(ABC):
         base: str | None = proposal.base
         if any(at >= review.at for at in proposal.retargeted) or (is_for_other_head and proposal.retargeted):
             base = await proposal.base_at(review.at) if proposal.base_at else None
+        elif any(at >= review.at for at in proposal.rewritten):
+            base = await self._log(repository).head_at(proposal.base_branch, review.at - _SECOND)
         if head is None or base is None or head not in (each.after for each in pushes):
             return review
         is_same = await self._has_changes_of(repository, base, head, merged.onto, merged.commits[0])
+        if not is_same and base != proposal.base:
+            is_same = await self._has_rest_of(repository, base, proposal.base, head, merged)
         return replace(review, is_for_same_changes=is_same)
+
+    async def _has_rest_of(self, repository: Repository, seen: str, base: str, head: str, merged: Merged) -> bool:
+        """Whether the base only moved on from ``seen``, and what was left to merge is in the diff from there.
+
+        That happens when the lower pull request of a stack is merged first. If the upper one edits the same lines, a
+        merge from ``seen`` would have conflicts.
+        """
+        contents = self._contents(repository)
+        try:
+            starts, bases = [await self.merge_bases(repository, each, head) for each in (seen, base)]
+            if len(starts) != 1 or len(bases) != 1 or not await self._is_ancestor(repository, starts[0], bases[0]):
+                return False
+            is_shown = await contents.shows_merge(starts[0], bases[0], merged.onto, head)
+            return is_shown and await contents.is_merge(bases[0], merged.onto, head, merged.commits[0])
+        except (NotComparableError, TooLargeError, GoneError):
+            return False
 
     async def _earlier_pushers(self, repository: Repository, proposal: Proposal) -> dict[str, str]:
         """Whoever cuts a branch seems to have pushed all that it inherits, and an address need not name its author."""

@@ -290,7 +290,7 @@ def _kind_to_read(path: Path, head: str, formats: Collection[Format]) -> Kind:
 def _read(path: Path, kind: Kind, text: Iterable[str], formats: Collection[Format]) -> Report:
     if kind.count:
         return Report(path, "", Format.TESTS, kind.count(text), kind is kinds.JMETER_STATISTICS, kind=kind)
-    if kind is kinds.XML_TESTS:
+    if kind.family is Format.TESTS:
         totals, is_summary = count_tests(text)
         if path.name == "assertions.xml":  # It is JUnit, so only the name shows that it is Gatling's.
             kind = kinds.GATLING_ASSERTIONS

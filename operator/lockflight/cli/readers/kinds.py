@@ -51,12 +51,13 @@ XML_TESTS: Final = Kind(
     "a report of tests",
     Format.TESTS,
     (
-        r"<(?i:testsuites?|testrun|failsafe-summary|testng-results|test-(?:run|results|suite)|assemblies)(?![\w.-])",
+        r"<(?i:testsuites?|testrun|testng-results|test-(?:run|results|suite)|assemblies)(?![\w.-])",
         r"<assembly\s[^>]*\b(?:test-framework|total)\s*=",
         r"<robot(?![\w.-])(?![^>]*\sname\s*=)",
-        r"<testResults(?![\w.-])",
     ),
 )
+JMETER_XML: Final = Kind("JMeter's XML", Format.TESTS, (r"<testResults(?![\w.-])",))
+FAILSAFE_SUMMARY: Final = Kind("a summary of Failsafe", Format.TESTS, (r"<(?i:failsafe-summary)(?![\w.-])",))
 SARIF: Final = Kind(
     "a SARIF report",
     Format.SARIF,
@@ -75,6 +76,15 @@ GATLING_STATISTICS: Final = Kind(
 JMETER_STATISTICS: Final = Kind(
     "JMeter's statistics", Format.TESTS, ("{transaction sampleCount errorCount",), count=jmeter.count_statistics
 )
+JMETER_CSV: Final = Kind(
+    "JMeter's CSV",
+    Format.TESTS,
+    (
+        r'^(?="?\w+"? *[,;|\t][\w",;|\t .-]+(?:[\r\n]|$))'
+        r"(?i:(?=.*\b(?:timeStamp|elapsed)\b)(?=.*\blabel\b).*\b(?:success|responseCode)\b)",
+    ),
+    count=jmeter.count_samples,
+)
 K6_SUMMARY: Final = Kind(
     "a summary of k6",
     Format.TESTS,
@@ -84,6 +94,7 @@ K6_SUMMARY: Final = Kind(
 K6_MEASUREMENTS: Final = _tests(
     "k6's raw measurements", "use k6 run --summary-export FILE", "^metric_name,timestamp,", "{metric submetrics"
 )
+LOAD_TESTS: Final = (GATLING_ASSERTIONS, GATLING_STATISTICS, JMETER_CSV, JMETER_STATISTICS, JMETER_XML, K6_SUMMARY)
 
 _KINDS: Final = (
     # These have the root element of a format that is read.
@@ -95,6 +106,8 @@ _KINDS: Final = (
     ),
     _tests("Allure's XML", _JUNIT, r"<test-suite\s[^>]*allure", check=companions.ALLURE_XML),
     XML_TESTS,
+    JMETER_XML,
+    FAILSAFE_SUMMARY,
     SARIF,
     Kind(
         "Cucumber's JSON",
@@ -113,15 +126,7 @@ _KINDS: Final = (
     GATLING_ASSERTIONS,
     GATLING_STATISTICS,
     JMETER_STATISTICS,
-    Kind(
-        "JMeter's CSV",
-        Format.TESTS,
-        (
-            r'^(?="?\w+"? *[,;|\t][\w",;|\t .-]+(?:[\r\n]|$))'
-            r"(?i:(?=.*\b(?:timeStamp|elapsed)\b)(?=.*\blabel\b).*\b(?:success|responseCode)\b)",
-        ),
-        count=jmeter.count_samples,
-    ),
+    JMETER_CSV,
     _tests(
         "JMeter's CSV without a header",
         "set jmeter.save.saveservice.print_field_names=true",

@@ -10,7 +10,7 @@ import pytest
 from lockflight.cli.readers import Format, ReportError, Totals, jmeter, judge, read_source
 from tests.unit.cli import fakes
 from tests.unit.cli.fakes import FakeApi
-from tests.unit.cli.readers.test_junit import OK, case, suite
+from tests.unit.cli.readers.test_junit import OK, case, failsafe, suite
 from tests.unit.cli.readers.test_sarif import log, run
 from tests.unit.cli.readers.test_several import attest, results
 from tests.unit.cli.test_attest_release import NAME
@@ -417,3 +417,59 @@ def test_a_release_takes_a_load_test_and_leaves_out_files():
     fakes.run(api, *f"{command} --evidence all --evidence load-tests=k6.json --ignore-report trivy.json".split())
     evidence = api.objects["Release", fakes.STACK, NAME]["spec"]["evidence"]
     assert results(evidence) == "unit-tests=Passed, static-analysis=Passed, load-tests=Failed"
+
+
+def create(options):
+    """The evidence of a new release, or None, and the outcome of the command."""
+    api = FakeApi()
+    command = f"release create --application payments --version 2.4.0 --chart oci://a.example/b --digest {fakes.DIGEST}"
+    outcome = fakes.run(api, *f"{command} {options}".split())
+    created = api.objects.get(("Release", fakes.STACK, NAME))
+    return created and results(created["spec"]["evidence"]), outcome
+
+
+LOAD_TESTS = {
+    "k6.json": k6(False),
+    "failed-k6.json": k6(True),
+    "results.jtl": jtl(SAMPLE),
+    "results.csv": table("true"),
+    "statistics.json": dashboard(0),
+    "assertions.json": assertions(True),
+    "assertions.xml": suite(case()),
+    "stats.json": stats(5, 1),
+}
+
+
+@pytest.mark.parametrize("name", LOAD_TESTS)
+def test_a_load_test_is_not_recorded_as_unit_tests(name):
+    Path(path := f"all/{name}").write_text(LOAD_TESTS[name])
+    refused = [attest(each) for each in (f"--junit {path}", f"--type unit-tests --junit {path}", "--junit all")]
+    refused += [create(f"--evidence {each}") for each in (path, f"unit-tests={path}", "all")]
+    for recorded, outcome in refused:
+        assert (bool(recorded), outcome.exit_code != 0) == (False, True)
+        assert f"{path}: it is a load test" in outcome.stderr
+
+    assert f"--type performance or --evidence performance={path}" in refused[0][1].stderr
+    assert results(attest(f"--type performance --junit {path}")[0]).startswith("performance=")
+    assert f"--ignore-report {path}" in refused[2][1].stderr
+    assert results(attest(f"--junit all --ignore-report {path}")[0]) == "unit-tests=Passed"
+
+
+def test_a_load_test_with_its_own_type_may_be_in_the_folder_of_the_unit_tests():
+    Path("all/k6.json").write_text(k6(True))
+    recorded, _ = create("--evidence all --evidence performance=all/k6.json")
+    assert recorded == "unit-tests=Passed, static-analysis=Passed, performance=Failed"
+    assert create("--evidence all/k6.json --evidence performance=all/k6.json")[0] is None
+
+
+def test_a_scan_or_a_run_of_failsafe_alone_is_not_recorded_as_unit_tests():
+    Path("all/failsafe-reports").mkdir()
+    Path("all/failsafe-reports/TEST-ShopIT.xml").write_text(suite(case()))
+    Path("all/failsafe-reports/failsafe-summary.xml").write_text(failsafe())
+    for options, advice in (
+        ("--type unit-tests --sarif all/lint.sarif", "--type static-analysis"),
+        ("--junit all/failsafe-reports", "--type integration-tests"),
+    ):
+        recorded, outcome = attest(options)
+        assert (recorded, advice in outcome.stderr) == ([], True)
+    assert results(attest("--junit all")[0]) == "unit-tests=Passed"
