@@ -329,7 +329,8 @@ spec:
                       - approvals
                       type: object
                     tiers:
-                      description: 'Affected tiers. Default: all tiers that use this calendar.'
+                      description: 'Affected tiers, also in environments that follow no calendar. Default: all that follow
+                        this one.'
                       items:
                         description: The five tiers of environments, in promotion order.
                         enum:

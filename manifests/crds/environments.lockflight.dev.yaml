@@ -167,6 +167,10 @@ spec:
                     hold:
                       description: Pauses all promotions of this application in this environment until it is removed.
                       properties:
+                        future:
+                          description: 'true: the application is yet to come. Otherwise, in UAT and Production, a name
+                            that is unknown holds all planned work.'
+                          type: boolean
                         reason:
                           description: One or two sentences for people.
                           maxLength: 1024
@@ -3153,6 +3157,41 @@ spec:
                   - givenBy
                   type: object
                 maxItems: 64
+                type: array
+              knownNames:
+                description: The applications on hold that exist, or have existed.
+                items:
+                  description: A name that something has, or had.
+                  properties:
+                    day:
+                      description: 'For a train: the day on which it goes to production.'
+                      maxLength: 10
+                      type: string
+                    kind:
+                      description: What a selector names.
+                      enum:
+                      - Environment
+                      - Application
+                      - Train
+                      type: string
+                    name:
+                      description: The name.
+                      maxLength: 253
+                      type: string
+                    tier:
+                      description: 'For an environment: its tier, if that is known.'
+                      enum:
+                      - Local
+                      - Integration
+                      - SystemTest
+                      - UAT
+                      - Production
+                      type: string
+                  required:
+                  - kind
+                  - name
+                  type: object
+                maxItems: 1024
                 type: array
               leftBehind:
                 description: Copies that are still installed in a namespace or cluster from which their target has moved.

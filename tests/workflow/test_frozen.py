@@ -47,7 +47,7 @@ async def test_a_freeze_of_an_unknown_environment_is_not_ready(fake: FakeWorld) 
     await fake.settle()
     found = await condition(fake, "FreezeWindow", "typo", "Ready")
     assert (found["status"], found["reason"]) == ("False", "EnvironmentUnknown")
-    assert "productoin does not exist" in found["message"]
+    assert "there is no environment productoin" in found["message"]
     assert "did you mean production?" in found["message"]
     await fake.environment("productoin", {**PRODUCTION, "promotesFrom": []})
     await fake.settle()

@@ -100,7 +100,7 @@ spec:
   - expression: variables.collector || !variables.calendar || !variables.status.?inUse.orValue(false)
     messageExpression: |-
       'approved environments follow calendar ' + variables.name
-      + ': change their spec.calendarRef, get that edit approved, then delete the calendar'
+      + ', or get its critical dates: change their spec.calendarRef or remove those dates, get that edit approved, then delete the calendar'
     message: refused by lockflight-governance
     reason: Forbidden
 ---

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:ee1b412ebaa00f1f5374884dd7e5911d8518959aefb1209418e5ebea930549bd '
+      'sha256:24b2749ca3d62bb4719ff437cfd1e0cd5b950f6372c6d72a79ea842a886e6adc '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

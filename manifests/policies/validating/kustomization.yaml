@@ -16,6 +16,7 @@ resources:
 - environments.yaml
 - flux.yaml
 - four-eyes.yaml
+- freeze-place.yaml
 - governance.yaml
 - guard.yaml
 - guard-changes.yaml

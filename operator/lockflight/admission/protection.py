@@ -17,10 +17,12 @@ from lockflight.api import legacy
 from lockflight.api.common import (
     CANARY,
     CREATOR_ANNOTATION,
+    ENVIRONMENT_LABEL,
     GROUP,
     GUARD_CHANGED_ANNOTATION,
     GUARD_WRITERS_ANNOTATION,
     PROMOTERS_ANNOTATION,
+    STACK_LABEL,
 )
 from lockflight.policy.terms.placeholders import PLACEHOLDERS, UNREPLACED
 
@@ -170,6 +172,38 @@ def _rule_objects() -> list[dict[str, Any]]:
     )
 
 
+def _freeze_place() -> list[dict[str, Any]]:
+    """Only new ones, so that those that are stored can still be lifted and deleted.
+
+    The API server cannot see Environments, and a stack need not have a label. So it refuses only the two places in
+    which a freeze ends up by mistake. Anywhere else, the operator shows the phase NoStack.
+    """
+    labels = "namespaceObject.metadata.?labels"
+    return validating(
+        "freeze-place",
+        "A freeze belongs in the namespace of a stack, or in that of the operator.",
+        Match(["freezewindows"], ["CREATE"]),
+        {
+            "place": "request.?namespace.orValue('')",
+            "stack": f"{labels}[?{literal(STACK_LABEL)}].orValue('')",
+            "isTarget": f"{labels}[?{literal(ENVIRONMENT_LABEL)}].hasValue() && variables.stack != ''",
+            "isHome": f"variables.place in [variables.stack, '{ROOT_TOKEN}']",
+        },
+        [
+            Check(
+                "variables.isHome || !variables.isTarget",
+                "'namespace ' + variables.place + ' is a target of stack ' + variables.stack + ', and a freeze stops "
+                "nothing there: create it in namespace ' + variables.stack",
+            ),
+            Check(
+                "variables.isHome || variables.isTarget || variables.place != 'default'",
+                "'namespace default is no stack, and a freeze stops nothing there: set metadata.namespace to its "
+                f"stack, or to {ROOT_TOKEN} for all stacks. If default is a stack, label it {STACK_LABEL}=default'",
+            ),
+        ],
+    )
+
+
 def _namespaces() -> list[dict[str, Any]]:
     def marks(namespace: str) -> str:
         """Lockflight labels and annotations, except those with policies of their own. Includes a marker for the
@@ -312,6 +346,7 @@ def _placeholders() -> list[dict[str, Any]]:
 def policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
     """File name and objects."""
     yield "changes", _changes()
+    yield "freeze-place", _freeze_place()
     yield "placeholders", _placeholders()
     yield "promoters", _promoters()
     yield "status", _status()
@@ -366,8 +401,8 @@ def governance_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
                 ),
                 Check(
                     "variables.collector || !variables.calendar || !variables.status.?inUse.orValue(false)",
-                    "'approved environments follow calendar ' + variables.name + ': change their spec.calendarRef, get "
-                    "that edit approved, then delete the calendar'",
+                    "'approved environments follow calendar ' + variables.name + ', or get its critical dates: change "
+                    "their spec.calendarRef or remove those dates, get that edit approved, then delete the calendar'",
                     "Forbidden",
                 ),
             ],

@@ -60,6 +60,7 @@ from lockflight.api.governance import MAX_EARLIER_GOVERNANCE, Governance, RuleSt
 from lockflight.api.health import TargetHealth
 from lockflight.api.identities import Identities
 from lockflight.api.in_force import Versioned
+from lockflight.api.known_names import KnownNames
 from lockflight.api.removals import RemovalOptions, Writers
 from lockflight.api.reviews import RepositoryUrl, Reviews
 from lockflight.api.routes import RouteRules
@@ -446,6 +447,16 @@ class ValuesSource(Schema):
         return f"{self.kind} {self.name} key {self.key}"
 
 
+class ApplicationHold(Reason):
+    """Why an application is on hold."""
+
+    future: bool | None = Field(
+        None,
+        description="true: the application is yet to come. Otherwise, in UAT and Production, a name that is unknown "
+        "holds all planned work.",
+    )
+
+
 class ApplicationValues(Schema):
     """Configuration and hold for one application."""
 
@@ -457,7 +468,7 @@ class ApplicationValues(Schema):
     values_from: Annotated[tuple[ValuesSource, ...], Field(max_length=_MAX_SOURCES)] | None = Field(
         None, description="ConfigMaps and Secrets for this application only. They override all other values."
     )
-    hold: Reason | None = Field(
+    hold: ApplicationHold | None = Field(
         None, description="Pauses all promotions of this application in this environment until it is removed."
     )
 
@@ -747,6 +758,7 @@ class EnvironmentStatus(RuleStatus):
     departures: Annotated[tuple[Departure, ...], Field(max_length=MAX_REMEMBERED)] | None = Field(
         None, description="The last removal or handover of each application, even if it has returned since."
     )
+    known_names: KnownNames | None = Field(None, description="The applications on hold that exist, or have existed.")
     left_behind: Annotated[tuple[TargetStatus, ...], Field(max_length=MAX_TARGETS)] | None = Field(
         None, description="Copies that are still installed in a namespace or cluster from which their target has moved."
     )

@@ -6,6 +6,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
+from lockflight.api import reasons
 from lockflight.api.common import (
     API_VERSION,
     SET,
@@ -27,8 +28,9 @@ from lockflight.api.common import (
     rules,
     validations,
 )
-from lockflight.api.governance import RuleStatus
+from lockflight.api.governance import RuleStatus, is_edit_rejected
 from lockflight.api.in_force import Versioned, as_approved, as_written, has_edit
+from lockflight.api.known_names import KnownNames, SelectedName
 
 WallClock = Annotated[
     str,
@@ -120,9 +122,7 @@ class OnRunning(StrEnum):
 class TrainStop(Schema):
     """The release train that is held, or from which applications are dropped. Its day is that of start."""
 
-    name: Annotated[str, Field(pattern=r"^[A-Za-z0-9._-]+$", min_length=1, max_length=64)] = Field(
-        description="Name of the train, as shown by lockflight train."
-    )
+    name: SelectedName = Field(description="Name of the train, as shown by lockflight train.")
     excluded: Annotated[tuple[Label, ...], Field(max_length=256, json_schema_extra=SET)] | None = Field(
         None, description="Applications that may leave although the train is held."
     )
@@ -151,7 +151,6 @@ class FreezeWindowSpec(Schema):
         ),
         Cel(
             "has(self.train) == has(oldSelf.train) && (!has(self.train) || self.reason == oldSelf.reason && "
-            "self.start == oldSelf.start && self.train.name == oldSelf.train.name && "
             "(has(self.train.drop) && self.train.drop) == (has(oldSelf.train.drop) && oldSelf.train.drop))",
             "train cannot be added or removed, and with it, only the applications can change: create another one",
             "train",
@@ -190,6 +189,11 @@ class FreezeWindowSpec(Schema):
         tuple[Label, ...],
         Field(max_length=64, json_schema_extra=SET, description="Affected applications. Default: all."),
     ] = ()
+    future_names: Annotated[tuple[SelectedName, ...], Field(max_length=128, json_schema_extra=SET)] | None = Field(
+        None,
+        description="Names of its environments, applications, or train that are yet to come. Any other unknown name "
+        "matches all planned work in UAT and Production.",
+    )
     exempt: Exempt | None = Field(None, description="Deployments that are exempt from the freeze.")
     override: Override | None = Field(
         None, description="Who may approve exceptions for individual changes. Default: no exceptions."
@@ -220,6 +224,7 @@ class FreezePhase(StrEnum):
     LIFTED = "Lifted"
     INVALID = "Invalid"
     FOR_TRAIN = "ForTrain"
+    NO_STACK = "NoStack"
 
 
 class Occurrence(Schema):
@@ -251,10 +256,22 @@ class FreezeWindowStatus(RuleStatus):
         tuple[Annotated[str, Field(max_length=512)], ...],
         Field(max_length=64, description="Promotions waiting because of this freeze, as namespace/name."),
     ] = ()
+    known_names: KnownNames | None = Field(None, description="The selected names that something has, or had.")
 
 
 class FreezeWindow(Versioned):
     """A period without deployments. In the operator's namespace it applies to all stacks, elsewhere to its own."""
+
+    model_config = rules(
+        Cel(
+            "!has(self.spec.train) || !has(oldSelf.spec.train) || "
+            "self.spec.start == oldSelf.spec.start && self.spec.train.name == oldSelf.spec.train.name || "
+            "has(oldSelf.status) && has(oldSelf.status.conditions) && "
+            f"oldSelf.status.conditions.exists(c, c.reason == '{reasons.TRAIN_UNKNOWN}')",
+            "the name and the day of a train can only be corrected while no train has them: create another one",
+            "spec.train",
+        )
+    )
 
     api_version: Literal["lockflight.dev/v1alpha1"] = API_VERSION  # type: ignore[assignment]
     kind: Literal["FreezeWindow"] = "FreezeWindow"
@@ -270,11 +287,8 @@ def versions_in_force(freezes: Iterable[FreezeWindow]) -> Iterator[FreezeWindow]
         if not has_edit(freeze) or freeze.spec.lift is not None:
             continue
         written = as_written(freeze)
-        roles = {need.role for need in freeze.status.governance.approvals} if freeze.status.governance else set()
-        on_edit = (each for each in freeze.status.approvals if each.generation == freeze.metadata.generation)
-        decisions = {each.decision for each in on_edit if each.role in roles}
         # Who rejects a lift wants the freeze to stay as it is.
-        is_rejected = "Rejected" in decisions and written.spec.lift is None
+        is_rejected = is_edit_rejected(freeze.status, freeze.metadata.generation) and written.spec.lift is None
         spec = written.spec.with_fields(lift=None)
         if not is_rejected and spec.with_fields(reason=freeze.spec.reason).dump() != freeze.spec.dump():
             yield written.with_fields(spec=spec)

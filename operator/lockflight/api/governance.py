@@ -92,3 +92,10 @@ class RuleStatus(Schema):
     )
     in_force: InForce | None = None
     removed_approvals: RemovedApprovals | None = None
+
+
+def is_edit_rejected(status: RuleStatus, generation: int) -> bool:
+    """Whether somebody in a role that governs the rule has rejected this version. It then stops nothing anymore."""
+    roles = {need.role for need in status.governance.approvals} if status.governance else set()
+    on_edit = (each for each in status.approvals if each.generation == generation)
+    return any(each.decision == "Rejected" and each.role in roles for each in on_edit)

@@ -317,7 +317,8 @@ class CriticalDate(Schema):
     ] = Field(description="An annual date such as 12-31, or a single one such as 2027-03-15.")
     freeze: CriticalFreeze = CriticalFreeze.model_construct()
     tiers: Annotated[tuple[Tier, ...], Field(max_length=5, json_schema_extra=SET)] = Field(
-        (), description="Affected tiers. Default: all tiers that use this calendar."
+        (),
+        description="Affected tiers, also in environments that follow no calendar. Default: all that follow this one.",
     )
     exempt: Exempt | None = Field(None, description="Changes that are exempt from the freeze.")
     override: Override | None = Field(

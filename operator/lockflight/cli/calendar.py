@@ -21,7 +21,7 @@ from lockflight.cli.commands import CliError, Command, ForbiddenError, NotFoundE
 from lockflight.cli.objects import list_all
 from lockflight.cli.options import root_option
 from lockflight.cli.rights import RoleHolders
-from lockflight.cli.stack_objects import calendars_of_stack, objects_in_root, read_stack
+from lockflight.cli.stack_objects import objects_in_root, read_stack
 from lockflight.cli.train_steps import DayArgument, TrainGroup, stack_names
 from lockflight.insight.trains import train_views
 from lockflight.insight.views import calendar as month_view
@@ -30,7 +30,7 @@ from lockflight.insight.views.train_dates import Event
 from lockflight.insight.views.train_meeting import Meeting, meeting_on
 from lockflight.insight.views.train_rows import APPLICATION_HEADERS, OTHER_HEADERS, application_lines, other_rows
 from lockflight.operations.builds import train_scope
-from lockflight.operations.stacks import read_fates
+from lockflight.operations.stacks import calendars_with_dates, read_fates
 from lockflight.policy.calendar.icalendar import icalendar
 from lockflight.policy.calendar.schedule import Entry, Schedule, build_schedule
 from lockflight.policy.calendar.times import read_day
@@ -72,8 +72,8 @@ def calendar(
     MONTH looks like 2026-12; the default is the current month. --ics replaces the file atomically, so a web server
     can serve it for calendar programs to subscribe to.
     """
-    calendars = calendars_of_stack(app, name, root, list_all(app, Environment, app.namespace))
-    zone = _zone(zone_name, calendars)
+    followed, for_tiers = calendars_with_dates(app, name, root, list_all(app, Environment, app.namespace))
+    zone = _zone(zone_name, followed)
     first = _month(month, app.now().astimezone(zone).date())
     if file is not None and month is None:
         first = month_view.month_after(first, -1)
@@ -82,7 +82,7 @@ def calendar(
     freezes = [*list_all(app, FreezeWindow, app.namespace), *objects_in_root(app, FreezeWindow, root)]
     bulk_changes = _bulk_changes(app, root)
     changes = [*list_all(app, ChangeRequest, app.namespace), *(bulk_changes or ())]
-    schedule = build_schedule(calendars, freezes, changes, since, until, app.now())
+    schedule = build_schedule(followed, freezes, changes, since, until, app.now(), for_tiers=for_tiers)
     if any(change.spec.schedule and change.status.used_by for change in changes):
         schedule = month_view.with_setbacks(schedule, changes, read_fates(app), zone)
     for warning in schedule.warnings:
@@ -94,7 +94,7 @@ def calendar(
     elif app.as_data:
         output.show_data(app, {"entries": [month_view.dump(entry) for entry in schedule.entries]})
     else:
-        if not calendars:
+        if not followed:
             output.note("no environment here follows a ReleaseCalendar: name one in its spec.calendarRef")
         _show_month(app, schedule, zone, first, after)
     if bulk_changes is None:

@@ -38,6 +38,7 @@ from lockflight.operations.matters import REVIEW, review_warning
 from lockflight.operations.promotions import change_of as change_of_promotion
 from lockflight.operations.promotions import has_ended
 from lockflight.operations.reading import zone_of_stack
+from lockflight.operations.stop_names import freezes_to_ask_for
 from lockflight.operations.under_way import note_too_late_for_change
 from lockflight.policy.changes.emergency import SETTLED_BY_REVIEW, acceptance
 from lockflight.policy.terms.debts import open_debts
@@ -208,7 +209,7 @@ def override(app: App, change: str, freezes: Sequence[str], reason: str) -> None
     This edits the change, so you cannot approve it afterwards.
     """
     before = get(app, ChangeRequest, change).spec.freeze_override
-    windows = list(dict.fromkeys((*(before.windows if before else ()), *freezes)))
+    windows = freezes_to_ask_for(app, before.windows if before else (), freezes)
     _edited(app, change, {"freezeOverride": {"windows": windows, "justification": reason}}, "asks for an override")
 
 

@@ -44,6 +44,7 @@ from lockflight.operations.rollbacks import (
     plan_to_undo,
     with_current_values,
 )
+from lockflight.operations.stop_names import freezes_to_ask_for
 from lockflight.policy.changes.asked import roles_asked
 from lockflight.policy.changes.obstacles import HEADING, describe_closed_gates
 from lockflight.policy.changes.strategies import refuse_strategy
@@ -234,8 +235,9 @@ def _request(
     incident = incident_of(
         fields["incident"], fields["severity"], fields["opened_at"], f"{app.now():%Y-%m-%dT%H:%M:%SZ}"
     )
+    freezes = freezes_to_ask_for(app, (), fields["freezes"])
     return Emergency(
-        release, target, action, incident, plan, fields["reason"], fields["security"], fields["freezes"], fields["name"]
+        release, target, action, incident, plan, fields["reason"], fields["security"], freezes, fields["name"]
     )
 
 

@@ -15,7 +15,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, local_zone_name, pass_app
 from lockflight.cli.commands import Command, Group
-from lockflight.cli.objects import create, edit, first_problem, list_all, parse
+from lockflight.cli.objects import create, edit, first_problem, parse
 from lockflight.cli.options import complete_environments, complete_releases, parse_moment
 from lockflight.insight.views.wording import when
 from lockflight.operations.freezes import (
@@ -24,8 +24,6 @@ from lockflight.operations.freezes import (
     hold_release,
     let_go,
     lift_freeze,
-    note_unknown_application,
-    read_unmatched,
     same_freeze,
     still_covering,
     stops_of_train,
@@ -34,6 +32,7 @@ from lockflight.operations.freezes import (
 )
 from lockflight.operations.manifests import Manifest
 from lockflight.operations.successors import successors_that_go_on
+from lockflight.operations.stop_names import check_freeze, check_held_application, correct_freeze
 from lockflight.operations.under_way import note_not_aborted, note_too_late
 from lockflight.policy.calendar.aboard import describe_stop, lift_command
 from lockflight.policy.terms.services import service_of
@@ -41,7 +40,12 @@ from lockflight.policy.terms.services import service_of
 
 @click.group(cls=Group)
 def freeze() -> None:
-    """Declare and lift freezes."""
+    """Declare, correct, and lift freezes."""
+
+
+_future_names = click.option(
+    "--future", multiple=True, metavar="NAME", help="A name in the freeze that nothing has yet; repeat."
+)
 
 
 @freeze.command()
@@ -51,6 +55,7 @@ def freeze() -> None:
 )
 @click.option("--env", "environments", metavar="ENVIRONMENT", multiple=True, help="Only these environments; repeat.")
 @click.option("--application", "applications", multiple=True, help="Only these applications; repeat.")
+@_future_names
 @click.option(
     "--exempt",
     "exempt",
@@ -89,6 +94,7 @@ def now(
     tiers: Sequence[str],
     environments: Sequence[str],
     applications: Sequence[str],
+    future: Sequence[str],
     exempt: Sequence[str],
     end: str | None,
     time_zone: str | None,
@@ -100,7 +106,7 @@ def now(
     """Begin a freeze now. Nothing new starts until it ends or is lifted.
 
     In the operator's namespace (-n lockflight-system), it applies to every stack. Repeating the command declares no
-    second freeze. It warns of a tier or an application that does not exist.
+    second freeze.
     """
     from pydantic import ValidationError
 
@@ -118,11 +124,12 @@ def now(
         tiers=tiers,
         environments=environments,
         applications=applications,
+        future=future,
         exempt=exempt,
         override=override,
         abort=abort,
     )
-    _check_environments(app, environments)
+    check_freeze(app, spec, advice="if it is yet to come, add --future {name}")
     twin = same_freeze(app, spec)
     if twin is not None and name in (None, twin.metadata.name):
         existing = app.api.get(FREEZE_WINDOW, app.namespace, twin.metadata.name)
@@ -138,8 +145,6 @@ def now(
         else f"until lifted: {app.command(f'freeze lift {freeze_name} --reason WHY')}"
     )
     output.show_object(app, created, FREEZE_WINDOW.plural, f"created, in force {until}")
-    for warning in read_unmatched(app, spec):
-        output.note(f"! {warning}")
     if abort:
         note_not_aborted(app, parse(FreezeWindow, created))
     if not app.as_data:
@@ -147,17 +152,25 @@ def now(
             output.note(f"! {warning}")
 
 
-def _check_environments(app: App, names: Sequence[str]) -> None:
-    """Raise UsageError for an environment that does not exist, because a typing error would freeze nothing."""
-    if not names:
-        return
-    scope = None if app.namespace == app.root else app.namespace
-    existing = {e.metadata.name for e in list_all(app, Environment, scope)}
-    unknown = [name for name in names if name not in existing]
-    if unknown:
-        allowed = ", ".join(sorted(existing)) or "none"
-        msg = f"--env {', '.join(unknown)}: there is no such environment; allowed are {allowed}"
+@freeze.command()
+@click.argument("name")
+@click.option(
+    "--replace", "pairs", multiple=True, metavar="WRONG=RIGHT", help="A wrong name and the right one; repeat."
+)
+@_future_names
+@command_options
+@pass_app
+def correct(app: App, name: str, pairs: Sequence[str], future: Sequence[str]) -> None:
+    """Correct a wrong name in a freeze, or in the hold of a train. That counts at once, even if edits need approval."""
+    replacements = {wrong: right for wrong, _, right in (each.partition("=") for each in pairs)}
+    if not (pairs or future) or not all((*replacements, *replacements.values())):
+        msg = "give --replace WRONG=RIGHT, or --future NAME"
         raise click.UsageError(msg)
+    manifest, is_changed = correct_freeze(app, name, replacements, future)
+    output.show_object(app, manifest, FREEZE_WINDOW.plural, "corrected" if is_changed else "unchanged")
+    if is_changed and (governance := parse(FreezeWindow, manifest).status.governance):
+        output.note("the correction counts at once, and like every edit, it is still put to the approvers")
+        _note_how_to_approve(app, name, governance.approvals)
 
 
 @freeze.command()
@@ -244,10 +257,21 @@ _held_application = click.option("--application", help="With --env: only this ap
 @click.argument("release", required=False, shell_complete=complete_releases)
 @_held_environment
 @_held_application
+@click.option("--future", is_flag=True, help="With --application: it is yet to come.")
+@click.option("--instead-of", metavar="APPLICATION", help="With --application: end the hold under this wrong name.")
 @click.option("--reason", required=True, help="Reason, shown on every promotion that it blocks.")
 @command_options
 @pass_app
-def hold(app: App, release: str | None, environment: str | None, application: str | None, reason: str) -> None:
+def hold(
+    app: App,
+    *,
+    release: str | None,
+    environment: str | None,
+    application: str | None,
+    future: bool,
+    instead_of: str | None,
+    reason: str,
+) -> None:
     """Put a release, or the promotions in an environment, on hold.
 
     A release on hold is deployed nowhere: neither to further environments, nor again where it runs, as with new values.
@@ -258,10 +282,11 @@ def hold(app: App, release: str | None, environment: str | None, application: st
     verb govern on the environment.
     """
     _one_of(release, environment, application)
+    if (future or instead_of) and not application:
+        msg = "--future and --instead-of are only for --application"
+        raise click.UsageError(msg)
     if environment:
-        _place(app, environment, application, {"reason": reason})
-        if application:
-            note_unknown_application(app, application)
+        _place(app, environment, application, {"reason": reason, **({"future": True} if future else {})}, instead_of)
         note_too_late(app, partial(_is_held_there, environment, application), in_all_stacks=app.namespace == app.root)
         return
     manifest, is_changed = hold_release(app, str(release), reason)
@@ -308,26 +333,46 @@ def _one_of(release: str | None, environment: str | None, application: str | Non
         raise click.UsageError(msg)
 
 
-def _place(app: App, environment: str, application: str | None, reason: dict[str, str] | None) -> None:
-    """Put an environment, or one application in it, on hold. A ``reason`` of None ends the hold."""
+def _place(
+    app: App, environment: str, application: str | None, hold: dict[str, object] | None, instead_of: str | None = None
+) -> None:
+    """Put an environment, or one application in it, on hold. A ``hold`` of None ends it."""
     manifest = app.api.get(ENVIRONMENT, app.namespace, environment)
-    part = (manifest["spec"].get("applications") or {}).get(application or "", {})
-    before = part.get("hold") if application else manifest["spec"].get("hold")
-    if before == reason:
+    entries = manifest["spec"].get("applications") or {}
+    before = entries.get(application, {}).get("hold") if application else manifest["spec"].get("hold")
+    if application and hold and not hold.get("future") and not _is_known(manifest, application):
+        check_held_application(app, application, advice="if it is yet to come, add --future")
+    if instead_of and (
+        instead_of == application or _is_known(manifest, instead_of) or not _is_held(manifest, instead_of)
+    ):
+        msg = f"--instead-of {instead_of}: nothing is on hold under that wrong name: to end a hold, use unhold"
+        raise click.UsageError(msg)
+    if before == hold and not instead_of:
         output.show_object(app, manifest, ENVIRONMENT.plural, "unchanged")
-        if reason is None:
+        if hold is None:
             _note_remaining_holds(app, manifest, application)
         return
-    change: dict[str, object] = {"hold": reason}
+
+    def entry(name: str, new: dict[str, object] | None) -> object:
+        """An entry that is now empty is removed."""
+        if new is not None:
+            return {"hold": dict.fromkeys(before or ()) | new}
+        return {"hold": None} if entries.get(name, {}).keys() - {"hold"} else None
+
+    change: dict[str, object] = {"hold": hold}
     if application:
-        # Remove the application's entry if it is now empty.
-        is_kept = reason is not None or part.keys() - {"hold"}
-        change = {"applications": {application: {"hold": reason} if is_kept else None}}
+        ended = {instead_of: entry(instead_of, None)} if instead_of else {}
+        change = {"applications": {application: entry(application, hold), **ended}}
     edited = edit(app, ENVIRONMENT, manifest, change)
-    result = "held" if reason else "still held" if _is_held(edited, application) else "no longer held"
+    result = "held" if hold else "still held" if _is_held(edited, application) else "no longer held"
     output.show_object(app, edited, ENVIRONMENT.plural, result)
-    if reason is None:
+    if hold is None:
         _note_remaining_holds(app, edited, application)
+
+
+def _is_known(manifest: Manifest, application: str) -> bool:
+    """Whether the operator has found an application that is on hold."""
+    return any(each.name == application for each in parse(Environment, manifest).status.known_names or ())
 
 
 def _is_held(manifest: Manifest, application: str | None) -> bool:

@@ -1,6 +1,6 @@
 """Declares and lifts freezes, and puts releases on hold."""
 
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime
 from itertools import product
@@ -8,7 +8,7 @@ from typing import Final
 
 from pydantic import ValidationError
 
-from lockflight.api.common import Meta, Reason, RoleCount, Tier, listed
+from lockflight.api.common import Meta, Reason, RoleCount, Tier
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import (
     Exempt,
@@ -23,7 +23,6 @@ from lockflight.api.in_force import as_written
 from lockflight.api.kinds import FREEZE_WINDOW, RELEASE
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.operations.builds import list_present
 from lockflight.operations.errors import ForbiddenError, InputError
 from lockflight.operations.manifests import Manifest
 from lockflight.operations.objects import (
@@ -48,9 +47,6 @@ from lockflight.policy.terms.services import service_of
 END_OF_HOLD: Final = {"lift": {"reason": "The hold has ended."}}
 """The edit that ends the hold of a train, or a drop."""
 
-_MAX_LISTED: Final = 400
-"""Characters of a list of names."""
-
 
 def freeze_spec(  # noqa: PLR0913
     reason: str,
@@ -61,6 +57,7 @@ def freeze_spec(  # noqa: PLR0913
     tiers: Sequence[str] = (),
     environments: Sequence[str] = (),
     applications: Sequence[str] = (),
+    future: Sequence[str] = (),
     exempt: Sequence[str] = (),
     override: Override | None = None,
     abort: bool = False,
@@ -73,6 +70,7 @@ def freeze_spec(  # noqa: PLR0913
         "end": end,
         "environments": {"tiers": tiers, "names": environments} if tiers or environments else None,
         "applications": applications,
+        "futureNames": future or None,
         "exempt": {"changeTypes": exempt} if exempt else None,
         "override": override,
         "onRunning": OnRunning.ABORT if abort else None,
@@ -116,67 +114,8 @@ def _next_span(freeze: FreezeWindow, now: datetime) -> Span | None:
     return nearest.current or nearest.next
 
 
-def unmatched(
-    spec: FreezeWindowSpec, environments: Sequence[Environment], releases: Iterable[Release], scope: str
-) -> Iterator[str]:
-    """What a freeze selects in vain, with the names that exist. ``scope`` says where, such as the name of a stack."""
-    if not environments:
-        yield f"{scope} has no environments, so this freezes nothing"
-        return
-    selector = spec.environments or Selector()
-    names, tiers = {e.metadata.name for e in environments}, {e.spec.tier.value for e in environments}
-    applications = _known_applications(environments, releases)
-    parts = (
-        ("environment", selector.names, names),
-        ("environment in tier", [tier.value for tier in selector.tiers], tiers),
-        ("application", spec.applications, applications),
-    )
-    problems = [
-        f"{scope} has no {noun} {', '.join(unknown)}, only {listed(sorted(existing), _MAX_LISTED) or 'none'}"
-        for noun, wanted, existing in parts
-        if (unknown := [name for name in wanted if name not in existing])
-    ]
-    freeze = FreezeWindow(metadata=Meta(name="planned", namespace=""), spec=spec)
-    targets = product(environments, applications if spec.applications else [""])
-    if any(freeze_selects(freeze, Target.of(e, name)) for e, name in targets):
-        yield from problems
-        return
-    places = listed(sorted({f"{e.metadata.name} ({e.spec.tier})" for e in environments}), _MAX_LISTED)
-    causes = problems or [f"no environment of {scope} has both that name and that tier: it has {places}"]
-    yield f"this freezes nothing now: {'; '.join(causes)}"
-
-
-def _known_applications(environments: Sequence[Environment], releases: Iterable[Release]) -> set[str]:
-    """Those that have a release or run somewhere, under all their names."""
-    applications = {release.spec.application for release in releases}
-    applications |= {running.application for e in environments for running in e.status.targets}
-    names = {name for e, each in product(environments, applications) for name in service_of(e, each).names}
-    return applications | names
-
-
-def note_unknown_application(app: Session, application: str) -> None:
-    """Warn of a hold for a misspelled application. It is not refused, because its first release may be on its way."""
-    with suppress(ForbiddenError):
-        is_for_all = app.namespace == app.root
-        releases = list_present(app, Release, None if is_for_all else app.namespace)
-        known = _known_applications(_environments_in_scope(app), releases)
-        if application not in known:
-            scope, names = "the cluster" if is_for_all else app.namespace, listed(sorted(known), _MAX_LISTED)
-            app.note(f"! this holds nothing now: {scope} has no application {application}, only {names or 'none'}")
-
-
-def read_unmatched(app: Session, spec: FreezeWindowSpec) -> Iterator[str]:
-    """The same for a freeze in the session's namespace. Nothing if the person may not read what it could select."""
-    with suppress(ForbiddenError):
-        environments, is_for_all = _environments_in_scope(app), app.namespace == app.root
-        releases = list_present(app, Release, None if is_for_all else app.namespace) if spec.applications else ()
-        yield from unmatched(spec, environments, releases, "the cluster" if is_for_all else app.namespace)
-        if not environments and not is_for_all:
-            stacks = {e.metadata.namespace for e in list_all(app, Environment, None)} - {app.root}
-            yield from [f"the stacks are {listed(sorted(stacks), _MAX_LISTED)}"] if stacks else ()
-
-
-def _environments_in_scope(app: Session) -> Sequence[Environment]:
+def environments_in_scope(app: Session) -> Sequence[Environment]:
+    """Those of the session's stack; in the operator's namespace, those of all stacks."""
     if app.namespace != app.root:
         return list_all(app, Environment, app.namespace)
     return [each for each in list_all(app, Environment, None) if each.metadata.namespace != app.root]
@@ -193,8 +132,8 @@ def still_covering(app: Session, freeze: FreezeWindow) -> list[ActiveFreeze]:
             others |= {freeze_key(each): each for each in list_all(app, FreezeWindow, namespace)}
     environments: Sequence[Environment] = ()
     with suppress(ForbiddenError, InvalidTime):
-        environments = _environments_in_scope(app)
-        for calendar in _calendars(app, environments):
+        environments = environments_in_scope(app)
+        for calendar in calendars_in_scope(app, environments):
             others |= {each.metadata.uid: each for each in critical_freezes(calendar, at)}
     others.pop(freeze_key(freeze), None)
     spans = ((other, _next_span(other, at)) for other in versions_in_force(others.values()) if not is_lifted(other))
@@ -216,7 +155,8 @@ def _overlap(freeze: FreezeWindow, other: FreezeWindow, environments: Sequence[E
     return any(freeze_selects(freeze, target) and freeze_selects(other, target) for target in targets)
 
 
-def _calendars(app: Session, environments: Sequence[Environment]) -> Sequence[ReleaseCalendar]:
+def calendars_in_scope(app: Session, environments: Sequence[Environment]) -> Sequence[ReleaseCalendar]:
+    """Those that the environments follow; in the operator's namespace, those for all stacks."""
     if app.namespace == app.root:
         return list_all(app, ReleaseCalendar, app.root)
     return calendars_of_stack(app, None, app.root, environments)
@@ -266,7 +206,7 @@ def stops_of_train(app: Session, name: str) -> Iterator[FreezeWindow]:
             return
         release, environments = get(app, Release, name), list_all(app, Environment, app.namespace)
         names = [each for environment in environments for each in service_of(environment, release).names]
-        for calendar in (each for each in _calendars(app, environments) if each.spec.sprint is not None):
+        for calendar in (each for each in calendars_in_scope(app, environments) if each.spec.sprint is not None):
             place = place_of(release, calendar, app.now(), stops, names)
             yield from filter(None, (*place.holds, place.drop_from(place.train)))
 
@@ -290,7 +230,7 @@ def trains_frozen_by(app: Session, freeze: FreezeWindow) -> Iterator[str]:
     stored = [*list_all(app, FreezeWindow, app.namespace), *objects_in_root(app, FreezeWindow, app.root)]
     freezes = list({freeze_key(each): each for each in (*stored, freeze)}.values())
     name = f"{freeze.metadata.namespace}/{freeze.metadata.name}"
-    for calendar in _calendars(app, environments):
+    for calendar in calendars_in_scope(app, environments):
         try:
             frozen = frozen_trains(calendar, freezes, app.now())
         except InvalidTime:

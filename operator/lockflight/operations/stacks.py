@@ -27,7 +27,7 @@ from lockflight.operations.reading import read_fates as read_fates
 from lockflight.operations.reading import readable_objects as readable_objects
 from lockflight.operations.reading import zone_of_calendars as zone_of_calendars
 from lockflight.operations.session import Session
-from lockflight.workflow.gather.rule_objects import calendar_of
+from lockflight.workflow.gather.rule_lookup import calendar_of, tier_calendars
 
 
 def calendars_of_stack(
@@ -37,6 +37,13 @@ def calendars_of_stack(
 
     Raises NotFoundError if ``name`` exists neither in the stack nor in ``root``.
     """
+    return calendars_with_dates(app, name, root, environments)[0]
+
+
+def calendars_with_dates(
+    app: Session, name: str | None, root: str, environments: Iterable[Environment]
+) -> tuple[list[ReleaseCalendar], list[ReleaseCalendar]]:
+    """The same, and those with critical dates for the tier of an environment that follows none."""
     own = {c.metadata.name: c for c in list_all(app, ReleaseCalendar, app.namespace)}
     root_calendars = {c.metadata.name: c for c in objects_in_root(app, ReleaseCalendar, root)}
     if name is not None:
@@ -44,7 +51,7 @@ def calendars_of_stack(
         if calendar is None:
             msg = f"releasecalendars.lockflight.dev {name!r} is neither in {app.namespace} nor in {root}"
             raise NotFoundError(msg)
-        return [calendar]
+        return [calendar], []
     baselines = objects_in_root(app, Environment, root)
     stack = StackObjects(
         app.namespace, root, [*environments, *baselines, *root_calendars.values(), *own.values()], app.now()
@@ -53,7 +60,9 @@ def calendars_of_stack(
         calendar_of(stack, app.namespace, effective) for effective in stack.effective_environments.values()
     )
     calendars = {(c.metadata.namespace, c.metadata.name): c for c in followed_by_each if c is not None}
-    return [calendars[key] for key in sorted(calendars)]
+    for_tiers = (tier_calendars(stack, app.namespace, effective) for effective in stack.effective_environments.values())
+    others = {(c.metadata.namespace, c.metadata.name): c for each in for_tiers for c in each}
+    return [calendars[key] for key in sorted(calendars)], list(others.values())
 
 
 def read_stack(app: Session, root: str, reader: Reader | None = None, *, scope: Scope | None = None) -> StackObjects:

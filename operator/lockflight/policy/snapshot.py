@@ -27,6 +27,7 @@ from lockflight.api.standardchange import StandardChange, StandardUse
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.access.ladder import Ladder
 from lockflight.policy.access.selftest import AdmissionStatus
+from lockflight.policy.calendar.unplaced import UnplacedStop
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.terms.baselines import calendar_namespaces
 from lockflight.policy.terms.companions import Companions
@@ -295,6 +296,10 @@ class Snapshot(_WithAnswers):
     """Freezes of the stack and of the operator's namespace."""
     calendar: ReleaseCalendar | None = None
     """The calendar named by the environment's calendarRef."""
+    tier_calendars: tuple[ReleaseCalendar, ...] = field(default=(), kw_only=True)
+    """Without a calendarRef: the calendars of the stack and for all stacks that have critical dates for its tier."""
+    unplaced: tuple[UnplacedStop, ...] = field(default=(), kw_only=True)
+    """In tiers UAT and Production: the freezes and holds with a wrong name."""
     namespace: TargetNamespace | None = None
     deployer_has_access: bool | None = None
     """Whether the deployer may work in the target namespace; None if the API server could not be asked."""

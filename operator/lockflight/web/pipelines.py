@@ -8,6 +8,7 @@ from datetime import datetime
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow, versions_in_force
+from lockflight.api.in_force import has_edit
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.insight.views.board import PromotionOverview, archive_problems
 from lockflight.insight.views.pipeline import Freeze, Pipeline
@@ -27,7 +28,7 @@ def pipeline_of(visit: Visit, objects: ReadableObjects, name: str) -> Pipeline |
     namespaces = (name, visit.site.root)
     windows, calendars = objects.all(FreezeWindow, namespaces), objects.all(ReleaseCalendar, namespaces)
     declared = [Freeze(f, f.status.active.end) for f in versions_in_force(windows) if f.status.active]
-    has_dates = any(calendar.spec.critical_dates for calendar in calendars)
+    has_dates = any(calendar.spec.critical_dates or has_edit(calendar) for calendar in calendars)
     freezes = {
         e.metadata.name: [*declared, *(_critical_dates(objects, e, now) if has_dates else ())]
         for e in stack.environments
@@ -63,11 +64,11 @@ async def banners(
 
 
 def _critical_dates(objects: ReadableObjects, environment: Environment, now: datetime) -> list[Freeze]:
-    calendar = objects.calendar_of(environment)
-    if calendar is not None and calendar.spec.critical_dates:
+    followed, target = objects.calendar_of(environment), Target(environment.metadata.name, environment.spec.tier, "")
+    found = list[Freeze]()
+    for calendar in [followed] if followed else objects.tier_calendars(environment):
         # The promotions that an invalid calendar holds say so.
         with suppress(InvalidTime):
-            target = Target(environment.metadata.name, environment.spec.tier, "")
-            active = freezes_for_target(critical_freezes(calendar, now), target, now).active
-            return [Freeze(each.freeze, each.span.end, is_critical_date=True) for each in active]
-    return []
+            active = freezes_for_target(critical_freezes(calendar, now, only_tiers=not followed), target, now).active
+            found += [Freeze(each.freeze, each.span.end, is_critical_date=True) for each in active]
+    return found

@@ -17,6 +17,7 @@ from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.insight.roles import required_roles
 from lockflight.insight.stack_objects import StackObjects
 from lockflight.insight.views.board import Stack, stacks
+from lockflight.policy.calendar.windows import calendars_for_tier
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.environments.fates import Fates
 from lockflight.policy.snapshot import EffectiveEnvironment
@@ -106,6 +107,12 @@ class ReadableObjects:
             self.get(ReleaseCalendar, n, ref.name) for n in effective.calendar_namespaces(namespace, self._root)
         )
         return next((calendar for calendar in calendars if calendar is not None), None)
+
+    def tier_calendars(self, environment: Environment) -> Sequence[ReleaseCalendar]:
+        """If it follows no calendar: those with critical dates for its tier."""
+        namespace = environment.metadata.namespace
+        effective = self._effective(environment, self.all(Environment, (namespace,)))
+        return calendars_for_tier(effective.spec, self.all(ReleaseCalendar, (namespace, self._root)))
 
     def stack(self, namespace: str) -> Stack | None:
         """The board of a stack; None without environments."""

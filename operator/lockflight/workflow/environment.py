@@ -40,6 +40,7 @@ from lockflight.policy.access.ladder import HIGHEST_LEVEL, is_cluster_component,
 from lockflight.policy.access.rbac import Holding, RbacSubject, holdings
 from lockflight.policy.approvals.required import required_rule_approvals
 from lockflight.policy.audit.release_records import ReleaseRecords
+from lockflight.policy.calendar.unplaced import names_to_remember
 from lockflight.policy.environments.configuration import pending_condition
 from lockflight.policy.environments.effective import baseline_problems
 from lockflight.policy.environments.health_text import TROUBLE
@@ -81,6 +82,7 @@ from lockflight.workflow.gather.passages import current_targets_and_copies
 from lockflight.workflow.gather.rule_lookup import calendar_of
 from lockflight.workflow.gather.rule_objects import environment_approvals, missing_calendar
 from lockflight.workflow.gather.snapshot import effective_environment
+from lockflight.workflow.gather.unplaced import names_for
 from lockflight.workflow.live.configuration import (
     check_configuration,
     last_returning_values,
@@ -202,6 +204,7 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
                 "removed_targets": removed_targets(environment, promotions, (*rows, *copies)) or None,
                 "left_behind": tuple(left_behind[:MAX_TARGETS]) or None,
                 "unknown_targets": unknown_targets or None,
+                "known_names": names_to_remember(environment, names_for(deps, environment)),
                 "in_use": bool(needs),
                 "used_by": "; ".join(needs)[:_MAX_USED_BY] or None,
             }

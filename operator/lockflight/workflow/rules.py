@@ -4,7 +4,6 @@ Gates use the spec of the version in force, not the phases and times that are wr
 """
 
 from collections.abc import Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -15,6 +14,7 @@ from lockflight.api.delegation import Delegation, DelegationPhase
 from lockflight.api.environment import Environment, StandardControl
 from lockflight.api.freezewindow import FreezePhase, FreezeWindow, Occurrence, OnRunning, versions_in_force
 from lockflight.api.in_force import as_written, has_edit
+from lockflight.api.known_names import NameKind
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import (
@@ -34,7 +34,7 @@ from lockflight.policy.approvals.decisions import (
 )
 from lockflight.policy.approvals.required import is_certainly
 from lockflight.policy.calendar import trains
-from lockflight.policy.calendar.aboard import describe_stop, former_trains, identify, is_same_train
+from lockflight.policy.calendar.aboard import describe_stop
 from lockflight.policy.calendar.boarding import calendar_key
 from lockflight.policy.calendar.freezes import (
     approvals_to_lift,
@@ -48,13 +48,20 @@ from lockflight.policy.calendar.recurrence import NearestSpans, Span
 from lockflight.policy.calendar.times import InvalidTime, local_and_utc
 from lockflight.policy.calendar.trains import past_trains, train_status
 from lockflight.policy.calendar.trains import trains as trains_of
-from lockflight.policy.calendar.windows import FOREVER, change_window_around, critical_freezes, freeze_occurrences
+from lockflight.policy.calendar.unplaced import UnplacedStop, names_to_remember, unplaced
+from lockflight.policy.calendar.windows import (
+    FOREVER,
+    calendars_for_tier,
+    change_window_around,
+    critical_freezes,
+    freeze_occurrences,
+)
 from lockflight.policy.changes.hotfix import count_hotfixes
 from lockflight.policy.changes.override import aborting_freeze
 from lockflight.policy.changes.standard import DEFAULT_SUSPEND_AFTER, check_standard_change, merge_standard_rules
 from lockflight.policy.changes.standard_uses import with_uses
+from lockflight.policy.gates.unplaced import describe_unplaced
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.references import unknown_environments
 from lockflight.ports.operator import Severity
 from lockflight.workflow.gather import gatherer
 from lockflight.workflow.gather.rule_objects import (
@@ -68,6 +75,7 @@ from lockflight.workflow.gather.rule_objects import (
     uses_of,
 )
 from lockflight.workflow.gather.snapshot import effective_environment
+from lockflight.workflow.gather.unplaced import calendars_of_production, names_for
 from lockflight.workflow.names import environment_names
 from lockflight.workflow.promotion.reconcile import interrupt
 from lockflight.workflow.runtime.deps import Deps
@@ -83,6 +91,13 @@ _STRICTEST_FIRST = (
     FreezePhase.ENDED,
     FreezePhase.LIFTED,
 )
+_APPLYING = (FreezePhase.ACTIVE, FreezePhase.FOR_TRAIN, FreezePhase.UPCOMING)
+_UNKNOWN = {
+    # First, because the API server only lets people correct a train while it finds this reason.
+    NameKind.TRAIN: reasons.TRAIN_UNKNOWN,
+    NameKind.ENVIRONMENT: reasons.ENVIRONMENT_UNKNOWN,
+    NameKind.APPLICATION: reasons.NAME_UNKNOWN,
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,19 +116,11 @@ async def reconcile_freeze(deps: Deps, freeze: FreezeWindow) -> datetime | None:
     if any(each.phase is FreezePhase.ACTIVE and version.spec.on_running is OnRunning.ABORT for version, each in states):
         await _abort_running(deps, freeze, now)
     selected = tuple(sorted({name for version, _ in states for name in _selected_environments(deps, version)}))
-    existing = () if is_lifted(states[-1][0]) else environment_names(deps, freeze.metadata.namespace)
-    unknown_train = _unknown_train(deps, freeze)
-    unknown = unknown_environments(freeze, existing) or unknown_train
-    reason, message = state.phase.value, state.message
-    if freeze.spec.lift is None and (lift := as_written(freeze).spec.lift) is not None:
-        message += f"; lifting it ({lift.reason}) is not approved: see condition Approved"
-    if state.phase is not FreezePhase.INVALID and unknown:
-        reason, message = reasons.TRAIN_UNKNOWN if freeze.spec.train else reasons.ENVIRONMENT_UNKNOWN, unknown
-    elif state.phase is not FreezePhase.INVALID and not selected:
-        message += " (no environment matches yet)"
-    valid = reason == state.phase.value and state.phase is not FreezePhase.INVALID
-    ready = condition(reasons.READY, valid, reason, message, generation=generation, now=now)
-    if unknown_train:
+    found = names_for(deps, freeze)
+    if not selected and state.phase in _APPLYING and _has_no_stack(deps, freeze):
+        state = _FreezeState(FreezePhase.NO_STACK, NearestSpans(None, None), _describe_no_stack(deps, freeze))
+    ready = _freeze_is_ready(freeze, state, unplaced(freeze, found, now), now, selects=bool(selected))
+    if ready.reason in (reasons.TRAIN_UNKNOWN, FreezePhase.NO_STACK):
         _warn_of_invalid_freeze(deps, freeze, ready)
     frozen = trains_frozen_condition(freeze, _frozen_trains(deps, freeze, now), freeze.status.conditions, now)
     transition = min(filter(None, (_next_transition(each, now) for _, each in states)), default=None)
@@ -128,6 +135,7 @@ async def reconcile_freeze(deps: Deps, freeze: FreezeWindow) -> datetime | None:
                 "next": _occurrence(state.around.next),
                 "next_transition": transition,
                 "environments": selected[:_MAX_LISTED],
+                "known_names": names_to_remember(freeze, found),
                 "affected": _promotions_on_hold(deps, freeze)[:_MAX_LISTED],
             }
             | approvals
@@ -139,6 +147,35 @@ async def reconcile_freeze(deps: Deps, freeze: FreezeWindow) -> datetime | None:
         next_check = now + deps.options.plan_retry
         return min(next_check, transition) if transition else next_check
     return transition
+
+
+def _freeze_is_ready(
+    freeze: FreezeWindow, state: _FreezeState, wrong: UnplacedStop | None, now: datetime, *, selects: bool
+) -> Condition:
+    """Condition Ready: whether it stops what it says, and no more."""
+    reason, message = state.phase.value, state.message
+    is_ready = state.phase not in (FreezePhase.INVALID, FreezePhase.NO_STACK)
+    if freeze.spec.lift is None and (lift := as_written(freeze).spec.lift) is not None:
+        message += f"; lifting it ({lift.reason}) is not approved: see condition Approved"
+    if is_ready and wrong is not None and wrong.mistakes:
+        kinds = {each.kind for each in wrong.mistakes}
+        reason = next(each for kind, each in _UNKNOWN.items() if kind in kinds)
+        is_ready, message = False, describe_unplaced(wrong)
+    elif is_ready and not selects:
+        message += " (no environment matches yet)"
+    return condition(reasons.READY, is_ready, reason, message, generation=freeze.metadata.generation, now=now)
+
+
+def _has_no_stack(deps: Deps, freeze: FreezeWindow) -> bool:
+    stack = _bound_namespace(deps, freeze)
+    return stack is not None and not environment_names(deps, stack)
+
+
+def _describe_no_stack(deps: Deps, freeze: FreezeWindow) -> str:
+    return (
+        f"namespace {freeze.metadata.namespace} has no Environments: create the freeze in the namespace of its stack, "
+        f"or in {deps.options.root_namespace} for all stacks"
+    )
 
 
 async def _lift_if_approved(deps: Deps, freeze: FreezeWindow) -> FreezeWindow:
@@ -210,32 +247,12 @@ def _selected_environments(deps: Deps, freeze: FreezeWindow) -> tuple[str, ...]:
     )
 
 
-def _unknown_train(deps: Deps, stop: FreezeWindow) -> str:
-    """What is wrong with the train that a hold or a drop names; empty if a calendar or a release has it."""
-    if stop.spec.train is None or is_lifted(stop):
-        return ""
-    stack = _bound_namespace(deps, stop)
-    calendars = _calendars_of_production(deps, stack) if stack else deps.store.list(ReleaseCalendar)
-    for calendar in (each for each in calendars if each.spec.sprint is not None):
-        # The calendar's own status says if it is invalid.
-        with suppress(InvalidTime), deps.store.without_tracking():
-            if identify(calendar, stop) is not None:
-                return ""
-            former = former_trains(calendar, deps.store.list(Release, stack))
-            if any(is_same_train(calendar, stop, each) for each in former):
-                return ""
-    return (
-        f"no train {stop.spec.train.name} goes to production on the day of spec.start, so nothing is stopped: create "
-        "another one with the name and the day of a train"
-    )
-
-
 def _frozen_trains(deps: Deps, freeze: FreezeWindow, now: datetime) -> list[str]:
     """Descriptions of the release trains that this freeze, alone or with others, keeps out of production."""
     root, stack = deps.options.root_namespace, freeze.metadata.namespace
     if is_lifted(freeze):
         return []
-    calendars = deps.store.list(ReleaseCalendar) if stack == root else _calendars_of_production(deps, stack)
+    calendars = deps.store.list(ReleaseCalendar) if stack == root else calendars_of_production(deps, stack)
     name, frozen = f"{stack}/{freeze.metadata.name}", list[str]()
     for calendar in calendars:
         freezes = deps.store.list_cached(FreezeWindow, *dict.fromkeys((root, calendar.metadata.namespace, stack)))
@@ -246,15 +263,6 @@ def _frozen_trains(deps: Deps, freeze: FreezeWindow, now: datetime) -> list[str]
             continue
         frozen += [describe_frozen_train(row, calendar) for row in rows if name in row.freezes]
     return frozen
-
-
-def _calendars_of_production(deps: Deps, stack: str) -> Sequence[ReleaseCalendar]:
-    """The calendars that the production environments of a stack follow."""
-    effective_environments = (
-        effective_environment(deps, e) for e in deps.store.list(Environment, stack) if e.spec.tier is Tier.PRODUCTION
-    )
-    calendars = filter(None, (calendar_of(deps, stack, each) for each in effective_environments))
-    return list({calendar.metadata.uid: calendar for calendar in calendars}.values())
 
 
 def _warn_of_invalid_freeze(deps: Deps, freeze: FreezeWindow, ready: Condition) -> None:
@@ -331,12 +339,17 @@ def _problem_of_edit(calendar: ReleaseCalendar, now: datetime) -> str:
 
 
 def _is_followed(deps: Deps, calendar: ReleaseCalendar) -> bool:
-    """Whether the approved rules of an environment name the calendar."""
+    """Whether the approved rules of an environment name the calendar, or name none and get its critical dates."""
     if calendar.status.in_use and has_unreadable_environment(deps, calendar):
         return True
-    approved = (each for each in governed_environments(deps, calendar) if each.status.in_force is not None)
-    followed = (calendar_of(deps, each.metadata.namespace, effective_environment(deps, each)) for each in approved)
-    return any(each is not None and each.metadata.uid == calendar.metadata.uid for each in followed)
+    for environment in governed_environments(deps, calendar):
+        if environment.status.in_force is not None:
+            effective = effective_environment(deps, environment)
+            followed = calendar_of(deps, environment.metadata.namespace, effective)
+            gets_dates = calendars_for_tier(effective.spec, [calendar])
+            if gets_dates or (followed is not None and followed.metadata.uid == calendar.metadata.uid):
+                return True
+    return False
 
 
 def trains_frozen_condition(

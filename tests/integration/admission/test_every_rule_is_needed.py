@@ -123,7 +123,7 @@ def test_every_rule_has_an_attack() -> None:
         if not stem.startswith("stamp") and documents(text)[1]["spec"]["validationActions"] != ["Warn"]
         for validation in documents(text)[0]["spec"]["validations"]
         if not any(f"{a.policy}.yaml" == stem and a.says in validation["messageExpression"] for a in ATTACKS)
-        and not any(words in validation["messageExpression"] for words in (*STAMPED, *OVER_BUDGET))
+        and not any(words in validation["messageExpression"] for words in (*STAMPED, *OVER_BUDGET, *PLACES))
         # The other lists have the same text: what the first one shows holds for them.
         and (stem == "people-changerequests-approvals.yaml" or not stem.startswith("people-"))
     ]
@@ -137,6 +137,8 @@ STAMPED = (
     "the creator of this object is unknown",
 )
 """Rules that have no effect while a stamp replaces forged values. See test_strict_clients and test_attacks."""
+PLACES = ("is a target of stack", "default is no stack")
+"""They catch mistakes, in namespaces of which there is no copy: see test_freeze_place.py."""
 OVER_BUDGET = ("valuesFrom has too many new entries",)
 """Rules for what is too large to be checked in parts, which takes rights of its own to try. See test_accepted."""
 

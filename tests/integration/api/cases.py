@@ -1247,6 +1247,14 @@ CASES = [
         {"spec.reason": "Another"},
         before=_HOLD_OF_TRAIN,
     ),
+    Case(
+        "FreezeWindow",
+        "",
+        "the name and the day of a train can only be corrected while no train has them: create another one",
+        {"spec.train.excluded": ["web"]},
+        {"spec.train.name": "2027.03"},
+        before=_HOLD_OF_TRAIN,
+    ),
     *(
         Case("FreezeWindow", f"spec.{name}", NO_DAY, {f"spec.{name}": good}, {f"spec.{name}": bad})
         for name, good, bad in (

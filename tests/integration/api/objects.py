@@ -160,6 +160,7 @@ def full(kind: str) -> list[Json]:
         case "FreezeWindow":
             more = put(found[0], path("spec.lift.reason"), "no longer needed")
             drop = {"applications": ["web"], "train": {"name": "2027.02", "excluded": ["api"], "drop": True}}
+            drop["futureNames"] = ["web"]
             times = {"timeZone": "UTC", "start": "2027-02-23T09:00:00"}
             return [*found, more, put(found[0], path("spec"), {"reason": "Not ready", **times, **drop})]
         case "Release":

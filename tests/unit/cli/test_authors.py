@@ -121,30 +121,6 @@ def test_the_same_freeze_is_declared_once_until_it_is_lifted() -> None:
     assert "created" in run(api, *FREEZE, clock=clock).stdout
 
 
-@pytest.mark.parametrize(
-    ("options", "warning"),
-    [
-        (("--application", "payments", "--tier", "Production"), ""),
-        (
-            ("--application", "paymnets"),
-            "this freezes nothing now: payments has no application paymnets, only payments",
-        ),
-        (("--application", "payments", "--application", "x"), "payments has no application x, only payments"),
-        (
-            ("--tier", "Local"),
-            "this freezes nothing now: payments has no environment in tier Local, only Production, UAT",
-        ),
-        (("--tier", "UAT", "--env", "production"), "this freezes nothing now: no environment of payments has both"),
-        (("-n", "paymnets"), "paymnets has no environments, so this freezes nothing\n! the stacks are payments"),
-        (("-n", "lockflight-system", "--application", "payments"), ""),
-    ],
-)
-def test_a_freeze_that_matches_nothing_warns(options: tuple[str, ...], warning: str) -> None:
-    result = run(stack(), *FREEZE, *options)
-    assert result.exit_code == 0
-    assert result.stderr.startswith(f"! {warning}") if warning else result.stderr == ""
-
-
 def test_lifting_names_the_freezes_that_still_cover_the_same() -> None:
     def freeze(name: str, **spec: object) -> dict:
         return obj("FreezeWindow", name, {"reason": "r", "timeZone": "UTC", "start": "2026-11-01T00:00:00", **spec})

@@ -109,7 +109,7 @@ Environment:
     shop:
       values: {replicas: 3}
       valuesFrom: [{kind: Secret, name: database, key: password, targetPath: database.password}]
-      hold: {reason: Migration}
+      hold: {reason: Migration, future: true}
   valuesFrom: [{kind: Secret, name: settings, key: token, targetPath: token}]
   data: {allowed: [Synthetic]}
   drift:
@@ -182,6 +182,7 @@ FreezeWindow:
   end: "2027-03-04T00:00:00"
   environments: &selector {tiers: [Production], names: [production]}
   applications: [shop]
+  futureNames: [shop]
   exempt: *exempt
   override: *override
   onRunning: Abort

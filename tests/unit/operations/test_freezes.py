@@ -1,7 +1,7 @@
-"""Which freezes say the same, select nothing, or overlap; and how freezes and holds end."""
+"""Which freezes say the same, or overlap; and how freezes and holds end."""
 
 from lockflight.operations import freezes
-from tests.unit.cli.fakes import DIGEST, STACK
+from tests.unit.cli.fakes import DIGEST
 from tests.unit.operations.desk import (
     CAB,
     ROOT,
@@ -18,7 +18,6 @@ from tests.unit.operations.desk import (
     in_root,
     model,
     release,
-    row,
     says,
 )
 
@@ -69,71 +68,6 @@ def test_a_freeze_has_what_was_asked_for(options, fields):
 )
 def test_which_freeze_says_the_same(existing, wanted, is_same):
     assert (freezes.same_freeze(Desk(freeze(**existing)), model(freeze(**wanted)).spec) is not None) is is_same
-
-
-LOANS = edited(release("7.0.0", application="loans"), metadata={"namespace": "loans"})
-STAGES = [environment(), environment("uat", row("1.0.0", place="uat", application="cards")), release("1.0.0")]
-
-
-@cases(
-    "spec session warnings",
-    {
-        "everything": ({}, {}, []),
-        "a tier": (UAT, {}, []),
-        "an application with a release, and one that runs": ({"applications": ["payments", "cards"]}, {}, []),
-        "one unknown name of two": (
-            named("uat", "prod"),
-            {},
-            ["payments has no environment prod, only production, uat"],
-        ),
-        "an unknown tier": (
-            {"environments": {"tiers": ["Local"]}},
-            {},
-            ["this freezes nothing now: payments has no environment in tier Local"],
-        ),
-        "an unknown application": (
-            {"applications": ["loans"]},
-            {},
-            ["this freezes nothing now: payments has no application loans"],
-        ),
-        "a name of another tier": (
-            {"environments": {"names": ["uat"], "tiers": ["Production"]}},
-            {},
-            ["this freezes nothing now: no environment of payments has both"],
-        ),
-        "a namespace that is no stack": (
-            {},
-            {"namespace": "default"},
-            ["default has no environments", "the stacks are payments."],
-        ),
-        "for all stacks": ({"applications": ["payments"]}, {"namespace": ROOT}, []),
-        "not an application of another stack": (
-            {"applications": ["payments", "loans"]},
-            {},
-            ["payments has no application loans"],
-        ),
-        "a baseline is not frozen": (
-            named("uat", "baseline"),
-            {"namespace": ROOT},
-            ["the cluster has no environment baseline"],
-        ),
-        "what may not be read": (named("prod"), {"hidden": ["Environment"]}, []),
-        "releases are only read for applications": (
-            named("uat", "prod"),
-            {"hidden": ["Release"]},
-            ["payments has no environment prod"],
-        ),
-    },
-)
-def test_what_a_freeze_selects_in_vain(spec, session, warnings):
-    desk = Desk(*STAGES, in_root(environment("baseline")), LOANS, **session)
-    found = freezes.read_unmatched(desk, model(freeze(**spec)).spec)
-    assert all(f"{text}.".startswith(start) for start, text in zip(warnings, found, strict=True))
-
-
-def test_without_any_stack_none_is_suggested():
-    for namespace in (STACK, ROOT):
-        assert len(list(freezes.read_unmatched(Desk(namespace=namespace), model(freeze()).spec))) == 1
 
 
 def other(**spec):

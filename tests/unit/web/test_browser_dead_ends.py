@@ -185,8 +185,9 @@ def test_back_declares_no_second_freeze_and_lifting_names_the_others(
     check(page, "This freeze exists already")
     page.goto(form)
     page.get_by_label("Only these applications").fill("paymnets")
-    declare("An incident")
-    check(page, "This freezes nothing now: payments has no application paymnets, only payments, refunds")
+    page.get_by_label("Reason").fill("An incident")
+    refuse(page, "Declare the freeze", said)
+    check(page, "no application paymnets (did you mean payments?)")
     assert len(freezes()) == 1
     page.get_by_label("Only these applications").fill("payments")
     click(page, "Update the preview")

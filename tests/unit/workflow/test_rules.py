@@ -123,7 +123,7 @@ async def test_a_freeze_lists_what_it_selects_and_warns_once_of_what_does_not_ex
     assert deps.events.reasons == [reasons.NAME_UNKNOWN] * unknown
     message = find(status.conditions, reasons.READY).message
     assert ("no environment matches" in message) == (not selected and not unknown)
-    assert ("does not exist" in message) == unknown
+    assert ("there is no environment" in message) == unknown
 
 
 @pytest.mark.parametrize(("spec", "reason"), [(LIFT, "Lifted"), ({"timeZone": "Nowhere/Land"}, "Invalid")])
@@ -275,7 +275,7 @@ def hold(namespace=STACK, name=PLACE.name, on=PLACE.production, **spec):
         pytest.param(hold(**LIFT), [], True, id="lifted"),
     ],
 )
-async def test_a_hold_says_if_it_stops_no_train(obj, objects, is_known):
+async def test_a_hold_says_if_its_train_is_unknown(obj, objects, is_known):
     status, _ = await reconciled(holding(*objects), obj)
     assert status.phase == ("Lifted" if obj.spec.lift else "ForTrain")
     assert said(status) == (("True", status.phase) if is_known else ("False", reasons.TRAIN_UNKNOWN))

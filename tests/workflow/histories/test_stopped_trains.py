@@ -115,18 +115,10 @@ async def test_a_hold_does_not_end_when_the_time_of_its_train_does(bank):
 )
 async def test_a_hold_of_part_of_a_train_stops_only_that_part(bank, only, excluded, then_runs):
     spec = {"reason": "No go", "timeZone": "UTC", "start": "2027-02-23T00:00:00", "applications": only}
+    spec["futureNames"] = ["web"]
     await bank.create("FreezeWindow", "no-go", {**spec, "train": {"name": "2027.02", "excluded": excluded}})
     await bank.settle()
     assert await runs_on(bank, "2027-02-23") == then_runs
-
-
-async def test_a_hold_of_a_train_that_does_not_exist_says_that_it_stops_nothing(bank):
-    spec = {"reason": "No go", "timeZone": "UTC", "start": "2027-02-10T00:00:00", "train": {"name": "2027.20"}}
-    await bank.create("FreezeWindow", "typo", spec)
-    await bank.settle()
-
-    ready = next(each for each in (await bank.status("FreezeWindow", "typo"))["conditions"] if each["type"] == "Ready")
-    assert (ready["status"], ready["reason"]) == ("False", "TrainUnknown")
 
 
 async def test_the_hold_of_a_train_does_not_stop_an_exercise(bank):

@@ -45,12 +45,6 @@ async def test_a_freeze_is_not_taken_for_the_stop_of_a_train_that_has_its_reason
     assert await company.gate(f"{fix}-production", "Freeze") == "FreezeActive"
 
 
-@pytest.mark.parametrize(("name", "is_known"), [("payments", True), ("payment", False), (RELEASE, False)])
-async def test_a_hold_names_an_application_that_does_not_exist(company, name, is_known):
-    printed = await company.run("petra", f"hold --env production --application {name} --reason Leak")
-    assert (f"this holds nothing now: payments has no application {name}, only payments" in printed) is not is_known
-
-
 @pytest.mark.parametrize(("person", "stands"), [("quinn", True), ("ci", False)])
 async def test_a_withdrawal_names_the_evidence_of_others(company, person, stands):
     printed = await company.run(person, f"attest {RELEASE} --type performance --result Withdrawn")

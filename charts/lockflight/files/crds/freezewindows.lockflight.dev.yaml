@@ -177,6 +177,18 @@ spec:
                       change declares them hotfixes. Default false.'
                     type: boolean
                 type: object
+              futureNames:
+                description: Names of its environments, applications, or train that
+                  are yet to come. Any other unknown name matches all planned work
+                  in UAT and Production.
+                items:
+                  maxLength: 64
+                  minLength: 1
+                  pattern: ^[A-Za-z0-9._-]+$
+                  type: string
+                maxItems: 128
+                type: array
+                x-kubernetes-list-type: set
               lift:
                 description: 'Ends the freeze: immediately or, if override is set,
                   once its approvals are on this object. The object remains as a record.'
@@ -357,8 +369,7 @@ spec:
               message: 'train cannot be added or removed, and with it, only the applications
                 can change: create another one'
               rule: has(self.train) == has(oldSelf.train) && (!has(self.train) ||
-                self.reason == oldSelf.reason && self.start == oldSelf.start && self.train.name
-                == oldSelf.train.name && (has(self.train.drop) && self.train.drop)
+                self.reason == oldSelf.reason && (has(self.train.drop) && self.train.drop)
                 == (has(oldSelf.train.drop) && oldSelf.train.drop))
             - fieldPath: .end
               message: 'end must be after start: remove it for a freeze that lasts
@@ -638,6 +649,41 @@ spec:
                 - planDigest
                 type: object
                 x-kubernetes-map-type: atomic
+              knownNames:
+                description: The selected names that something has, or had.
+                items:
+                  description: A name that something has, or had.
+                  properties:
+                    day:
+                      description: 'For a train: the day on which it goes to production.'
+                      maxLength: 10
+                      type: string
+                    kind:
+                      description: What a selector names.
+                      enum:
+                      - Environment
+                      - Application
+                      - Train
+                      type: string
+                    name:
+                      description: The name.
+                      maxLength: 253
+                      type: string
+                    tier:
+                      description: 'For an environment: its tier, if that is known.'
+                      enum:
+                      - Local
+                      - Integration
+                      - SystemTest
+                      - UAT
+                      - Production
+                      type: string
+                  required:
+                  - kind
+                  - name
+                  type: object
+                maxItems: 1024
+                type: array
               liftedAt:
                 description: When the approvals for lifting were complete. The freeze
                   has no effect from then on.
@@ -724,6 +770,7 @@ spec:
                 - Lifted
                 - Invalid
                 - ForTrain
+                - NoStack
                 type: string
               planDigest:
                 description: Digest of the current rule, to which approvals are bound.
@@ -804,6 +851,14 @@ spec:
         required:
         - spec
         type: object
+        x-kubernetes-validations:
+        - fieldPath: .spec.train
+          message: 'the name and the day of a train can only be corrected while no
+            train has them: create another one'
+          rule: '!has(self.spec.train) || !has(oldSelf.spec.train) || self.spec.start
+            == oldSelf.spec.start && self.spec.train.name == oldSelf.spec.train.name
+            || has(oldSelf.status) && has(oldSelf.status.conditions) && oldSelf.status.conditions.exists(c,
+            c.reason == ''TrainUnknown'')'
     served: true
     storage: true
     subresources:

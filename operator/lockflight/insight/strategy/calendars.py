@@ -220,6 +220,7 @@ def describe_freeze(spec: FreezeWindowSpec) -> Iterator[Statement]:
     sentences = [
         ("Reason", f"Its reason is {quoted(spec.reason)}."),
         ("What is frozen", f"{applications} is deployed to {describe_selector(spec.environments or Selector())}."),
+        *([("Yet to come", f"It expects {series(spec.future_names)} to exist later.")] if spec.future_names else ()),
         ("When", _when(spec)),
         ("Exceptions", describe_exceptions(spec.exempt, spec.override)),
         ("Running deployments", f"Deployments that are running when it starts {running}."),

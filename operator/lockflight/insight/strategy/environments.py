@@ -79,7 +79,8 @@ def _place(spec: EnvironmentSpec) -> Sentences:
         yield "On hold", f"All promotions and rollbacks are paused: {quoted(spec.hold.reason)}."
     for name, settings in (spec.applications or {}).items():
         if settings.hold:
-            yield "On hold", f"Promotions of {name} are paused: {quoted(settings.hold.reason)}."
+            subject = f"{name}, which is yet to come," if settings.hold.future else name
+            yield "On hold", f"Promotions of {subject} are paused: {quoted(settings.hold.reason)}."
     if spec.data:
         yield "Data", f"It may hold {series((each.lower() for each in spec.data.allowed), 'or')} data."
     yield from (("Access", _access(entry)) for entry in spec.access or ())

@@ -63,6 +63,7 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.TICKET_ON_HOLD: "Ticket on hold",
         reasons.ENVIRONMENT_HELD: "Environment on hold",
         reasons.APPLICATION_HELD: "Application on hold",
+        reasons.HOLD_UNPLACED: "A hold has a wrong name",
     },
     Tone.FROZEN: {reasons.FREEZE_ACTIVE: "Frozen until lifted", reasons.FREEZE_STARTS_TOO_SOON: "Freeze begins soon"},
     Tone.TIME: {
@@ -265,6 +266,7 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.TRAIN_UNKNOWN: "Train not found",
         reasons.MOVED_TRAIN_UNKNOWN: "Moved train not found",
         reasons.FREEZE_INVALID: "Freeze is invalid",
+        reasons.FREEZE_UNPLACED: "Freeze has a wrong name",
         reasons.WINDOW_INVALID: "Change window is invalid",
         reasons.SCHEDULE_ENDED: "Schedule has ended",
         reasons.CHANGE_FOR_ANOTHER_RELEASE: "Change for another release",

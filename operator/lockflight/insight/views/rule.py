@@ -101,6 +101,9 @@ def describe_versions(rule: Rule) -> str | None:
     stays, approved = f"version {in_force.generation} stays in force", find(rule.status.conditions, reasons.APPROVED)
     is_applied_too = isinstance(rule, FreezeWindow) and len(tuple(versions_in_force([rule]))) > 1
     both = ", and whatever either of them freezes is frozen" if is_applied_too else ""
+    if isinstance(rule, ReleaseCalendar) and not rejection_of(rule):
+        has_new_dates = not set(as_written(rule).spec.critical_dates) <= set(rule.spec.critical_dates)
+        both = ", and the critical dates of both stop planned work" if has_new_dates else ""
     if rejection := rejection_of(rule):
         return f"{stays}, because {rejection.by} has rejected version {generation}{both}"
     if is_processed and approved is not None and approved.reason == reasons.EDIT_INVALID:

@@ -15,6 +15,7 @@ from lockflight.api.release import Release
 from lockflight.insight.views.train_tasks import Task, Way
 from lockflight.policy.calendar.freezes import freezes_for_target
 from lockflight.policy.calendar.trains import trains
+from lockflight.policy.calendar.unplaced import Stop, unplaced
 from lockflight.policy.calendar.windows import critical_freezes, windows_for
 from lockflight.policy.changes.override import target_in
 from lockflight.policy.terms.edits import has_open_edit
@@ -46,7 +47,18 @@ def is_in_doubt(way: Way, tasks: Sequence[Task], freezes: Iterable[FreezeWindow]
         return True
     if way.release.status.obstacles or any(each.spec.schedule for each in way.changes):
         return True
+    freezes = tuple(freezes)
+    if _may_have_unplaced_stop(way, freezes):
+        return True
     return any(_dates_against(way, (*freezes, *critical_freezes(way.calendar, way.now))))
+
+
+def _may_have_unplaced_stop(way: Way, freezes: Iterable[FreezeWindow]) -> bool:
+    """Whether a freeze or a hold names something that the operator has not found, and so may stop more."""
+    ahead = (way.environments[name] for name in way.ahead)
+    environments = (stop for each in ahead for stop in (each.environment, each.baseline) if stop is not None)
+    stops: list[Stop] = [*freezes, *environments]
+    return any(unplaced(stop, (), way.now) for stop in stops)
 
 
 def _dates_against(way: Way, freezes: tuple[FreezeWindow, ...]) -> Iterator[bool]:

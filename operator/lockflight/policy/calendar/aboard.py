@@ -100,7 +100,7 @@ def place_of(
 ) -> Place:
     """The place of a release. ``freezes`` are those of its stack and for all stacks, ``names`` all of its service."""
     service = {release.spec.application, *names}
-    stops = tuple(each for each in stops_in_force(freezes) if _concerns(each, service))
+    stops = tuple(each for each in stops_in_force(freezes) if concerns(each, service))
     return Place(release=release, calendar=calendar, now=now, stops=stops)
 
 
@@ -109,7 +109,8 @@ def stops_in_force(freezes: Iterable[FreezeWindow]) -> Iterator[FreezeWindow]:
     return (each for each in freezes if each.spec.train is not None and each.spec.lift is None)
 
 
-def _concerns(stop: FreezeWindow, service: set[str]) -> bool:
+def concerns(stop: FreezeWindow, service: set[str]) -> bool:
+    """Whether a hold or a drop is for the service with these names."""
     excluded = (stop.spec.train.excluded if stop.spec.train else None) or ()
     return service.isdisjoint(excluded) and not (stop.spec.applications and service.isdisjoint(stop.spec.applications))
 

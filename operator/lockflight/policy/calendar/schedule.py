@@ -14,7 +14,7 @@ from lockflight.policy.calendar.freezes import describe_frozen_train, frozen_tra
 from lockflight.policy.calendar.meetings import MEETING_LENGTH, meetings
 from lockflight.policy.calendar.times import InvalidTime, instant_at, local_and_utc
 from lockflight.policy.calendar.trains import Trains, all_trains, trains
-from lockflight.policy.calendar.windows import change_window_times, critical_dates, freeze_for_critical_date
+from lockflight.policy.calendar.windows import change_window_times, critical_days
 
 
 class EntryKind(StrEnum):
@@ -64,17 +64,20 @@ class Schedule:
     """Release trains that freezes keep out of production."""
 
 
-def build_schedule(
+def build_schedule(  # noqa: PLR0913
     calendars: Iterable[ReleaseCalendar],
     freezes: Iterable[FreezeWindow],
     changes: Iterable[ChangeRequest],
     since: datetime,
     until: datetime,
     now: datetime | None = None,
+    *,
+    for_tiers: Iterable[ReleaseCalendar] = (),
 ) -> Schedule:
     """All entries in [since, until), without lifted freezes and changes that were never carried out.
 
-    Trains that have gone to production by ``now`` are shown as they were.
+    Trains that have gone to production by ``now`` are shown as they were. Of the calendars ``for_tiers``, which are not
+    followed, only the critical dates that name tiers count.
     """
     all_entries: list[Entry] = []
     problems: list[str] = []
@@ -87,6 +90,11 @@ def build_schedule(
             warnings += [describe_frozen_train(row, calendar) for row in frozen if row.production < until]
             all_entries += _of_critical_dates(calendar, since, until)
             all_entries += _of_windows(calendar, since, until)
+        except InvalidTime as error:
+            problems.append(f"calendar {calendar_key(calendar)}: {error}")
+    for calendar in for_tiers:
+        try:
+            all_entries += _of_critical_dates(calendar, since, until, only_tiers=True)
         except InvalidTime as error:
             problems.append(f"calendar {calendar_key(calendar)}: {error}")
     for freeze in freezes:
@@ -163,10 +171,14 @@ def _sprints(
         sprint = calendar_trains.sprint(after)
 
 
-def _of_critical_dates(calendar: ReleaseCalendar, since: datetime, until: datetime) -> Iterator[Entry]:
+def _of_critical_dates(
+    calendar: ReleaseCalendar, since: datetime, until: datetime, *, only_tiers: bool = False
+) -> Iterator[Entry]:
     zone, uid = trains(calendar).zone, f"{calendar.metadata.namespace}.{calendar.metadata.name}"
-    for critical, day in critical_dates(calendar, range(since.year - 1, until.year + 2)):
-        name, freeze = f"{uid}.{critical.name}.{day}", freeze_for_critical_date(calendar, critical, day)
+    for critical, day, freeze, is_edit in critical_days(calendar, range(since.year - 1, until.year + 2)):
+        if only_tiers and not critical.tiers:
+            continue
+        name, edited = f"{uid}.{critical.name}.{day}", " (as edited)" if is_edit else ""
         yield Entry(
             EntryKind.CRITICAL, name, f"Critical date: {critical.name}",
             instant_at(day, time(0), zone), instant_at(day + timedelta(days=1), time(0), zone), all_day=True,
@@ -174,7 +186,7 @@ def _of_critical_dates(calendar: ReleaseCalendar, since: datetime, until: dateti
         occurrences = windows.freeze_occurrences(freeze)
         if isinstance(occurrences, windows.SingleOccurrence):
             yield Entry(
-                EntryKind.FREEZE, f"{name}.freeze", f"Freeze: {critical.name}",
+                EntryKind.FREEZE, f"{name}.freeze{'.edit' if is_edit else ''}", f"Freeze: {critical.name}{edited}",
                 occurrences.span.start, occurrences.span.end,
                 f"Critical date {day}. {_describe_selector(freeze)}",
             )  # fmt: skip

@@ -6,11 +6,13 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, timedelta
 from functools import lru_cache
-from typing import Final
+from typing import Final, NamedTuple
 
 from lockflight.api.common import ChangeType, Meta, Tier, parse_duration
-from lockflight.api.environment import Environment
+from lockflight.api.environment import Environment, EnvironmentSpec
 from lockflight.api.freezewindow import FreezeWindow, FreezeWindowSpec, Selector
+from lockflight.api.governance import is_edit_rejected
+from lockflight.api.in_force import as_written, has_edit
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ChangeWindow, CriticalDate, OnHolidays, ReleaseCalendar
 from lockflight.policy.calendar.recurrence import NearestSpans, Recurrence, Span, recurrence
@@ -189,37 +191,84 @@ def _window_recurrence(calendar: ReleaseCalendar, window: ChangeWindow) -> Recur
 
 
 _DAY: Final = timedelta(days=1)
-_CACHE: OrderedDict[tuple[int, int], tuple[ReleaseCalendar, tuple[FreezeWindow, ...]]] = OrderedDict()
-"""By id of the calendar, which is kept so that its id is not given to another, and year."""
+_CACHE: OrderedDict[tuple[int, int, bool], tuple[ReleaseCalendar, tuple[FreezeWindow, ...]]] = OrderedDict()
+"""By id of the calendar, which is kept so that its id is not given to another, and the other arguments."""
 _MAX_CACHED: Final = 256
 
 
-def critical_freezes(calendar: ReleaseCalendar, now: datetime) -> tuple[FreezeWindow, ...]:
+class CriticalDay(NamedTuple):
+    """One day of a critical date, and the freeze around it."""
+
+    critical: CriticalDate
+    day: date
+    freeze: FreezeWindow
+    is_edit: bool = False
+
+
+def critical_freezes(calendar: ReleaseCalendar, now: datetime, *, only_tiers: bool = False) -> tuple[FreezeWindow, ...]:
     """The freezes around the critical dates of the last, the current, and the next year. Cached by year.
 
-    Each has the name of its date. Raises InvalidTime if the time zone or holidays do not exist.
+    Each has the name of its date. ``only_tiers`` leaves out the dates that name no tier, for environments that do not
+    follow the calendar. Raises InvalidTime if the time zone or holidays do not exist.
     """
     # A change may be scheduled for the year 1000, but a FreezeWindow begins and ends between 2000 and 2999.
     year = min(max(now.year, 2002), 2997)
-    key = id(calendar), year
+    key = id(calendar), year, only_tiers
     cached = _CACHE.get(key)
     if cached is None or cached[0] is not calendar:
-        load_time_zone(calendar.spec.time_zone)
-        years = range(year - 1, year + 2)
-        freezes = tuple(
-            freeze_for_critical_date(calendar, critical, day) for critical, day in critical_dates(calendar, years)
-        )
-        cached = _CACHE[key] = calendar, freezes
+        days = critical_days(calendar, range(year - 1, year + 2))
+        cached = _CACHE[key] = calendar, tuple(each.freeze for each in days if each.critical.tiers or not only_tiers)
         while len(_CACHE) > _MAX_CACHED:
             _CACHE.popitem(last=False)
     return cached[1]
 
 
-def critical_dates(calendar: ReleaseCalendar, years: Iterable[int]) -> Iterator[tuple[CriticalDate, date]]:
-    """Each critical date with its days in ``years``. Dates with a year are always included."""
-    for critical in calendar.spec.critical_dates:
-        for day in _days(critical.date, years):
-            yield critical, day
+def critical_days(calendar: ReleaseCalendar, years: range) -> list[CriticalDay]:
+    """The days of the critical dates in ``years``. Dates with a year are always included. Raises InvalidTime.
+
+    Those of an edit that waits are added, so a new or wider date counts at once, and a narrower one does not.
+    """
+    approved, edit = _critical_days(calendar, years), _waiting_edit(calendar)
+    if edit is None:
+        return approved
+    try:
+        edited = _critical_days(edit, years)
+    except InvalidTime:
+        # A mistake in its time zone or holidays must not undo its dates.
+        with_dates = calendar.spec.with_fields(critical_dates=edit.spec.critical_dates)
+        edited = _critical_days(edit.with_fields(spec=with_dates), years)
+    known = {(each.freeze.metadata.name, each.freeze.spec) for each in approved}
+    added = (each for each in edited if (each.freeze.metadata.name, each.freeze.spec) not in known)
+    return [*approved, *(each._replace(freeze=_as_edited(each.freeze), is_edit=True) for each in added)]
+
+
+def calendars_for_tier(environment: EnvironmentSpec, calendars: Iterable[ReleaseCalendar]) -> list[ReleaseCalendar]:
+    """If the environment follows none: the calendars with a critical date for its tier, if only in an edit."""
+
+    def has_date(calendar: ReleaseCalendar | None) -> bool:
+        return calendar is not None and any(environment.tier in each.tiers for each in calendar.spec.critical_dates)
+
+    candidates = calendars if environment.calendar_ref is None else ()
+    return [each for each in candidates if has_date(each) or has_date(_waiting_edit(each))]
+
+
+def _waiting_edit(calendar: ReleaseCalendar) -> ReleaseCalendar | None:
+    waits = has_edit(calendar) and not is_edit_rejected(calendar.status, calendar.metadata.generation)
+    return as_written(calendar) if waits else None
+
+
+def _as_edited(freeze: FreezeWindow) -> FreezeWindow:
+    reason = f"{freeze.spec.reason}, in an edit that waits for approval"
+    return freeze.with_fields(spec=freeze.spec.with_fields(reason=reason))
+
+
+def _critical_days(calendar: ReleaseCalendar, years: range) -> list[CriticalDay]:
+    load_time_zone(calendar.spec.time_zone)
+    return [
+        CriticalDay(critical, day, freeze_for_critical_date(calendar, critical, day))
+        for critical in calendar.spec.critical_dates
+        for day in _days(critical.date, years)
+    ]
 
 
 def _days(text: str, years: Iterable[int]) -> list[date]:

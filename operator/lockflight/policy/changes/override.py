@@ -9,14 +9,17 @@ from lockflight.api.authorization import Authorization
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType, RoleCount
 from lockflight.api.freezewindow import FreezeWindow, OnRunning, versions_in_force
+from lockflight.api.in_force import as_approved, has_edit
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.approvals.required import Count, merge_role_counts
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.calendar.freezes import FreezeStatus, freeze_key, freeze_name, freezes_for_target
+from lockflight.policy.calendar.unplaced import UnplacedStop, stand_ins_for
 from lockflight.policy.calendar.windows import Target, critical_freezes
 from lockflight.policy.changes.hotfix import counts_as_hotfix
+from lockflight.policy.changes.repairs import is_planned
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 
 
@@ -43,21 +46,34 @@ def target_in(effective: EffectiveEnvironment, subject: Release | str) -> Target
 
 
 def freezes_for_promotion(s: Snapshot, target: Target, now: datetime) -> FreezeStatus:
-    """Return the freezes for a target, from FreezeWindows and the calendar's critical dates.
+    """Return the freezes for a target, from FreezeWindows and critical dates.
 
-    Raises InvalidTime if the critical dates are invalid.
+    Some stop only planned work: stand-ins for a freeze with a wrong name, critical dates that wait for approval, and
+    those of a calendar that the environment does not follow. Raises InvalidTime if the critical dates are invalid.
     """
-    freezes = freezes_for_target(s.freezes, target, now)
-    if s.calendar is None or not s.calendar.spec.critical_dates:
-        return freezes
-    critical = freezes_for_target(critical_freezes(s.calendar, now), target, now)
+    calendar, groups = s.calendar, [s.freezes]
+    if (s.unplaced or s.tier_calendars or has_edit(calendar)) and is_planned(s, now):
+        groups += [critical_freezes(each, now, only_tiers=True) for each in s.tier_calendars]
+        groups.append(stand_ins_for(unplaced_freezes(s), target))
+    elif calendar is not None:
+        calendar = as_approved(calendar)
+    if calendar is not None and (calendar.spec.critical_dates or has_edit(calendar)):
+        groups.append(critical_freezes(calendar, now))
+    found = [freezes_for_target(each, target, now) for each in groups]
+    if len(found) == 1:
+        return found[0]
     return FreezeStatus(
         now,
-        min(freezes.until, critical.until),
-        (*freezes.active, *critical.active),
-        tuple(sorted((*freezes.upcoming, *critical.upcoming), key=lambda occurrence: occurrence.span.start)),
-        (*freezes.invalid, *critical.invalid),
+        min(each.until for each in found),
+        tuple(occurrence for each in found for occurrence in each.active),
+        tuple(sorted((o for each in found for o in each.upcoming), key=lambda occurrence: occurrence.span.start)),
+        tuple(broken for each in found for broken in each.invalid),
     )
+
+
+def unplaced_freezes(s: Snapshot) -> list[UnplacedStop]:
+    """Return the FreezeWindows with a wrong name, except those that a forecast has assumed to be lifted."""
+    return [each for each in s.unplaced if any(each.stop is freeze for freeze in s.freezes)]
 
 
 def freeze_exempts(s: Snapshot, freeze: FreezeWindow, now: datetime) -> bool:

@@ -9,6 +9,7 @@ from datetime import datetime
 from enum import Enum, auto
 
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
@@ -17,7 +18,7 @@ from lockflight.policy.analysis.rules import metric_rules
 from lockflight.policy.approvals.chart_values import changed_git_hosts, changed_metrics_servers
 from lockflight.policy.changes.back_out import back_out
 from lockflight.policy.changes.base_release import all_passages
-from lockflight.policy.changes.route import goes_back, route_of
+from lockflight.policy.changes.route import emergencies_ahead, goes_back, route_of
 from lockflight.policy.environments.urgency import is_emergency, terms_of_promotion
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
 from lockflight.policy.source.origin import source_of
@@ -40,6 +41,12 @@ def repair_of(s: Snapshot, now: datetime) -> Repair | None:
         return Repair.ROLLBACK
     is_urgent = terms_of_promotion(s) is not None or route_of(s, now).kind is RouteKind.EMERGENCY
     return Repair.EMERGENCY if is_urgent else None
+
+
+def is_planned(s: Snapshot, now: datetime) -> bool:
+    """Return whether the promotion is no repair, and does not take an emergency on its way to production."""
+    is_before_production = s.effective is not None and s.effective.spec.tier is not Tier.PRODUCTION
+    return repair_of(s, now) is None and not (is_before_production and any(emergencies_ahead(s)))
 
 
 def requested_repair(change: ChangeRequest, release: Release, environment: Environment) -> Repair | None:

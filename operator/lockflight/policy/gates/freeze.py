@@ -1,12 +1,14 @@
 """Gate Freeze: no freeze covers the target, and none begins before the deployment is expected to end."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from lockflight.api import reasons
-from lockflight.api.freezewindow import FreezeWindow, versions_in_force
+from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.next_steps import PLATFORM_TEAM
 from lockflight.api.promotion import WaitingFor
+from lockflight.policy.calendar.boarding import calendar_key
 from lockflight.policy.calendar.freezes import ActiveFreeze, InvalidFreeze, freeze_key
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.windows import FOREVER
@@ -16,9 +18,11 @@ from lockflight.policy.changes.override import (
     freeze_permits,
     freezes_for_promotion,
     target_in,
+    unplaced_freezes,
 )
 from lockflight.policy.environments.queue import expected_duration
-from lockflight.policy.snapshot import GateInput, needs_release_and_environment
+from lockflight.policy.gates.unplaced import correction, describe_unplaced
+from lockflight.policy.snapshot import GateInput, Snapshot, needs_release_and_environment
 from lockflight.policy.terms.verdicts import Verdict, passed, waiting
 
 
@@ -41,29 +45,46 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     try:
         freezes = freezes_for_promotion(s, target, now)
     except InvalidTime as error:
-        return waiting(
-            reasons.FREEZE_INVALID, f"critical dates of the calendar: {error}; until this is corrected, they apply"
-        )
+        names = " or ".join(calendar_key(each) for each in (s.calendar, *s.tier_calendars) if each is not None)
+        message = f"critical dates of the calendar {names}: {error}; until this is corrected, they apply"
+        return waiting(reasons.FREEZE_INVALID, message)
     active = [occurrence for occurrence in freezes.active if not freeze_permits(s, occurrence.freeze, now)]
     invalid = [b for b in freezes.invalid if not freeze_permits(s, b.freeze, now)]
     expected = expected_duration(s)
     upcoming = _UpcomingFreezes(freezes.upcoming, lambda freeze: not freeze_permits(s, freeze, now))
     if active or invalid:
-        return _frozen(inputs, active, invalid, upcoming, expected.duration, now)
+        verdict = _frozen(inputs, active, invalid, upcoming, expected.duration, now)
+        return _with_mistakes(s, verdict, [*(each.freeze for each in active), *(each.freeze for each in invalid)])
     first = next(iter(upcoming), None)
     too_soon = first if first is not None and first.span.start < now + expected.duration else None
     if too_soon is not None:
         _, opens = _reopening([too_soon], upcoming, expected.duration)
-        return waiting(
+        verdict = waiting(
             reasons.FREEZE_STARTS_TOO_SOON,
             f"{too_soon} begins {too_soon.local_time(too_soon.span.start)}, before a deployment that starts now is "
             f"expected to end: {expected.explanation}",
             opens,
             freezes=(freeze_key(too_soon.freeze),),
         )
+        return _with_mistakes(s, verdict, [too_soon.freeze])
     exempt_from = [str(occurrence) for occurrence in freezes.active]
     message = f"exempt from {'; '.join(exempt_from)}" if exempt_from else "no freeze"
     return passed(message, retry_at=first.span.start - expected.duration if first is not None else None)
+
+
+def _with_mistakes(s: Snapshot, verdict: Verdict, closing: Sequence[FreezeWindow]) -> Verdict:
+    """Name the mistakes because of which freezes apply. If nothing else closes the gate, their correction opens it."""
+    wrong = [each for each in unplaced_freezes(s) if each.mistakes and any(f in closing for f in each.stand_ins)]
+    if not wrong:
+        return verdict
+    texts = (f"as for freeze {each.stop.metadata.name}, {describe_unplaced(each)}" for each in wrong)
+    verdict = replace(verdict, message="; ".join((verdict.message, *texts)))
+    if not all(any(freeze in each.stand_ins for each in wrong) for freeze in closing):
+        return verdict
+    steps = [correction(each) for each in wrong]
+    people = (*verdict.waiting_for, *(WaitingFor(who=PLATFORM_TEAM, what=each.what) for each in steps))
+    verdict = replace(verdict, reason=reasons.FREEZE_UNPLACED, waiting_for=people)
+    return verdict.because_of(*(each.stop for each in wrong)).opened_by(*steps)
 
 
 def _frozen(
@@ -89,7 +110,7 @@ def _frozen(
         *(f"then {occurrence} until {occurrence.local_time(occurrence.span.end)}" for occurrence in later_freezes),
         *map(describe, invalid),
     ]
-    if active and active[0].freeze not in versions_in_force(inputs.snapshot.freezes):
+    if active and all(active[0].freeze.metadata.uid != each.metadata.uid for each in inputs.snapshot.freezes):
         parts.append(f"a critical date cannot be lifted, see lockflight -n {inputs.snapshot.stack} calendar")
     return waiting(
         reasons.FREEZE_ACTIVE if active else reasons.FREEZE_INVALID,

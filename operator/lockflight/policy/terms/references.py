@@ -1,4 +1,7 @@
-"""Finds the names in a spec that match nothing. They only cause warnings, because what they name may come later."""
+"""Finds the names in a spec that match nothing, for a warning. What they name may come later.
+
+In a freeze or a hold, such a name also closes a gate: see policy.calendar.unplaced.
+"""
 
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -122,7 +125,20 @@ def references_of(obj: "Living") -> list[Reference]:
     """The names in the spec as it is written, so that the approvers of an edit learn of its mistakes."""
     spec, fields = as_written(obj).spec, FIELDS.get(obj.kind, {}).items()
     found = (Reference(path, named, name) for path, named in fields for name in _names_at(spec, path.split(".")))
-    return list(dict.fromkeys(found))
+    settled = _settled_names(obj)
+    return list(dict.fromkeys(each for each in found if each.named in ROLES or each.name not in settled))
+
+
+def _settled_names(obj: "Living") -> set[str]:
+    """The names in a freeze or a hold that are yet to come, or that something once had."""
+    if obj.kind == "FreezeWindow":
+        future = as_written(obj).spec.future_names or ()
+    elif obj.kind == "Environment":
+        entries = (as_written(obj).spec.applications or {}).items()
+        future = tuple(name for name, each in entries if each.hold and each.hold.future)
+    else:
+        return set()
+    return {*future, *(each.name for each in obj.status.known_names or ())}
 
 
 def _names_at(value: Any, steps: Sequence[str]) -> Iterator[str]:
@@ -152,9 +168,15 @@ def _describe(reference: Reference, names: Sequence[str]) -> str:
         Named.ENVIRONMENT: "environment {} does not exist",
         Named.APPLICATION: "application {} has no release or namespace",
     }.get(reference.named, f"RBAC names no {{}} as a {reference.named}")
-    nearest = get_close_matches(reference.name, names, n=1)
-    advice = f"did you mean {nearest[0]}?" if nearest else f"known: {listed(names, 100)}"
+    nearest = nearest_name(reference.name, names)
+    advice = f"did you mean {nearest}?" if nearest else f"known: {listed(names, 100)}"
     return f"{reference.field}: {problem.format(reference.name)} ({advice})"
+
+
+def nearest_name(name: str, names: Collection[str]) -> str | None:
+    """The name that was probably meant: a similar one, or else the only one that it abbreviates."""
+    longer = [each for each in names if each.startswith(name)]
+    return next(iter(get_close_matches(name, names, n=1) or (longer if len(longer) == 1 else ())), None)
 
 
 def unknown_environments(obj: "Living", environments: Collection[str]) -> str:

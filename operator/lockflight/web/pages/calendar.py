@@ -184,7 +184,9 @@ def _entries(
         for change in objects.all(ChangeRequest, namespaces)
         if change.metadata.namespace != root or any(row.stack in stacks for row in change.spec.releases or ())
     ]
-    schedule = build_schedule(calendars, objects.all(FreezeWindow, namespaces), changes, since, until)
+    for_tiers = {c.metadata.uid: c for e in objects.all(Environment, stacks) for c in objects.tier_calendars(e)}
+    freezes = objects.all(FreezeWindow, namespaces)
+    schedule = build_schedule(calendars, freezes, changes, since, until, for_tiers=for_tiers.values())
     return view.with_setbacks(schedule, changes, objects.fates(stacks), zone)
 
 

@@ -22,6 +22,7 @@ from lockflight.operations.errors import AlreadyExistsError, InputError
 from lockflight.operations.objects import create, get
 from lockflight.operations.promotions import numbered
 from lockflight.operations.stacks import readable_objects
+from lockflight.operations.stop_names import check_freeze
 from lockflight.policy.calendar.freezes import ActiveFreeze
 from lockflight.policy.calendar.held_releases import held_releases
 from lockflight.policy.calendar.windows import FOREVER, Target, freeze_selects
@@ -65,7 +66,7 @@ async def _declare_form(visit: Visit, values: Values) -> Form:
     form = replace(form, button="Declare the freeze", fields=_fields(visit, namespaces), can_preview=True)
 
     def write(app: PageSession, values: Values) -> str:
-        spec = _spec(visit, values, values.get("reason"))
+        spec = _checked_spec(app, visit, values, values.get("reason"))
         # Read first: a twin that is declared after this is either found, or has the same name.
         taken_names = {each.metadata.name for each in readable_objects(app, FreezeWindow, app.namespace)}
         if freezes.same_freeze(app, spec) is None:
@@ -77,7 +78,7 @@ async def _declare_form(visit: Visit, values: Values) -> Form:
 
     def prepare(app: PageSession) -> Action:
         try:
-            spec = _spec(visit, values, values.get("reason")[:_MAX_REASON] or actions.PLACEHOLDER)
+            spec = _checked_spec(app, visit, values, values.get("reason")[:_MAX_REASON] or actions.PLACEHOLDER)
         except FieldError as error:
             unknown = [Line("That depends on the values above.")]
             return Action(replace(form, errors={error.field: str(error)}, happens=unknown), write)
@@ -99,13 +100,10 @@ async def _declare_form(visit: Visit, values: Values) -> Form:
     happens = list(_effects(visit, values, objects, stacks, freeze))
     if not await offers.for_freeze(visit, freeze):
         happens.append(Line("You cannot lift it yourself.", detail="Approvers and governors can."))
-    scope = "what you can see" if namespace == root else namespace
-    problems = list(
-        freezes.unmatched(freeze.spec, tuple(objects.all(Environment, stacks)), objects.all(Release, stacks), scope)
-    )
+    problems = []
     if (wanted := values.get("stack")) and wanted != namespace:
         choices = ", ".join(name for name in namespaces if name != root) or "none"
-        problems.insert(0, f"you can freeze no stack {wanted}, only {choices}")
+        problems.append(f"you can freeze no stack {wanted}, only {choices}")
     warnings = [Line(actions.sentence(problem)) for problem in problems]
     basis = [form.basis, [(line.text, line.detail) for line in (*warnings, *happens)]]
     return replace(form, warnings=warnings, happens=happens, basis=basis)
@@ -127,10 +125,21 @@ def _fields(visit: Visit, namespaces: Sequence[str]) -> list[Field]:
         Field("tiers", "Tiers", "checkboxes", required=True, default=Tier.PRODUCTION.value, choices=_TIERS),
         Field("environments", "Only these environments", help="Names, with commas. Empty: all in those tiers."),
         Field("applications", "Only these applications", help="Names, with commas. Empty: all."),
+        Field("futureNames", "Names that are yet to come", help="Those of the above that nothing has yet."),
         Field("start", "Start", "datetime-local", help=f"In {visit.zone.key}. Empty: now."),
         Field("end", "End", "datetime-local", help=f"In {visit.zone.key}. Empty: until it is lifted."),
         Field("exempt", "Let these pass", "checkboxes", default=ChangeType.EMERGENCY.value, choices=_EXEMPT),
     ]
+
+
+def _checked_spec(app: PageSession, visit: Visit, values: Values, reason: str) -> FreezeWindowSpec:
+    """Raises FieldError, also for a name that nothing has."""
+    spec = _spec(visit, values, reason)
+    try:
+        check_freeze(app, spec, advice="if it is yet to come, also enter it under “Names that are yet to come”")
+    except InputError as error:
+        raise FieldError(error.field, error.message.partition(": ")[2]) from error
+    return spec
 
 
 def _spec(visit: Visit, values: Values, reason: str) -> FreezeWindowSpec:
@@ -146,7 +155,7 @@ def _spec(visit: Visit, values: Values, reason: str) -> FreezeWindowSpec:
         raise FieldError("tiers", "choose at least one")
     first, last = (freezes.wall_clock(time.astimezone(visit.zone)) if time else None for time in (start, end))
     exempt = [kind for kind, _ in _EXEMPT if kind in values.all("exempt", ChangeType.EMERGENCY.value)]
-    names = {field: _names(values, field) for field in ("environments", "applications")}
+    names = {field: _names(values, field) for field in ("environments", "applications", "futureNames")}
     try:
         return freezes.freeze_spec(
             reason,
@@ -155,6 +164,7 @@ def _spec(visit: Visit, values: Values, reason: str) -> FreezeWindowSpec:
             last,
             tiers=tiers,
             exempt=exempt,
+            future=names["futureNames"],
             environments=names["environments"],
             applications=names["applications"],
         )
@@ -209,6 +219,7 @@ def _command(app: PageSession, values: Values, spec: FreezeWindowSpec) -> str:
     options = [f"--tier {tier.value}" for tier in spec.environments.tiers] if spec.environments else []
     options += [f"--env {name}" for name in _names(values, "environments")]
     options += [f"--application {name}" for name in spec.applications]
+    options += [f"--future {name}" for name in spec.future_names or ()]
     options += [f"--exempt {kind.value}" for kind in spec.exempt.change_types] if spec.exempt else []
     options += [f"--end {spec.end} --time-zone {spec.time_zone}"] if spec.end else []
     return "" if values.get("start") else " ".join([app.command("freeze now --reason WHY"), *options])

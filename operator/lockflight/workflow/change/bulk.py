@@ -163,8 +163,8 @@ def _overridden_freezes(
     """The freezes in any of its stacks that it requests to override."""
     rows = tuple(targets)
     namespaces = dict.fromkeys((deps.options.root_namespace, *(row.target.stack for row in rows)))
-    freezes = {f.metadata.uid: f for namespace in namespaces for f in deps.store.list(FreezeWindow, namespace)}
+    freezes = {id(f): f for namespace in namespaces for f in deps.store.list(FreezeWindow, namespace)}
     for row in rows:
         critical_dates = critical_date_freezes(deps, row.target.stack, [row.effective] if row.effective else [], now)
-        freezes |= {freeze.metadata.uid: freeze for freeze in critical_dates}
+        freezes |= {id(freeze): freeze for freeze in critical_dates}
     return freezes_to_override(change, tuple(freezes.values()))

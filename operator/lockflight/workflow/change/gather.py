@@ -29,6 +29,7 @@ from lockflight.policy.approvals.decisions import change_approvals, pattern_appr
 from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.approvals.train_window import TrainWindow
 from lockflight.policy.calendar.freezes import freezes_in_schedule, frozen_periods
+from lockflight.policy.calendar.unplaced import stand_ins_for
 from lockflight.policy.calendar.windows import Target
 from lockflight.policy.changes.adverse import standard_objection, with_voiding_events
 from lockflight.policy.changes.back_out import first_rollback
@@ -43,6 +44,7 @@ from lockflight.policy.changes.standard import check_pattern as judge_standard_c
 from lockflight.policy.changes.strategies import Reversal
 from lockflight.policy.environments.replaced import is_replaced_by_hand
 from lockflight.policy.environments.settings import lower_environments_not_passed, unreachable_because
+from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.promotion.change_decision import ChangeInputs
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.digests import change_digest
@@ -66,6 +68,7 @@ from lockflight.workflow.gather import rule_objects, selftest
 from lockflight.workflow.gather.rule_lookup import change_systems_of
 from lockflight.workflow.gather.rule_objects import ask_approver_rights, ask_rights, calendar_of, critical_date_freezes
 from lockflight.workflow.gather.snapshot import bulk_changes, effective_environment
+from lockflight.workflow.gather.unplaced import unplaced_stops
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
 
@@ -390,7 +393,9 @@ def _targets_with_freezes(
     for environment in effective_environments.values():
         freezes = (*listed, *critical_date_freezes(deps, stack, [environment], schedule.start))
         rows = subjects or tuple(sorted(deps.store.applications(stack))) or ("",)
-        targets += [(target_in(environment, each), freezes) for each in rows]
+        unplaced = () if is_emergency(change) else unplaced_stops(deps, environment, listed)
+        places = (target_in(environment, each) for each in rows)
+        targets += [(each, (*freezes, *stand_ins_for(unplaced, each))) for each in places]
     return targets
 
 

@@ -165,7 +165,8 @@ async def gather_fresh(deps: Deps, promotion: Promotion, cluster: str | None = N
         objects = await _read_objects(deps, promotion)
         target_state = await _add_target_state(deps, objects, read_again=True, cluster=cluster)
     s = target_state.snapshot
-    rules = (*objects.rules(), *(rule for rule in (s.calendar, s.standard_change, s.change_system) if rule is not None))
+    referred_to = (s.calendar, *s.tier_calendars, s.standard_change, s.change_system)
+    rules = (*objects.rules(), *(rule for rule in referred_to if rule is not None))
     return replace(target_state, rules=tuple({rule.metadata.uid: rule for rule in rules}.values()))
 
 

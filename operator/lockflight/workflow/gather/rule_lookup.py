@@ -1,6 +1,7 @@
 """Looks up calendars and standard changes in the store. Does no I/O."""
 
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from datetime import datetime
 
 from lockflight.api.changerequest import ChangeRequest
@@ -13,7 +14,7 @@ from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange, StandardUse
 from lockflight.policy.analysis.watch import is_inconclusive, is_watched
 from lockflight.policy.calendar.times import InvalidTime
-from lockflight.policy.calendar.windows import critical_freezes
+from lockflight.policy.calendar.windows import calendars_for_tier, critical_freezes
 from lockflight.policy.changes.back_out import uses_with_setbacks
 from lockflight.policy.changes.standard_uses import is_missing_use
 from lockflight.policy.changes.tickets import required_systems
@@ -40,6 +41,13 @@ def calendar_of(deps: ReadContext, stack: str, effective: EffectiveEnvironment) 
     return next((calendar for calendar in candidates if calendar is not None), None)
 
 
+def tier_calendars(deps: ReadContext, stack: str, effective: EffectiveEnvironment) -> tuple[ReleaseCalendar, ...]:
+    """For an environment that follows no calendar: those that have critical dates for its tier."""
+    namespaces = dict.fromkeys((deps.options.root_namespace, stack))
+    calendars = (each for namespace in namespaces for each in deps.store.list(ReleaseCalendar, namespace))
+    return tuple(calendars_for_tier(effective.spec, calendars))
+
+
 def change_systems_of(
     deps: ReadContext, environments: Iterable[EffectiveEnvironment], change: ChangeRequest | None = None
 ) -> dict[str, ChangeSystem]:
@@ -53,18 +61,16 @@ def change_systems_of(
 def critical_date_freezes(
     deps: ReadContext, stack: str, effective_environments: Iterable[EffectiveEnvironment], now: datetime
 ) -> tuple[FreezeWindow, ...]:
-    """The freezes around critical dates in the calendars of these environments.
+    """The freezes around critical dates that may stop planned work in these environments.
 
     Invalid calendars are skipped here; gate Freeze reports them and stays closed.
     """
-    freezes: dict[str, FreezeWindow] = {}
+    freezes: dict[int, FreezeWindow] = {}
     for environment in effective_environments:
-        calendar = calendar_of(deps, stack, environment)
-        try:
-            critical = critical_freezes(calendar, now) if calendar is not None else ()
-        except InvalidTime:
-            continue
-        freezes |= {freeze.metadata.uid: freeze for freeze in critical}
+        followed = calendar_of(deps, stack, environment)
+        for calendar in (followed,) if followed else tier_calendars(deps, stack, environment):
+            with suppress(InvalidTime):
+                freezes |= {id(each): each for each in critical_freezes(calendar, now, only_tiers=followed is None)}
     return tuple(freezes.values())
 
 

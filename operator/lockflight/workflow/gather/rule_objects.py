@@ -388,8 +388,15 @@ def _status_fields(
 
 
 async def refresh_calendar(deps: Deps, stack: str, effective: EffectiveEnvironment) -> None:
-    """Update the calendar of an environment in the store: at most two requests. Raises PortError."""
+    """Update the calendar of an environment in the store: at most two requests. Raises PortError.
+
+    If it follows none, any calendar may have a critical date for its tier.
+    """
     if effective.spec.calendar_ref is None:
+        list_all, namespaces = deps.shared_reads.of(deps.hub.list), (deps.options.root_namespace, stack)
+        for calendars in await asyncio.gather(*(list_all("ReleaseCalendar", each) for each in namespaces)):
+            for calendar in calendars:
+                deps.store.put(calendar)
         return
     name = effective.spec.calendar_ref.name
     for namespace in calendar_namespaces(deps, stack, effective):

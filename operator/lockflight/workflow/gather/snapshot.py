@@ -53,7 +53,14 @@ from lockflight.workflow.audit.adverse_events import shown_events
 from lockflight.workflow.gather.claims import other_owners
 from lockflight.workflow.gather.companions import companions_of
 from lockflight.workflow.gather.precedence import with_precedence
-from lockflight.workflow.gather.rule_lookup import calendar_of, change_systems_of, standard_change_of, untracked_uses_of
+from lockflight.workflow.gather.rule_lookup import (
+    calendar_of,
+    change_systems_of,
+    standard_change_of,
+    tier_calendars,
+    untracked_uses_of,
+)
+from lockflight.workflow.gather.unplaced import unplaced_stops
 from lockflight.workflow.runtime.context import ReadContext
 from lockflight.workflow.runtime.keys import Index, Key, key_of, target_value
 from lockflight.workflow.runtime.state import LastSeen
@@ -241,6 +248,8 @@ def _with_environment(context: ReadContext, objects: Objects, snapshot: Snapshot
         upstream=upstream,
         rollback_tested_in=rehearsed,
         calendar=calendar,
+        tier_calendars=tier_calendars(context, stack, effective),
+        unplaced=unplaced_stops(context, effective, objects.freezes),
         change_system=system,
         metrics_delay=delay,
         destinations=destinations,

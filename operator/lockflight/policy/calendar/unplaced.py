@@ -1,0 +1,288 @@
+"""Stops that cannot be placed: a freeze or a hold names something that its scope does not have, and never had.
+
+Somebody meant to stop something, and nobody knows what. So the selector with the mistake matches all planned work in
+UAT and Production. The stop itself always applies as it is written, too. Therefore, a correction only takes back what
+the mistake has added, and needs no approval.
+"""
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import date, datetime
+from itertools import islice
+from typing import Final
+
+from lockflight.api.common import Tier, listed
+from lockflight.api.environment import ApplicationHold, Environment
+from lockflight.api.freezewindow import FreezeWindow, FreezeWindowSpec, Selector, versions_in_force
+from lockflight.api.in_force import as_approved, as_written
+from lockflight.api.known_names import KnownName, NameKind
+from lockflight.api.release import Release
+from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.policy.calendar.aboard import former_trains, identify, is_same_train
+from lockflight.policy.calendar.freezes import is_lifted
+from lockflight.policy.calendar.times import InvalidTime
+from lockflight.policy.calendar.trains import trains
+from lockflight.policy.calendar.windows import Target, freeze_occurrences, freeze_selects
+from lockflight.policy.terms.references import nearest_name
+
+WIDENED_TIERS: Final = (Tier.UAT, Tier.PRODUCTION)
+_MAX_TRAINS_AHEAD: Final = 26
+
+Stop = FreezeWindow | Environment
+"""A freeze, the hold of a train, a drop, or an environment with holds of applications."""
+
+
+@dataclass(frozen=True, slots=True)
+class Mistake:
+    """A name that nothing has or had, or that contradicts the rest of its selector."""
+
+    kind: NameKind
+    name: str
+    problem: str
+    nearest: KnownName | None
+    """What was probably meant."""
+    is_contradiction: bool = False
+
+    def __str__(self) -> str:
+        if self.nearest is None:
+            return self.problem
+        day = f", on {self.nearest.day}" if self.nearest.day else ""
+        return f"{self.problem} (did you mean {self.nearest.name}{day}?)"
+
+
+@dataclass(frozen=True, slots=True)
+class UnplacedStop:
+    """A stop of which a version in force has a mistake."""
+
+    stop: Stop
+    mistakes: tuple[Mistake, ...]
+    """Those that nobody has corrected yet."""
+    stand_ins: tuple[FreezeWindow, ...] = ()
+    """For a FreezeWindow: each version with a mistake, as it applies to planned work in UAT and Production."""
+
+    @property
+    def problem(self) -> str:
+        """All mistakes on one line."""
+        return "; ".join(map(str, self.mistakes))
+
+
+def unplaced(stop: Stop, found: Collection[KnownName], now: datetime) -> UnplacedStop | None:
+    """What is wrong with the stop, given the names that were ``found`` in its scope and those in its status."""
+    known = {*found, *(stop.status.known_names or ())}
+    if isinstance(stop, Environment):
+        mistakes = tuple(unknown_names(NameKind.APPLICATION, _uncorrected_holds(stop), known))
+        return UnplacedStop(stop, mistakes) if mistakes else None
+    versions = [each for each in versions_in_force([stop]) if not is_lifted(each)]
+    if not versions:
+        return None
+    latest = versions[-1].spec
+    remaining, stand_ins, wrong_kinds = mistakes_in(latest, known), [], set[NameKind]()
+    for version in versions:
+        kinds = {each.kind for each in mistakes_in(version.spec, known)}
+        if kinds and not _is_over(version, now):
+            wrong_kinds |= kinds
+            stand_ins.append(version.with_fields(spec=_stand_in(version.spec, kinds, latest, remaining)))
+    mistakes = tuple(each for each in remaining if each.kind in wrong_kinds)
+    return UnplacedStop(stop, mistakes, tuple(stand_ins)) if stand_ins else None
+
+
+def mistakes_in(spec: FreezeWindowSpec, known: Collection[KnownName]) -> list[Mistake]:
+    """The mistakes in one version of a FreezeWindow. A name in ``futureNames`` is none."""
+    future, selector = spec.future_names or (), spec.environments or Selector()
+    mistakes = [
+        *_wrong_environments([each for each in selector.names if each not in future], selector.tiers, known),
+        *unknown_names(NameKind.APPLICATION, [each for each in spec.applications if each not in future], known),
+    ]
+    train = _train_of(spec)
+    if train is not None and train.name not in future and train not in known:
+        mistakes.append(_wrong_train(train, known))
+    return mistakes
+
+
+def _stand_in(
+    spec: FreezeWindowSpec, wrong: Collection[NameKind], latest: FreezeWindowSpec, remaining: Sequence[Mistake]
+) -> FreezeWindowSpec:
+    """The spec in which each ``wrong`` selector is that of the ``latest`` version, or matches all if that is wrong.
+
+    Nothing else is taken from an edit that waits, so a correction cannot also shorten the freeze or add an exemption.
+    """
+    still_wrong = {each.kind for each in remaining}
+    if NameKind.ENVIRONMENT in wrong:
+        spec = spec.with_fields(environments=None if NameKind.ENVIRONMENT in still_wrong else latest.environments)
+    if NameKind.APPLICATION in wrong:
+        spec = spec.with_fields(applications=() if NameKind.APPLICATION in still_wrong else latest.applications)
+    # A drop ends promotions for good, so a drop with a mistake only holds them.
+    return spec.with_fields(train=spec.train.with_fields(drop=None)) if spec.train else spec
+
+
+def stand_ins_for(stops: Iterable[UnplacedStop], target: Target) -> tuple[FreezeWindow, ...]:
+    """The stand-ins of freezes that add something for planned work in ``target``."""
+
+    def terms(freeze: FreezeWindow) -> object:
+        return freeze.spec.with_fields(environments=None, applications=(), future_names=None).dump()
+
+    def added_by(each: UnplacedStop) -> Iterator[FreezeWindow]:
+        if isinstance(each.stop, FreezeWindow):
+            covered = [terms(version) for version in versions_in_force([each.stop]) if freeze_selects(version, target)]
+            for stand_in in each.stand_ins:
+                if freeze_selects(stand_in, target) and terms(stand_in) not in covered:
+                    covered.append(terms(stand_in))
+                    yield stand_in
+
+    return tuple(freeze for each in stops for freeze in added_by(each)) if target.tier in WIDENED_TIERS else ()
+
+
+def _is_over(freeze: FreezeWindow, now: datetime) -> bool:
+    try:
+        return not any(freeze_occurrences(freeze).around(now))
+    except InvalidTime:
+        return False
+
+
+def holds_in(environment: Environment) -> dict[str, ApplicationHold]:
+    """The holds of single applications, by their names."""
+    return {name: each.hold for name, each in (environment.spec.applications or {}).items() if each.hold}
+
+
+def _uncorrected_holds(environment: Environment) -> list[str]:
+    """The held names that have to be known.
+
+    An approved hold stays in force until its removal is approved. It counts as corrected before that if the edit has
+    moved it to another name. Merely ending it is no correction.
+    """
+    holds = holds_in(environment)
+    if not holds:
+        return []
+    approved, written = holds_in(as_approved(environment)), holds_in(as_written(environment))
+
+    def is_moved(name: str) -> bool:
+        reason = holds[name].reason
+        return name not in written and any(each not in approved or written[each].reason == reason for each in written)
+
+    return [name for name, hold in holds.items() if not hold.future and not is_moved(name)]
+
+
+def unknown_names(kind: NameKind, names: Iterable[str], known: Collection[KnownName]) -> Iterator[Mistake]:
+    """A mistake for each name that nothing of this kind has."""
+    existing = {each.name: each for each in known if each.kind is kind}
+    for name in names:
+        if name not in existing:
+            yield Mistake(kind, name, f"there is no {kind.lower()} {name}", _nearest(name, existing.values()))
+
+
+def _wrong_environments(names: Sequence[str], tiers: Sequence[Tier], known: Collection[KnownName]) -> Iterator[Mistake]:
+    environments = [each for each in known if each.kind is NameKind.ENVIRONMENT]
+    fitting = [each for each in environments if not tiers or each.tier is None or each.tier in tiers]
+    for name in names:
+        if any(each.name == name for each in fitting):
+            continue
+        its_tiers = sorted({each.tier.value for each in environments if each.name == name and each.tier})
+        problem = f"there is no environment {name}"
+        if its_tiers:
+            wanted = " or ".join(tiers)
+            problem = f"environment {name} is in tier {listed(its_tiers)}, but the freeze is only for tier {wanted}"
+        yield Mistake(NameKind.ENVIRONMENT, name, problem, _nearest(name, fitting), is_contradiction=bool(its_tiers))
+
+
+def _nearest(name: str, candidates: Iterable[KnownName]) -> KnownName | None:
+    by_name = {each.name: each for each in candidates}
+    only = next(iter(by_name)) if len(by_name) == 1 else ""
+    return by_name.get(nearest_name(name, by_name) or only)
+
+
+def _train_of(spec: FreezeWindowSpec) -> KnownName | None:
+    return KnownName(kind=NameKind.TRAIN, name=spec.train.name, day=spec.start[:10]) if spec.train else None
+
+
+def _wrong_train(train: KnownName, known: Collection[KnownName]) -> Mistake:
+    def distance(other: KnownName) -> tuple[bool, int, str]:
+        days = date.fromisoformat(other.day or "") - date.fromisoformat(train.day or "")
+        return other.name != train.name, abs(days.days), other.name
+
+    nearest = min((each for each in known if each.kind is NameKind.TRAIN), key=distance, default=None)
+    problem = f"no train {train.name} goes to production on {train.day}"
+    return Mistake(NameKind.TRAIN, train.name, problem, nearest, nearest is not None and nearest.name == train.name)
+
+
+# What a scope has or had.
+
+
+def selected_names(stop: Stop) -> set[tuple[NameKind, str]]:
+    """The names in all versions in force."""
+    if isinstance(stop, Environment):
+        return {(NameKind.APPLICATION, name) for name in holds_in(stop)}
+    names = set[tuple[NameKind, str]]()
+    for spec in (each.spec for each in versions_in_force([stop])):
+        names.update((NameKind.ENVIRONMENT, each) for each in (spec.environments or Selector()).names)
+        names.update((NameKind.APPLICATION, each) for each in spec.applications)
+        names.update([(NameKind.TRAIN, spec.train.name)] if spec.train else ())
+    return names
+
+
+def names_to_remember(stop: Stop, found: Collection[KnownName]) -> tuple[KnownName, ...] | None:
+    """``status.knownNames``. With them, a removal raises no alarm, and commands need not read other stacks."""
+    selected, train = selected_names(stop), _train_of(stop.spec) if isinstance(stop, FreezeWindow) else None
+    known = (each for each in {*found, *(stop.status.known_names or ())} if (each.kind, each.name) in selected)
+    kept = (each for each in known if each.kind is not NameKind.TRAIN or each == train)
+    return tuple(sorted(kept, key=lambda each: (each.kind, each.name, each.tier or ""))) or None
+
+
+def names_in(environments: Iterable[Environment], applications: Iterable[str]) -> set[KnownName]:
+    """The environments, and all applications that run or ran there. ``applications`` have a release or a namespace."""
+    known, names = set[KnownName](), set(applications)
+    for environment in environments:
+        status = environment.status
+        known.add(KnownName(kind=NameKind.ENVIRONMENT, name=environment.metadata.name, tier=environment.spec.tier))
+        names.update(each.application for each in environment.installed)
+        for rows in (status.unknown_targets, status.removed_targets, status.departures, status.renames):
+            names.update(each.application for each in rows or ())
+        names.update(each.former_name for each in status.renames or ())
+    return known | {KnownName(kind=NameKind.APPLICATION, name=name) for name in names}
+
+
+def trains_in(
+    calendars: Iterable[ReleaseCalendar], releases: Sequence[Release], stop: FreezeWindow, now: datetime
+) -> set[KnownName]:
+    """The trains to come, and that of the hold or drop if a calendar or a release has it."""
+    known, own = set[KnownName](), _train_of(stop.spec)
+    for calendar in (each for each in calendars if each.spec.sprint is not None):
+        # The calendar's own status says if it is invalid.
+        with suppress(InvalidTime):
+            if own is not None and _has_train(calendar, releases, stop, own.name):
+                known.add(own)
+            all_trains = trains(calendar)
+            for train in islice(all_trains.since(now.astimezone(all_trains.zone).date()), _MAX_TRAINS_AHEAD):
+                if now < train.until:
+                    day = all_trains.planned_start(train.index).astimezone(all_trains.zone).date()
+                    known.add(KnownName(kind=NameKind.TRAIN, name=train.name, day=day.isoformat()))
+    return known
+
+
+def _has_train(calendar: ReleaseCalendar, releases: Sequence[Release], stop: FreezeWindow, name: str) -> bool:
+    """The day is enough to tell the train, unless the name is that of another one, and this one never had it."""
+    train = identify(calendar, stop)
+    if train is None:
+        return any(is_same_train(calendar, stop, each) for each in former_trains(calendar, releases))
+    if train.name == name or trains(calendar).find_train(name, train.production) is None:
+        return True
+    boarded = (row for release in releases for row in release.status.trains if row.name == name)
+    return any(is_same_train(calendar, stop, row) for row in boarded)
+
+
+def corrected(spec: FreezeWindowSpec, replacements: Sequence[tuple[str, KnownName]]) -> dict[str, object]:
+    """The merge patch for a spec that puts each known name in the place of a wrong one."""
+
+    def replaced(names: Sequence[str], kind: NameKind) -> list[str]:
+        right = {wrong: each.name for wrong, each in replacements if each.kind is kind}
+        return list(dict.fromkeys(right.get(name, name) for name in names))
+
+    patch: dict[str, object] = {}
+    for _, right in replacements:
+        if right.kind is NameKind.TRAIN:
+            patch |= {"train": {"name": right.name}, "start": f"{right.day}{spec.start[10:]}"}
+        elif right.kind is NameKind.APPLICATION:
+            patch["applications"] = replaced(spec.applications, right.kind)
+        else:
+            patch["environments"] = {"names": replaced((spec.environments or Selector()).names, right.kind)}
+    return patch

@@ -1,0 +1,99 @@
+"""What gates Freeze and Hold say about a stop that cannot be placed, and the steps that correct it."""
+
+import shlex
+from collections.abc import Sequence
+
+from lockflight.api import reasons
+from lockflight.api.environment import Environment
+from lockflight.api.freezewindow import FreezeWindow, versions_in_force
+from lockflight.api.in_force import as_written
+from lockflight.api.known_names import KnownName, NameKind
+from lockflight.api.next_steps import PLATFORM_TEAM, NextStep, StepAction
+from lockflight.api.promotion import WaitingFor
+from lockflight.policy.calendar.aboard import describe_stop, lift_command
+from lockflight.policy.calendar.unplaced import UnplacedStop, corrected, holds_in
+from lockflight.policy.terms.steps import patch_spec, step
+from lockflight.policy.terms.verdicts import Verdict, waiting
+
+_RIGHT_NAME = "NAME"
+"""Stands in a command where no name is near the wrong one."""
+
+
+def held_by_mistake(stops: Sequence[UnplacedStop]) -> Verdict:
+    """The verdict of gate Hold for holds of applications, holds of trains, and drops."""
+
+    def describe(found: UnplacedStop) -> str:
+        stop, meta = found.stop, found.stop.metadata
+        if isinstance(stop, FreezeWindow):
+            return f"{describe_stop(stop)}; {describe_unplaced(found)}"
+        reason = holds_in(stop)[found.mistakes[0].name].reason
+        return f"environment {meta.namespace}/{meta.name} has a hold ({reason}); {describe_unplaced(found)}"
+
+    steps = [correction(each) for each in stops]
+    people = [WaitingFor(who=each.who or PLATFORM_TEAM, what=each.what) for each in steps]
+    verdict = waiting(reasons.HOLD_UNPLACED, "; ".join(map(describe, stops)), waiting_for=people)
+    return verdict.because_of(*(each.stop for each in stops)).opened_by(*steps)
+
+
+def describe_unplaced(found: UnplacedStop) -> str:
+    """The mistakes, and the commands that end the wait. It follows a sentence that names the stop."""
+    fix, future = correction(found).command, _mark_as_future(found)
+    otherwise = f"; if the name is right, and yet to come: {future}" if future else ""
+    return f"it stops more than it names, because {found.problem}: {fix}{otherwise}"
+
+
+def correction(found: UnplacedStop) -> NextStep:
+    """The step that corrects the names. It counts at once, also where edits wait for approval."""
+    stop = found.stop
+    if isinstance(stop, Environment):
+        return _correction_of_hold(found, stop)
+    meta = stop.metadata
+    if any(each.kind is NameKind.TRAIN and each.nearest is None for each in found.mistakes):
+        what, kubectl = f"lift {meta.name}, because there is no train", patch_spec(stop, {"lift": {"reason": "WHY"}})
+        return step(StepAction.UNHOLD, "release manager", what, stop, command=lift_command(stop), kubectl=kubectl)
+    right = [(each.name, each.nearest or KnownName(kind=each.kind, name=_RIGHT_NAME)) for each in found.mistakes]
+    options = " ".join(f"--replace {wrong}={each.name}" for wrong, each in right)
+    *_, latest = versions_in_force([stop])
+    return step(
+        StepAction.REPAIR,
+        "release manager" if stop.spec.train else PLATFORM_TEAM,
+        f"correct the names in {'the hold' if stop.spec.train else 'freeze'} {meta.name}",
+        stop,
+        why=found.problem,
+        command=f"lockflight -n {meta.namespace} freeze correct {meta.name} {options}",
+        kubectl=patch_spec(stop, corrected(latest.spec, right)),
+    )
+
+
+def _correction_of_hold(found: UnplacedStop, environment: Environment) -> NextStep:
+    """One hold at a time, because each has its own reason."""
+    mistake = found.mistakes[0]
+    wrong, right = mistake.name, mistake.nearest.name if mistake.nearest else _RIGHT_NAME
+    hold, entry = holds_in(environment)[wrong], (as_written(environment).spec.applications or {}).get(wrong)
+    # An empty entry is invalid.
+    rest = {"hold": None} if entry and entry.dump().keys() - {"hold"} else None
+    return step(
+        StepAction.REPAIR,
+        PLATFORM_TEAM,
+        f"correct the name of the application that is on hold in {environment.metadata.name}",
+        environment,
+        why=str(mistake),
+        command=f"{_hold_command(environment, right, hold.reason)} --instead-of {wrong}",
+        kubectl=patch_spec(environment, {"applications": {right: {"hold": {"reason": hold.reason}}, wrong: rest}}),
+    )
+
+
+def _hold_command(environment: Environment, application: str, reason: str) -> str:
+    meta = environment.metadata
+    options = f"--env {meta.name} --application {shlex.quote(application)} --reason {shlex.quote(reason)}"
+    return f"lockflight -n {meta.namespace} hold {options}"
+
+
+def _mark_as_future(found: UnplacedStop) -> str | None:
+    names, stop = [each.name for each in found.mistakes if not each.is_contradiction], found.stop
+    if not names:
+        return None
+    if isinstance(stop, FreezeWindow):
+        options = " ".join(f"--future {name}" for name in names)
+        return f"lockflight -n {stop.metadata.namespace} freeze correct {stop.metadata.name} {options}"
+    return f"{_hold_command(stop, names[0], holds_in(stop)[names[0]].reason)} --future"
