@@ -642,8 +642,8 @@ spec:
                     maxItems: 16
                     type: array
                   skippedSignOffs:
-                    description: Earlier environments whose sign-offs an emergency skipped on its way to production. Later
-                      environments still ask for them.
+                    description: Earlier environments whose sign-offs or check an emergency skipped on its way to production.
+                      Later environments still ask for them.
                     items:
                       maxLength: 253
                       type: string

@@ -547,6 +547,9 @@ class ChangePlan(Schema):
         None, description="What the promotion and its rollback would remove, the worst first."
     )
     adoption: bool | None = Field(None, description="true: what already runs becomes the starting point, untested.")
+    soak_without_upstream: Duration | None = Field(
+        None, description="The soak that the rules ask for, if nothing soaks because no environment comes before."
+    )
 
 
 class Use(Schema):

@@ -279,13 +279,14 @@ SkippedSignOffs = Annotated[
     tuple[ObjectName, ...],
     Field(
         max_length=64,
-        description="Earlier environments whose sign-offs an emergency skipped on its way to production. Later "
-        "environments still ask for them.",
+        description="Earlier environments whose sign-offs or check an emergency skipped on its way to production. "
+        "Later environments still ask for them.",
     ),
 ]
 NoTests = Annotated[
     tuple[ObjectName, ...], Field(max_length=16, description="The verifications that ran nothing, for lack of tests.")
 ]
+Unchecked = Annotated[bool, Field(description="true: no verification ran and passed.")]
 
 Text = Annotated[str, Field(pattern=r"\S", max_length=1024)]
 """A sentence or two for people."""

@@ -35,6 +35,7 @@ from lockflight.api.common import (
     Time,
     Timeout,
     Uid,
+    Unchecked,
     Values,
     keyed,
     rules,
@@ -656,6 +657,7 @@ class TargetStatus(Schema):
     deployed_at: Time = Field(description="When Helm had deployed it.")
     verified_at: Time | None = Field(None, description="When all verifications had passed.")
     no_tests: NoTests | None = None
+    unchecked: Unchecked | None = None
     revisions: Annotated[tuple[HelmRevision, ...], Field(max_length=32)] = Field(
         (), description="Latest Helm revisions created by Lockflight. Later revisions were created by somebody else."
     )

@@ -154,6 +154,7 @@ SOAK_NOT_MEASURED = "SoakNotMeasured"
 UNHEALTHY_UPSTREAM = "UnhealthyUpstream"
 NOT_RUNNING_UPSTREAM = "NotRunningUpstream"
 CRASHING_UPSTREAM = "CrashingUpstream"
+CRASHES_UNSEEN = "CrashesUnseen"
 
 BRANCH_NOT_ALLOWED = "BranchNotAllowed"
 BRANCH_ONLY_FOR_FIXES = "BranchOnlyForFixes"

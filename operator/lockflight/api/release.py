@@ -33,6 +33,7 @@ from lockflight.api.common import (
     Time,
     Timeout,
     Uid,
+    Unchecked,
     Values,
     fixed,
     keyed,
@@ -543,6 +544,10 @@ class Passage(Schema):
     deployed_at: Time = Field(description="When Helm had deployed it.")
     verified_at: Time | None = Field(None, description="When all verifications had passed, or when it was adopted.")
     no_tests: NoTests | None = None
+    unchecked: Unchecked | None = None
+    needs_check: bool | None = Field(
+        None, description="true: it has not passed this environment of tier SystemTest, because no check ran."
+    )
     signed_off_at: Time | None = Field(
         None, description="When the release had passed the environment: verified and signed off."
     )
@@ -586,8 +591,13 @@ class Passage(Schema):
 
     @property
     def signed(self) -> bool:
-        """Whether it is signed off, and neither a withdrawal nor a failed watch period has taken that back."""
-        return self.signed_off_at is not None and self.withdrawn is None and self.unhealthy is None
+        """Whether it is signed off, lacks no check, and no withdrawal or failed watch period has taken that back."""
+        return (
+            self.signed_off_at is not None
+            and not self.needs_check
+            and self.withdrawn is None
+            and self.unhealthy is None
+        )
 
     @property
     def promoted_at(self) -> datetime:

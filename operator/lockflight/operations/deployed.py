@@ -91,6 +91,8 @@ def why_deploy_again(
     failed_soak = any(each.state is AnalysisState.FAILED for each in promotion.status.soak or ())
     if failed_watch(promotion) or is_unhealthy or failed_soak:
         return "its metrics were unhealthy, and are measured again"
+    if any(each.needs_check and each.promotion_uid == promotion.metadata.uid for each in passages):
+        return "no check ran there, and only a new promotion runs one"
     if release is not None and _has_lost_sign_off(promotion, release):
         return "its sign-off no longer counts, and only a new promotion can be signed off"
     is_deployment = promotion.spec.action is Action.DEPLOY

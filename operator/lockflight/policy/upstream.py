@@ -16,6 +16,7 @@ from lockflight.api.release import Passage, Release
 from lockflight.policy.approvals.decisions import sign_offs
 from lockflight.policy.approvals.evidence import evidence_failed_by, required_evidence
 from lockflight.policy.approvals.required import is_among, is_certainly
+from lockflight.policy.changes.checks import emergency_owing_checks, with_checks
 from lockflight.policy.changes.route import route_of
 from lockflight.policy.environments.related_applications import merge_neighbors
 from lockflight.policy.environments.soak_time import with_soak
@@ -26,6 +27,7 @@ from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.policy.terms.progress import failed_watch, start_order
 from lockflight.policy.terms.rights import AssumedRights
 from lockflight.policy.terms.same_second import without_counted
+from lockflight.policy.terms.status_text import describe_missing_check, ways_to_a_check
 from lockflight.policy.terms.verdicts import Verdict, denied, passed, waiting
 
 _REVOKED_RESULTS: Final = ("Failed", "Withdrawn")
@@ -295,6 +297,8 @@ def check_passage(inputs: GateInput, upstream: str) -> Verdict:
         )
     if row.verified_at is None:
         return waiting(reasons.UPSTREAM_NOT_PASSED, f"{release} is not verified in {upstream} yet")
+    if row.needs_check and emergency_owing_checks(s) is None:
+        return waiting(reasons.UPSTREAM_NOT_PASSED, f"{describe_missing_check(row)}: {ways_to_a_check(upstream)}")
     if row.signed_off_at is None and upstream not in s.sign_offs_owed:
         return waiting(reasons.UPSTREAM_NOT_PASSED, f"{release} is not signed off in {upstream} yet")
     withdrawn_by = _sign_off_withdrawn_since(inputs, upstream, environment, row)
@@ -390,7 +394,7 @@ def updated_passages(  # noqa: PLR0913
             if promotion.status.deployed_at is None:
                 row = _with_unhealthy_cluster(row, promotion, uid, digest)
                 continue
-            row = _with_deployment(row, promotion, uid)
+            row = with_checks(_with_deployment(row, promotion, uid), row, promotion, environment)
             row = _with_withdrawal(row, promotion, release, (needs or {}).get(name), persons)
             row = row and _with_watch(row, promotion)
         if row is not None:

@@ -637,8 +637,8 @@ async def _matching_standard_change(
     control = effective.spec.change_control
     if control is None or control.standard is None:
         return None
-    release = assessment.release
-    if standard_objection(await adverse_events(deps, release, None), release, assessment.environment, None):
+    release, events = assessment.release, await adverse_events(deps, assessment.release, None)
+    if standard_objection(events, release, effective, None, lambda name: deps.store.get(Release, stack, name)):
         return None
     names = {
         s.metadata.name

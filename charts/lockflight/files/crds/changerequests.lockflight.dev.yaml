@@ -2607,6 +2607,12 @@ spec:
                         type: string
                       maxItems: 16
                       type: array
+                    soakWithoutUpstream:
+                      description: The soak that the rules ask for, if nothing soaks
+                        because no environment comes before.
+                      maxLength: 24
+                      pattern: ^([0-9]{1,4}[wd]|[0-9]{1,6}[hms])+$
+                      type: string
                     summary:
                       description: Summary of the changes.
                       maxLength: 2048

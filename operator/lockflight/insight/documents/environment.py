@@ -48,7 +48,7 @@ from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.environments.fates import Fate, Fates
 from lockflight.policy.environments.stage import entry_facts, exit_facts
 from lockflight.policy.terms.baselines import baseline_for_tier
-from lockflight.policy.terms.status_text import no_tests_in
+from lockflight.policy.terms.status_text import when_verified
 
 _CARRIED_OUT: Final = (ChangePhase.IMPLEMENT, ChangePhase.REVIEW, ChangePhase.CLOSED)
 
@@ -206,7 +206,7 @@ def _running(environment: Environment) -> Block:
     rows = [
         (t.application, t.version, t.release, t.namespace, state(t), t.deployed_at, verified, t.digest)
         for t in environment.status.targets
-        for verified in ["no: adopted" if t.adopted else no_tests_in(t.no_tests) or t.verified_at]
+        for verified in ["no: adopted" if t.adopted else when_verified(t)]
     ]
     headers = ("Application", "Version", "Release", "Namespace", "State", "Deployed", "Verified", "Digest")
     return table(headers, rows, "Nothing is running.")

@@ -41,7 +41,7 @@ from lockflight.policy.changes.route_status import describe_lateness, route_warn
 from lockflight.policy.environments.fates import Fate
 from lockflight.policy.environments.soak_time import soaked_time
 from lockflight.policy.terms.git_links import without_login
-from lockflight.policy.terms.status_text import no_tests_in
+from lockflight.policy.terms.status_text import when_verified
 from lockflight.policy.terms.verdicts import format_utc
 
 
@@ -226,8 +226,9 @@ def _passages(release: Release, m: Material) -> Block:
     rows = [
         (m.where(p.name), p.deployed_at, verified, passed, since_then, longest, p.running_since, p.digest)
         for p in sorted(release.status.environments, key=lambda p: order.get(p.name, (99, p.name)))
-        for verified in ["no: adopted" if release.spec.adopts else no_tests_in(p.no_tests) or p.verified_at]
-        for passed in ["no: it failed its watch period" if p.unhealthy else p.signed_off_at]
+        for verified in ["no: adopted" if release.spec.adopts else when_verified(p)]
+        for signed_off in ["no: no check ran" if p.needs_check else p.signed_off_at]
+        for passed in ["no: it failed its watch period" if p.unhealthy else signed_off]
         for fate in [m.fates.of_release(m.stack, release.metadata.name, p.name)]
         for since_then in [fate.describe(m.zone) if fate else None]
         for longest in [duration_field(soaked_time(p, as_of))]

@@ -22,7 +22,7 @@ from lockflight.policy.account.request import HIGH_RISK as HIGH_RISK
 from lockflight.policy.account.request import NO_SCHEDULE as NO_SCHEDULE
 from lockflight.policy.account.request import NOT_STATED
 from lockflight.policy.account.statements import Part, by_label
-from lockflight.policy.changes.asked import is_too_early
+from lockflight.policy.changes.asked import asks_again, is_too_early
 from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.readiness import why_not_ready
 from lockflight.policy.changes.story import describe_rollback_plan, story_of
@@ -82,8 +82,12 @@ def can_be_decided(change: ChangeRequest) -> bool:
     """Whether the change can be decided now. If not, its ``waitsFor`` says why."""
     status = change.status
     is_complete = status.plan_digest is not None and not status.missing_statements and not is_too_early(status)
-    is_asked = status.phase in (ChangePhase.AUTHORIZE, ChangePhase.ON_HOLD) or bool(awaiting_acceptance(change))
+    is_asked = status.phase in (ChangePhase.AUTHORIZE, ChangePhase.ON_HOLD) or _waits_despite_approvals(change)
     return (is_complete and is_asked) or owes_ratification(change)
+
+
+def _waits_despite_approvals(change: ChangeRequest) -> bool:
+    return bool(awaiting_acceptance(change)) or asks_again(change)
 
 
 def why_board_waits(change: ChangeRequest, steps: Sequence[NextStep], now: datetime, zone: tzinfo) -> str:
@@ -99,7 +103,7 @@ def why_board_waits(change: ChangeRequest, steps: Sequence[NextStep], now: datet
 def is_to_decide(change: ChangeRequest, day: date, zone: ZoneInfo) -> bool:
     """Whether the CAB still has to decide, in time for the schedule."""
     schedule = change.spec.schedule
-    is_open = change.status.phase in _TO_DECIDE or bool(awaiting_acceptance(change))
+    is_open = change.status.phase in _TO_DECIDE or _waits_despite_approvals(change)
     return is_open and (schedule is None or schedule.end.astimezone(zone).date() >= day)
 
 

@@ -64,13 +64,15 @@ class Event:
 
 def event(record: AuditRecord, ratifications: Ratifications) -> Event:
     """What a record says."""
-    spec = record.spec
+    spec, checks = record.spec, record.spec.facts.get("verification") or ()
     if spec.action in _DECISIONS:
         text, tone, detail = _decision(record, ratifications)
     elif spec.action is AuditAction.APPLIED:
         text, tone, detail = _start(record), Tone.BUSY, spec.facts.get("statedReason", "")
     elif spec.action is AuditAction.VERIFIED and spec.facts.get("adoption"):
         text, tone, detail = f"It was adopted in {spec.facts.get('namespace')}", Tone.GOOD, ""
+    elif spec.action is AuditAction.VERIFIED and all(each.get("state") != "Passed" for each in checks):
+        text, tone, detail = "It was deployed, and no test has passed", Tone.QUIET, record_row(record, UTC)[4]
     elif spec.action is AuditAction.FINISHED:
         text, tone, detail = _end(record)
     else:

@@ -231,6 +231,7 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.QUERY_INVALID: "Query is invalid",
         reasons.UNHEALTHY_UPSTREAM: "Unhealthy upstream",
         reasons.CRASHING_UPSTREAM: "Keeps crashing upstream",
+        reasons.CRASHES_UNSEEN: "Crashes need a decision",
         reasons.UNHEALTHY: "Unhealthy in a cluster",
         reasons.METRICS_UNAVAILABLE: "Cluster was not watched",
         reasons.RULES_REJECTED: "Rules rejected",

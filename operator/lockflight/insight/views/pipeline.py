@@ -146,7 +146,7 @@ def _verification(target: TargetStatus) -> Headline:
     if target.no_tests and target.verified_at is not None:
         return Headline(no_tests_in(target.no_tests).capitalize(), Tone.QUIET)
     if target.verified_at is not None or target.state in (Phase.SUCCEEDED, Phase.AWAITING_SIGN_OFF):
-        return Headline("Verified", Tone.GOOD)
+        return Headline("Deployed" if target.unchecked else "Verified", Tone.GOOD)
     return Headline("Not verified", Tone.QUIET)
 
 

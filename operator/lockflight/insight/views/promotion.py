@@ -202,7 +202,7 @@ def summary(
     if find(status.conditions, reasons.SUCCEEDED) is None:
         yield "the operator has not processed it yet"
     elif instead is not None and phase is Phase.SUCCEEDED and _targets_of(promotion, environment):
-        yield "it was adopted at the time" if status.adoption else "it was deployed and verified at the time"
+        yield f"it was {'adopted' if status.adoption else 'deployed'}{' and verified' * status.is_checked} at the time"
     elif result := current_result(promotion):
         yield result if instead is None else f"when it ended: {result}"
     if status.watch is not None:

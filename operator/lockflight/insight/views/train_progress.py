@@ -89,6 +89,8 @@ def _state_of_passage(
         return None
     if passage.withdrawn or passage.unhealthy:
         return Headline("Withdrawn" if passage.withdrawn else "Unhealthy", Tone.BAD)
+    if passage.needs_check:
+        return Headline("No check ran", Tone.BAD)
     if not passage.signed:
         return None
     was_signed_off = promotion is not None and promotion.status.phase is Phase.SUCCEEDED and promotion.status.sign_offs

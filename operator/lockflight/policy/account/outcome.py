@@ -12,6 +12,7 @@ from lockflight.policy.account.statements import Part, Statement, detail, key, m
 from lockflight.policy.approvals.required import same_person
 from lockflight.policy.changes.counted import approvals_in_status
 from lockflight.policy.changes.removal_words import removal_noun
+from lockflight.policy.changes.stages import NO_TESTS
 from lockflight.policy.changes.story import Story
 from lockflight.policy.environments.fates import Fate
 from lockflight.policy.terms.status_text import is_in_stack
@@ -33,7 +34,7 @@ def outcome_statements(
     yield from (key(Part.OUTCOME, "Deployed as approved", text) for text in _as_approved(change, zone, stack))
     for debt in status.debts:
         if debt.gate in list(Bypass):
-            yield unusual(Part.OUTCOME, "Skipped", f"{_describe_skipped(debt)}: {_state_of(debt, zone)}")
+            yield unusual(Part.OUTCOME, "Skipped", f"{_describe_skipped(debt, stages)}: {_state_of(debt, zone)}")
         else:
             yield _debt_of_board(debt, zone)
     names = (each.get(field) for each in approvals_in_status(change) for field in ("by", "onBehalfOf"))
@@ -128,7 +129,7 @@ def _as_approved(change: ChangeRequest, zone: tzinfo | None, stack: str | None) 
             yield f"yes, {which} was exactly the approved one"
 
 
-def _describe_skipped(debt: Debt) -> str:
+def _describe_skipped(debt: Debt, stages: Sequence[StageResult]) -> str:
     """What was skipped in words, and the gate, by which a review accepts it."""
     what = SKIPPED[Bypass(debt.gate)]
     if debt.upstream:
@@ -137,6 +138,9 @@ def _describe_skipped(debt: Debt) -> str:
             if debt.gate == Bypass.ORDER
             else f"{what} in {debt.upstream}"
         )
+    there = (each for each in stages if each.environment == debt.upstream and each.at and each.at <= debt.since)
+    if debt.gate == Bypass.ORDER and any(check.result == NO_TESTS for each in there for check in each.checks):
+        what = f"passing {debt.upstream} with a check that ran"
     if debt.evidence:
         what = f"the test results {', '.join(debt.evidence)}"
     return f"{what}{f' for {debt.release}' if debt.release else ''} (gate {debt.gate})"

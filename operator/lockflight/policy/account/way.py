@@ -23,6 +23,7 @@ from lockflight.policy.changes.stages import (
     WAIVED,
 )
 from lockflight.policy.changes.story import Concern, Story
+from lockflight.policy.terms.status_text import describe_missing_soak, is_in_stack
 
 _MAX_IN_ORDER: Final = 4
 """Up to this many events are told in the order of time. Of more, the gravest come first: the rest may be cut."""
@@ -53,6 +54,8 @@ def setback_statements(
     checks = ", ".join(dict.fromkeys(each.check for each in status.replaced_failures)) or "a check"
     for text in describe_replacements(change, release, stack=stack):
         yield unusual(Part.WAY, "Replaced failures", text, f"{checks} failed at first")
+    for plan in (each for each in status.plans if each.soak_without_upstream and is_in_stack(each.environment, stack)):
+        yield unusual(Part.WAY, "No soak", describe_missing_soak(plan.environment, plan.soak_without_upstream))
     outdated = [each for each in status.approvals if each.plan_digest != status.plan_digest]
     if approvers := dict.fromkeys(each.on_behalf_of or each.by for each in outdated if each.decision == "Approved"):
         text = f"after the approval of {', '.join(map(str, approvers))}"
@@ -95,6 +98,9 @@ def checklist(
         if waived := [each for each in stage.checks if each.result == WAIVED]:
             names = ", ".join(each.name for each in waived)
             yield unusual(Part.WAY, _label(change, stage, "Waived"), _describe_waivers(waived), f"{names} was waived")
+        if stage.environment is None and (failed := [each for each in stage.checks if each.result == "Failed"]):
+            topic = f"{', '.join(dict.fromkeys(each.name for each in failed))} failed"
+            yield unusual(Part.WAY, _label(change, stage, "Failed evidence"), describe_checks(failed), topic)
         if stage.promotion_uid in uses and not stage.checks:
             continue
         is_key = stage in deciding or stage.promotion_uid in uses
@@ -150,7 +156,7 @@ def describe_stage(stage: StageResult) -> str:
     checks = describe_checks(stage.checks, stage.more_checks)
     if stage.result == PASSED:
         return checks or "succeeded; no test or sign-off was required there"
-    has_failure = any(each.result == "Failed" for each in stage.checks)
+    has_failure = any(each.result in ("Failed", NO_TESTS) for each in stage.checks)
     result = "ended before it had passed" if stage.result == "NotPassed" and not has_failure else _STAGES[stage.result]
     return f"{result}: {checks}" if checks else result
 

@@ -18,7 +18,6 @@ from lockflight.policy.approvals.replaced import has_reason as has_reason
 from lockflight.policy.approvals.replaced import replaced_results as replaced_results
 from lockflight.policy.terms.builds import build_of, is_other_build
 from lockflight.policy.terms.digests import canonical_digest
-from lockflight.policy.terms.plan import short_digest
 
 _MAX_TEXT: Final = 1024
 
@@ -42,10 +41,15 @@ def standing_failures(release: Release, kind: str) -> tuple[EvidenceWord, ...]:
     """The reported failures of type ``kind`` that were not replaced, one for each account."""
     standing = {
         each.by or each.id: EvidenceWord(type=kind, result="Failed", by=each.by, url=each.details)
-        for each in evidence_failures(release)
-        if each.type == kind and each.replaced_by is None
+        for each in failed_evidence(release)
+        if each.type == kind
     }
     return tuple(standing.values())
+
+
+def failed_evidence(release: Release) -> tuple[EvidenceFailure, ...]:
+    """The failures of any type that stand, whether or not an environment requires that type."""
+    return tuple(each for each in evidence_failures(release) if each.replaced_by is None)
 
 
 def evidence_failures(release: Release) -> tuple[EvidenceFailure, ...]:
@@ -59,7 +63,7 @@ def evidence_failures(release: Release) -> tuple[EvidenceFailure, ...]:
     older_entries = {each.id: each.older_entries or 0 for each in earlier}
 
     def reported(place: str, entry: Evidence | EvidenceWord, by: str | None, details: str | None) -> EvidenceFailure:
-        identity = short_digest(canonical_digest([meta.uid, place, entry.type, by]))[:16]
+        identity = canonical_digest([meta.uid, place, entry.type, by]).removeprefix("sha256:")[:16]
         return EvidenceFailure(id=identity, type=entry.type, by=by, details=_cut(details), build=build_of(release))
 
     for index, entry in enumerate(status.evidence):

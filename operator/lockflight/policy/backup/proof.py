@@ -153,7 +153,7 @@ class Trail:
         facts = applied.facts if applied else {}
         if (facts.get("environment"), facts.get("releaseDigest")) != (passage.name, passage.digest):
             return False
-        return not passage.with_fields(unhealthy=None).signed or (
+        return not passage.with_fields(unhealthy=None, needs_check=None).signed or (
             applied is not None and (applied.stack, passage.name, passage.digest) in self.passed
         )
 

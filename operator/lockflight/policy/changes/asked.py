@@ -11,6 +11,7 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePhase, ChangeRequest, ChangeRequestStatus
 from lockflight.api.common import RoleCount, find
+from lockflight.api.environment_rules import RATIFICATION
 from lockflight.api.governance import RuleStatus
 from lockflight.api.standardchange import StandardChangeStatus
 
@@ -59,6 +60,13 @@ def missing_approvals(summary: str | None) -> Iterator[tuple[int, str]]:
     for progress, need, role in _OLDER_SUMMARY.findall(summary or ""):
         if int(progress) < int(need):
             yield int(need) - int(progress), role
+
+
+def asks_again(change: ChangeRequest) -> bool:
+    """Whether it has its approvals, and asks for one more. Then those who have approved are asked, too."""
+    status, approved = change.status, find(change.status.conditions, reasons.APPROVED)
+    owes = any(each.gate == RATIFICATION for each in status.debts)
+    return bool(status.missing_approvals) and approved is not None and approved.status == "True" and not owes
 
 
 def roles_for_next_start(change: ChangeRequest) -> frozenset[str]:

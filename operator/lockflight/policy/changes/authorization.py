@@ -34,7 +34,9 @@ def authorization(s: Snapshot, verdicts: Sequence[NamedVerdict], now: datetime) 
     freezes = tuple(dict.fromkeys(_passed_freezes(s, now)))[:64] if _freezes_apply(verdicts) else ()
     undoes = undone_fixes(s, now) or None
     if control is None or s.change is None:
-        unsigned = tuple(owed.upstream for each in verdicts for owed in each.verdict.skipped_gates) or None
+        unsigned = (
+            tuple(dict.fromkeys(owed.upstream for each in verdicts for owed in each.verdict.skipped_gates)) or None
+        )
         skipped = _skipped_gates(verdicts)
         return Authorization(approvals=(), freezes=freezes, skipped=skipped, skipped_sign_offs=unsigned, undoes=undoes)
     is_back_out = any(each.verdict.reason == reasons.BACK_OUT for each in verdicts)

@@ -13,6 +13,7 @@ from lockflight.api.common import ChangeType, Ref, Tier
 from lockflight.api.environment import Require
 from lockflight.api.promotion import Action, ChangeRef, Following, Phase, Promotion
 from lockflight.api.release import Release
+from lockflight.api.routes import RouteKind
 from lockflight.policy.changes.risk import Risk
 from lockflight.policy.changes.strategies import Reversal, advised_strategy
 from lockflight.policy.environments.absence import why_it_stays_away
@@ -171,11 +172,13 @@ def upstream_passed(
     """Whether gate Order would be open. Local environments require nothing upstream and do not count as upstream."""
     if effective.spec.tier is Tier.LOCAL:
         return True
+    route = release.status.route
+    owes_checks = route is not None and RouteKind.EMERGENCY in (route.kind, route.requested)
     passed = {
         row.name
         for row in release.status.environments
         if row.digest == release.status.digest
-        and row.signed
+        and (row.with_fields(needs_check=None) if owes_checks else row).signed
         and row.environment_uid == uids.get(row.name)
         and row.name in environments
         and environments[row.name].spec.tier is not Tier.LOCAL

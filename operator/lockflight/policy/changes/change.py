@@ -30,6 +30,7 @@ from lockflight.api.common import ChangeType, Condition, RiskLevel, RoleCount, T
 from lockflight.api.delegation import Delegation
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.history import ChangeTrain
+from lockflight.api.next_steps import StepAction
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
@@ -278,6 +279,24 @@ def with_gates(change: ChangeRequest, status: ChangeRequestStatus, gates: Verdic
     may = "it may be carried out" if change.spec.activity else "a promotion may use it"
     message = f"{status.waits_for}; {may if gates.open else f'may not start now: {gates.message}'}"
     return status.with_fields(waits_for=message[:512])
+
+
+def with_unseen_crashes(
+    change: ChangeRequest, status: ChangeRequestStatus, promotions: Iterable[Promotion]
+) -> ChangeRequestStatus:
+    """``status`` that asks for the further approval for which gate Soak holds one of these promotions."""
+    if status.missing_approvals or status.phase not in (ChangePhase.SCHEDULED, ChangePhase.IMPLEMENT):
+        return status
+    waiting = (each.status for each in promotions if each.status.phase in (Phase.WAITING, Phase.ON_HOLD))
+    for gate in (each for promotion in waiting for each in promotion.gates if each.reason == reasons.CRASHES_UNSEEN):
+        for step in (each for each in gate.steps or () if each.is_on(change.kind, change.metadata)):
+            if step.action is StepAction.APPROVE and step.who:
+                return status.with_fields(
+                    missing_approvals=(RoleCount(role=step.who, count=1),),
+                    how_to_approve=how_to_approve(change, step.who, status.plan_digest),
+                    waits_for=gate.message[:512],
+                )
+    return status
 
 
 def with_impossible_schedule(

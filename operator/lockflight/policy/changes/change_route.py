@@ -7,7 +7,8 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.routes import MAX_ROUTE_TEXT, MAX_WARNINGS, RouteKind, RouteStatus
 from lockflight.policy.changes.route import Route, requested_route
-from lockflight.policy.changes.route_status import route_warnings
+from lockflight.policy.changes.route_status import way_warnings
+from lockflight.policy.environments.soak_time import current_interruption
 
 
 def route_of_change(
@@ -17,7 +18,9 @@ def route_of_change(
     if change.spec.removes:
         return None
     route = _route(change, releases[0], promotions) if change.spec.release and releases else None
-    warnings = tuple(_warnings(change, releases))[:MAX_WARNINGS]
+    warnings = tuple(_warnings(change, releases))
+    if more := warnings[MAX_WARNINGS:]:
+        warnings = (*warnings[: MAX_WARNINGS - 1], f"{len(more) + 1} more warnings, which lockflight why RELEASE shows")
     if route is None and not warnings:
         return None
     return (route or Route().status()).with_fields(displaces=None, warnings=warnings or None)
@@ -54,6 +57,7 @@ def _waits_under(promotion: Promotion, change: str) -> bool:
 
 
 def _warnings(change: ChangeRequest, releases: Sequence[Release]) -> Iterator[str]:
-    for release in releases:
+    """Those of the releases that do not serve right now come first, because the list may be cut."""
+    for release in sorted(releases, key=lambda each: not any(map(current_interruption, each.status.environments))):
         prefix = f"{release.metadata.namespace}: " if change.spec.releases else ""
-        yield from (f"{prefix}{each}"[:MAX_ROUTE_TEXT] for each in route_warnings(release))
+        yield from (f"{prefix}{each}"[:MAX_ROUTE_TEXT] for each in way_warnings(release))

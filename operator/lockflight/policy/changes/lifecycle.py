@@ -28,7 +28,7 @@ from lockflight.policy.approvals.required import (
     same_person,
 )
 from lockflight.policy.calendar.times import local_or_utc
-from lockflight.policy.changes.asked import decide_by
+from lockflight.policy.changes.asked import asks_again, decide_by
 from lockflight.policy.changes.asked import missing_approvals as missing_approvals
 from lockflight.policy.changes.asked import roles_asked as roles_asked
 from lockflight.policy.changes.asked import roles_for_next_start as roles_for_next_start
@@ -580,7 +580,7 @@ def asked_to_approve(change: ChangeRequest, release: Release | None) -> Iterator
         ratifying = {**dict.fromkeys(emergency_approvers(change), APPROVER), **barred}
     elif status.required_approvals is None and status.phase not in (ChangePhase.AUTHORIZE, ChangePhase.ON_HOLD):
         return
-    counted = _who_has_decided(change)
+    counted = [] if asks_again(change) else _who_has_decided(change)
     approving = roles_for_next_start(change)
     for need in roles_asked(status):
         decided = frozenset(person for person, role in counted if role == need.role)

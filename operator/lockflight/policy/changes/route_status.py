@@ -9,7 +9,9 @@ from typing import TYPE_CHECKING
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import ReleaseType
 from lockflight.api.routes import MAX_LATE_FIXES, Replacement, RouteKind
+from lockflight.policy.approvals.failures import failed_evidence
 from lockflight.policy.environments.health_text import health_warnings
+from lockflight.policy.terms.status_text import describe_missing_check
 from lockflight.policy.terms.versions import version_order
 
 if TYPE_CHECKING:
@@ -125,11 +127,19 @@ def describe_route(
 
 
 def route_warnings(release: Release | None, promotion: Promotion | None = None) -> tuple[str, ...]:
+    """For those who sign the release off, or move it on: its failed evidence, and its ``way_warnings``."""
+    failures = failed_evidence(release) if release is not None else ()
+    texts = (f"evidence {each.type} failed{f', says {each.by}' if each.by else ''}" for each in failures)
+    return (*dict.fromkeys(texts), *way_warnings(release, promotion))
+
+
+def way_warnings(release: Release | None, promotion: Promotion | None = None) -> tuple[str, ...]:
     """Where the release crashes, and why its tests say less about production than usual. Each names its environment."""
     route = promotion.status.route if promotion is not None else None
     passages = release.status.environments if release is not None else ()
     lists = [
         *map(health_warnings, passages),
+        [describe_missing_check(each) for each in passages if each.needs_check],
         route.warnings if route is not None else None,
         *(each.warnings for each in passages),
     ]
@@ -154,7 +164,7 @@ def has_own_route(change: ChangeRequest) -> bool:
 
 
 def change_warnings(change: ChangeRequest) -> tuple[str, ...]:
-    """The ``route_warnings`` of its releases."""
+    """The ``way_warnings`` of its releases."""
     return (change.status.route.warnings if change.status.route is not None else None) or ()
 
 

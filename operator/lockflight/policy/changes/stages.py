@@ -14,6 +14,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.history import MAX_CHECKS, MAX_STAGES, CheckResult, StageResult
 from lockflight.api.promotion import Action, Attestation, Phase, Promotion, VerificationStatus
 from lockflight.api.release import Passage, Release
+from lockflight.policy.approvals.failures import failed_evidence
 from lockflight.policy.terms.progress import failed_watch
 
 PASSED: Final = "Passed"
@@ -150,9 +151,16 @@ def _evidence(change: ChangeRequest, release: Release, promotions: Sequence[Prom
     # Waivers of single vulnerabilities are told with the scans.
     entries = (each for each in release.status.evidence if not each.findings)
     current = (each for each in entries if each.release_digest in (None, release.status.digest))
-    for entry in {(each.type, each.by): each for each in current}.values():
+    last_words = {(each.type, each.by): each for each in current}
+    for entry in last_words.values():
         result = WAIVED if entry.result == "NotApplicable" else entry.result
         yield _check(entry.type, result, entry.by, None, entry.reason, entry.url)
+    # A failure also stands if it was reported for a deleted release with this content, or if a pass gave no reason.
+    told = {key for key, entry in last_words.items() if entry.result == "Failed"}
+    told |= {(claim.type, meta.creator) for claim in release.spec.evidence if claim.result == "Failed"}
+    for key, failure in {(each.type, each.by): each for each in failed_evidence(release)}.items():
+        if key not in told:
+            yield _check(failure.type, "Failed", failure.by, None, failure.details)
     for obstacle in release.status.obstacles:
         if obstacle.gate == reasons.EVIDENCE:
             yield _check("evidence", NOT_COUNTED, None, None, obstacle.message)
@@ -205,8 +213,12 @@ def _result(promotion: Promotion, release: Release | None) -> Literal["Passed", 
     phase, passages = promotion.status.phase, release.status.environments if release else ()
     if phase is None or not phase.final:
         return PENDING
-    was_withdrawn = any(each.withdrawn for each in passages if each.promotion_uid == promotion.metadata.uid)
-    if phase is not Phase.SUCCEEDED or was_withdrawn or failed_watch(promotion):
+    own = (each for each in passages if each.promotion_uid == promotion.metadata.uid)
+    if (
+        phase is not Phase.SUCCEEDED
+        or any(each.withdrawn or each.needs_check for each in own)
+        or failed_watch(promotion)
+    ):
         return "NotPassed"
     return "Adopted" if promotion.status.adoption else PASSED
 

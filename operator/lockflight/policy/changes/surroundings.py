@@ -7,7 +7,7 @@ from typing import Final
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.history import CandidateTerms, EventType, HistoryEvent
-from lockflight.api.release import Release
+from lockflight.api.release import Release, ReleaseType
 from lockflight.api.release_record import AdverseEvent
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.approvals.failures import evidence_failures
@@ -99,7 +99,8 @@ def predecessor_setbacks(
 
     ``events`` are those of its application, and ``changes`` those of the earlier releases. What merely failed a test
     is left out: among hundreds of builds some always do, and this release has to pass the same tests itself. Only a
-    late fix tells that, too, about its candidate, because it is the reason for being late.
+    late fix tells that, too, about its candidate, because it is the reason for being late. The evidence of
+    a Config release's base is told because that is the same build.
     """
     candidate = change.spec.replaces.release if change.spec.replaces else None
     covered, stack = covered_versions(change, release), release.metadata.namespace
@@ -120,11 +121,12 @@ def predecessor_setbacks(
             yield event.with_fields(type=EventType.PREDECESSOR_REJECTED, at=event.at or each.at)
         else:
             yield event.with_fields(predecessor=True)
+    base = release.spec.based_on.name if release.spec.based_on and release.spec.type is ReleaseType.CONFIG else None
     others = [review for each in changes for review in bad_reviews(each)]
     for earlier in (each for each in siblings if each.spec.version in covered):
         others += [hold_event(earlier, earlier.hold)] if earlier.hold else []
-        for failure in evidence_failures(earlier) if earlier.metadata.name == candidate else ():
-            failed = HistoryEvent(type=EventType.FAILED, stack=stack, release=candidate)
+        for failure in evidence_failures(earlier) if earlier.metadata.name in (candidate, base) else ():
+            failed = HistoryEvent(type=EventType.FAILED, stack=stack, release=earlier.metadata.name)
             others.append(failed.with_fields(comment=f"evidence {failure.type}, says {failure.by or 'its build'}"))
     yield from (each.with_fields(predecessor=True) for each in others)
 

@@ -351,6 +351,7 @@ def _target_status(promotion: Promotion, releases: Mapping[str, Release]) -> Tar
         deployed_at=status.deployed_at,
         verified_at=status.verified_at,
         no_tests=status.without_tests or None,
+        unchecked=(status.verified_at is not None and not status.is_checked) or None,
         adopted=release.spec.adopts is not None or None,
     )
 

@@ -115,7 +115,7 @@ def _passes_upstream(s: Snapshot, verdict: Verdict, at: datetime, now: datetime)
 def _runs_upstream_again(s: Snapshot, verdict: Verdict, at: datetime, now: datetime) -> Snapshot | None:
     """Soak: the release runs upstream again from ``at`` on, and its pods and metrics are healthy."""
     release, is_unmeasured = s.release, verdict.reason == reasons.SOAK_NOT_MEASURED
-    needs_people = verdict.reason in (reasons.NOT_RUNNING_UPSTREAM, reasons.CRASHING_UPSTREAM)
+    needs_people = verdict.reason in (reasons.NOT_RUNNING_UPSTREAM, reasons.CRASHING_UPSTREAM, reasons.CRASHES_UNSEEN)
     if release is None or not (is_unmeasured or needs_people):
         return None
     for row in filter(None, (find_passage(s, name) for name in s.upstream)):
@@ -142,6 +142,7 @@ def _completed_passage(s: Snapshot, name: str, passage: Passage | None, at: date
         verified_at=row.verified_at or at,
         signed_off_at=at,
         withdrawn=None,
+        needs_check=None,
         unhealthy=None,
         running_since=row.running_since or (at if row.verified_at is None else None),
         images=row.images or images,

@@ -34,6 +34,7 @@ from lockflight.policy.calendar.times import YEARS, InvalidTime, load_time_zone
 from lockflight.policy.calendar.windows import FOREVER, critical_freezes, freeze_selects
 from lockflight.policy.changes.automatic import higher_version
 from lockflight.policy.changes.base_release import is_behind_production
+from lockflight.policy.changes.checks import emergency_owing_checks, step_to_check
 from lockflight.policy.changes.expected_route import lacks_only_a_change, with_expected_route
 from lockflight.policy.changes.following import Follower, missing_change
 from lockflight.policy.changes.override import target_in
@@ -58,7 +59,7 @@ from lockflight.policy.gates.way_ahead import expected_path
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
 from lockflight.policy.terms.commands import promote_command
 from lockflight.policy.terms.gate_traits import Cause, gates_where
-from lockflight.policy.terms.verdicts import NamedVerdict
+from lockflight.policy.terms.verdicts import NamedVerdict, waiting
 from lockflight.policy.upstream import find_passage
 
 _MAX_NOTES = 12
@@ -295,6 +296,10 @@ def _stage(
         return PathStage(name, tier, row.deployed_at, row.deployed_at, row.deployed_at, passed=row), release
     if row is not None and row.signed_off_at is not None and row.signed:
         return PathStage(name, tier, row.deployed_at, row.deployed_at, row.signed_off_at, passed=row), release
+    checking = step_to_check(release, effective) if emergency_owing_checks(s) is None else None
+    if checking is not None and checking.action is StepAction.REPAIR:
+        unchecked = waiting(reasons.UPSTREAM_NOT_PASSED, checking.why or "")
+        return PathStage(name, tier, blocked=NamedVerdict(reasons.ORDER, unchecked)), release
     reached = _reached(effective, _before(objects, release, name, now), stages, now)
     if reached is None or reached.year not in YEARS:
         return PathStage(name, tier), release

@@ -9,6 +9,7 @@ from lockflight.api import reasons
 from lockflight.api.common import Tier
 from lockflight.api.promotion import Action
 from lockflight.policy.changes.back_out import back_out
+from lockflight.policy.changes.checks import with_owed_checks
 from lockflight.policy.gates import (
     access_ladder,
     admission,
@@ -117,6 +118,7 @@ def _evaluate_cluster(s: Snapshot, now: datetime, *, assume_approval: bool) -> t
     if bypass is not None:
         bypass = replace(bypass, approved=True) if assume_approval else bypass
         verdicts = bypass.apply(verdicts, now, evaluate_one)
+    verdicts[reasons.ORDER] = with_owed_checks(verdicts[reasons.ORDER], s)
     return tuple(NamedVerdict(name, verdict) for name, verdict in verdicts.items())
 
 

@@ -238,7 +238,7 @@ def _proof_of(inputs: GateInput, name: str, rule: EmergencyTerms, visited: froze
         debts = (
             SkippedGate(Bypass.SIGN_OFFS, f"{release} is not signed off in {each.name} yet", each.name)
             for each in passages
-            if not each.signed
+            if each.signed_off_at is None
         )
         return _UpstreamProof((name,), tuple(debts))
     environment = inputs.snapshot.upstream.get(name)

@@ -18,12 +18,13 @@ from lockflight.api.release import Passage
 from lockflight.policy.analysis.measuring import expected_end, time_to_measure, why_blind
 from lockflight.policy.analysis.soak import deciding_analyses, result_of, soak_checks
 from lockflight.policy.environments.soak_time import current_interruption, soak_ends_at, soaked_time
-from lockflight.policy.snapshot import GateInput, needs_release_and_environment
+from lockflight.policy.gates.crashes import with_crashes
+from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, needs_release_and_environment
 from lockflight.policy.terms.commands import promote_command
 from lockflight.policy.terms.progress import start_order
-from lockflight.policy.terms.status_text import describe_analysis
+from lockflight.policy.terms.status_text import describe_analysis, describe_missing_soak
 from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
-from lockflight.policy.upstream import passed_environments, upstream_path
+from lockflight.policy.upstream import UpstreamPath, passed_environments, upstream_path
 
 _INTERRUPTED: Final = {
     InterruptionCause.GONE: (reasons.NOT_RUNNING_UPSTREAM, "is gone from there: promote it there again"),
@@ -50,12 +51,28 @@ _INTERRUPTED: Final = {
 @needs_release_and_environment
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/soak.md."""
-    required = parse_duration(inputs.effective.spec.soak or "0s")
     upstream = upstream_path(inputs, now)
-    if not required or not upstream.names:
+    soaked = _evaluate_time(inputs, upstream, now)
+    # New values for what runs here already bring no crash with them.
+    return with_crashes(soaked, inputs, now) if soaked.open and not upstream.is_proven_here else soaked
+
+
+def soak_without_upstream(effective: EffectiveEnvironment) -> str | None:
+    """The soak that the rules ask for, if there is no environment in which a release could soak."""
+    soak = effective.spec.soak
+    return soak if soak and parse_duration(soak) and not effective.promotes_from else None
+
+
+def _evaluate_time(inputs: GateInput, upstream: UpstreamPath, now: datetime) -> Verdict:
+    required = parse_duration(inputs.effective.spec.soak or "0s")
+    if not required:
         return not_applicable("this environment requires no soak time")
+    if soak := soak_without_upstream(inputs.effective):
+        return not_applicable(describe_missing_soak(inputs.effective.name, soak))
     if upstream.is_proven_here and upstream.skipped:
         return not_applicable("the release already runs here")
+    if not upstream.names:
+        return not_applicable(f"nothing soaks, because its route skips {', '.join(upstream.skipped)}")
     passages = passed_environments(inputs, upstream)
     verdicts = {name: _soaked_and_healthy(inputs, name, passages, required, now) for name in upstream.names}
     closed = [verdict for verdict in verdicts.values() if not verdict.open]

@@ -44,7 +44,13 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         risk.level,
         risk.unhealthy,
         risk.deleted_data,
-        standard_objection(inputs.snapshot.adverse_events, inputs.release, inputs.effective.name, change),
+        standard_objection(
+            inputs.snapshot.adverse_events,
+            inputs.release,
+            inputs.effective,
+            change,
+            inputs.snapshot.releases_by_name.get,
+        ),
     )
     approvals = pattern_approvals(standard, control.standard.catalog, inputs.snapshot.stack, inputs.effective)
     return check_pattern(

@@ -25,7 +25,7 @@ from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.approvals.replaced import describe_replacement
 from lockflight.policy.approvals.required import same_person
 from lockflight.policy.calendar.meetings import Meeting
-from lockflight.policy.changes.asked import decide_by
+from lockflight.policy.changes.asked import asks_again, decide_by
 from lockflight.policy.changes.back_out import review_waits_until
 from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.lifecycle import (
@@ -125,7 +125,8 @@ def _approval_request(change: ChangeRequest, release: Release | None, step: Next
     """People are reminded before each meeting that could decide, and not only before the step's deadline."""
     is_ratification, role = step.action is StepAction.RATIFY, step.who or ""
     heading, decision = f"{step.action.value} {change.metadata.name}", step.action.value.lower()
-    item = _change_request(change, step, heading, decision, *_answers(change, role))
+    again = [f"again/{len(change.status.approvals)}"] if asks_again(change) else []
+    item = _change_request(change, step, heading, decision, *_answers(change, role), *again)
     return replace(
         item,
         details=_about_change(change, release, step, meeting),

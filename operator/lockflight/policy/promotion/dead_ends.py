@@ -22,6 +22,7 @@ from lockflight.policy.promotion.refusals import content_refusal
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.commands import plan_command, promote_command
 from lockflight.policy.terms.debts import open_debts
+from lockflight.policy.terms.status_text import describe_missing_check, ways_to_a_check
 from lockflight.policy.terms.versions import runs_higher_version
 
 
@@ -101,6 +102,16 @@ def _rejection(environment: str, reason: str, message: str) -> DeadEnd:
     return DeadEnd(environment, reason, f"{environment} rejects it: {message}")
 
 
+def _does_not_count(passage: Passage, again: str) -> DeadEnd | None:
+    name = passage.name
+    if cause := passage.withdrawn or passage.unhealthy:
+        message = f"its result in {name} no longer counts ({cause}): when that is settled, {again}"
+        return DeadEnd(name, reasons.UPSTREAM_RESULT_WITHDRAWN, message)
+    if passage.needs_check:
+        return DeadEnd(name, reasons.UPSTREAM_NOT_PASSED, f"{describe_missing_check(passage)}: {ways_to_a_check(name)}")
+    return None
+
+
 def _dead_end(way: Way, name: str, now: datetime, visited: frozenset[str]) -> DeadEnd | None:
     release = way.release
     if name not in way.environments:
@@ -120,9 +131,8 @@ def _dead_end(way: Way, name: str, now: datetime, visited: frozenset[str]) -> De
     if passage is not None:
         if passage.signed or release.spec.adopts is not None:
             return None
-        if cause := passage.withdrawn or passage.unhealthy:
-            message = f"its result in {name} no longer counts ({cause}): when that is settled, {again}"
-            return DeadEnd(name, reasons.UPSTREAM_RESULT_WITHDRAWN, message)
+        if (end := _does_not_count(passage, again)) is not None:
+            return end
     last = _last_deployment(own, now)
     if last is not None and last.status.phase is Phase.SUCCEEDED:
         # The release's status is about to say so.

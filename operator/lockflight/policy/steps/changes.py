@@ -26,11 +26,11 @@ from lockflight.policy.changes.emergency import (
     owes_ratification,
     ratification_refused_by,
 )
+from lockflight.policy.changes.leaving import cancel_step, instead_of_edit, make_way, normal_change_step
 from lockflight.policy.changes.lifecycle import asked_to_accept, asked_to_approve, asked_to_confirm
 from lockflight.policy.changes.outcome import actual_outcome
 from lockflight.policy.changes.readiness import why_not_ready
 from lockflight.policy.changes.review import owes_security_impact, review_command_for
-from lockflight.policy.changes.standard import can_become_normal
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.steps.deadlines import train_missed_by
@@ -39,7 +39,6 @@ from lockflight.policy.terms.commands import schedule_command, step_option
 from lockflight.policy.terms.debts import SETTLED_BY_REVIEW, acceptance, debt_title, open_debts
 from lockflight.policy.terms.progress import is_in_all_clusters
 from lockflight.policy.terms.steps import (
-    AS_NORMAL_CHANGE,
     ASSESSMENT,
     SCHEDULE,
     SECURITY_IMPACT,
@@ -93,35 +92,10 @@ def steps_to_authorize(change: ChangeRequest, release: Release | None) -> Iterat
         yield step(StepAction.WAIT, None, what, change, why=status.waits_for, at=start)
 
 
-def cancel_step(change: ChangeRequest, why: str | None) -> NextStep:
-    """Nothing can be deployed under the change."""
-    name = change.metadata.name
-    return step(
-        StepAction.END,
-        REQUESTER,
-        f"cancel change {name}",
-        change,
-        why=why,
-        command=f"lockflight -n {change.metadata.namespace} change cancel {name} --reason WHY",
-        kubectl=patch_spec(change, {"cancel": {"reason": "WHY"}}),
-    )
-
-
 def unless_too_late(found: NextStep, change: ChangeRequest) -> NextStep:
     """The step, unless it is an edit of a change that has been used, and therefore stays as it is."""
     is_too_late = found.action is StepAction.EDIT_CHANGE and bool(change.status.used_by)
-    return _instead_of_edit(change, found.why) if is_too_late else found
-
-
-def _instead_of_edit(change: ChangeRequest, why: str | None) -> NextStep:
-    cause = "it has been used" if change.status.used_by else "somebody has decided on it"
-    return _make_way(change, f"{why}; it is too late to edit this one, because {cause}")
-
-
-def _make_way(change: ChangeRequest, why: str) -> NextStep:
-    """Once the change is canceled, the steps ask for another one."""
-    cancel = cancel_step(change, why)
-    return cancel.with_fields(action=StepAction.EDIT_CHANGE, what=f"{cancel.what}, to make way for another")
+    return instead_of_edit(change, found.why) if is_too_late else found
 
 
 def is_refused_emergency(change: ChangeRequest) -> bool:
@@ -134,17 +108,8 @@ def step_to_normal_change(change: ChangeRequest, reason: str, why: str) -> NextS
     """The way from a standard or emergency change to a normal one; None if it can keep its type despite ``reason``."""
     if is_emergency(change) and reason in _NO_EMERGENCY:
         # Nobody is advised to rate an incident higher in order to get through.
-        return _make_way(change, why)
-    if reason not in _NEEDS_NORMAL_CHANGE:
-        return None
-    if not can_become_normal(change):
-        return _instead_of_edit(change, why)
-    name, spec = change.metadata.name, AS_NORMAL_CHANGE
-    command = f"lockflight -n {change.metadata.namespace} change edit {name} --normal --assessment RISK"
-    if change.spec.impact is None or not change.spec.impact.security:
-        command, spec = f"{command} --security-impact IMPACT", {**spec, **SECURITY_IMPACT}
-    what, patch = f"make change {name} a normal one", patch_spec(change, spec)
-    return step(StepAction.EDIT_CHANGE, REQUESTER, what, change, why=why, command=command, kubectl=patch)
+        return make_way(change, why)
+    return normal_change_step(change, why) if reason in _NEEDS_NORMAL_CHANGE else None
 
 
 def _steps_to_complete(change: ChangeRequest) -> Iterator[NextStep]:

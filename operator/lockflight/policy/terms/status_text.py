@@ -1,11 +1,14 @@
 """Parts of a status in words, for both the messages of the operator and the commands that show them."""
 
 from collections.abc import Iterable, Sequence
+from datetime import datetime
 from typing import Final
 
 from lockflight.api.analysis import Analysis
 from lockflight.api.canaries import CanaryState, CanaryStatus
 from lockflight.api.coverage import Coverage
+from lockflight.api.environment import TargetStatus
+from lockflight.api.release import Passage
 from lockflight.api.running import RunningComponent
 from lockflight.policy.terms.services import describe_absence
 
@@ -24,6 +27,29 @@ def is_in_stack(environment: str, stack: str | None) -> bool:
 def no_tests_in(verifications: Sequence[str] | None) -> str:
     """What is said in place of "verified" if these verifications ran nothing; empty if there are none."""
     return f"no tests in {', '.join(verifications)}" if verifications else ""
+
+
+def when_verified(proof: Passage | TargetStatus) -> datetime | str | None:
+    """The time of its verification, or what is said in its place if no check ran."""
+    return no_tests_in(proof.no_tests) or ("no test passed" if proof.unchecked else proof.verified_at)
+
+
+def describe_missing_check(passage: Passage) -> str:
+    """Why a release has not passed an environment of tier SystemTest, although nothing has failed there."""
+    return f"it does not pass {passage.name}, because no check ran there ({no_tests_in(passage.no_tests)})"
+
+
+def ways_to_a_check(environment: str) -> str:
+    """What people can do about that."""
+    return (
+        "release a version whose chart has a Helm test, or add a Job or an external check to spec.exit.verification "
+        f"of {environment} and promote it there again"
+    )
+
+
+def describe_missing_soak(environment: str, soak: str | None) -> str:
+    """What is said where the rules ask for a soak that cannot take place."""
+    return f"nothing soaks, although the rules ask for {soak}: no environment comes before {environment}"
 
 
 def join_names(names: Iterable[str], limit: int = 12) -> str:

@@ -127,6 +127,8 @@ def _still_needed(requests: Sequence[DecisionRequest], own_roles: Sequence[str])
 def _following(objects: ReadableObjects, promotion: Promotion, release: Release) -> list[str]:
     """What happens once the release is accepted, in a sentence or two for each environment that comes next."""
     here, stack = promotion.spec.environment_ref.name, objects.all(Environment, (release.metadata.namespace,))
+    if any(each.name == here and each.needs_check for each in release.status.environments):
+        return ["Even if it is accepted, only an emergency takes it further before a check has run here."]
     following = [objects.rules_of(each) for each in stack if here in upstream_environments(each, stack)]
     sentences = []
     for rules in (each for each in following if not each.spec.retired):

@@ -188,7 +188,9 @@ def _evaluate_debt(row: Debt, s: Snapshot, now: datetime, *, only_reviews: bool 
         return None
     inputs = GateInput(s, s.release, s.environment, s.effective)
     if row.gate in (Bypass.ORDER, Bypass.SIGN_OFFS) and row.upstream is not None:
-        verdict = check_passage(inputs, row.upstream)
+        # Without its emergency, the release has to have the check that ran, too.
+        as_planned = replace(inputs, snapshot=replace(s, changes=()))
+        verdict = check_passage(as_planned if row.gate == Bypass.ORDER else inputs, row.upstream)
         return Verdict(verdict.outcome, verdict.reason, verdict.message or f"passed {row.upstream}")
     if row.gate == Bypass.PROVENANCE:
         return provenance.evaluate_debt(inputs, now)

@@ -45,6 +45,7 @@ from lockflight.policy.changes.strategies import Reversal
 from lockflight.policy.environments.replaced import is_replaced_by_hand
 from lockflight.policy.environments.settings import lower_environments_not_passed, unreachable_because
 from lockflight.policy.environments.urgency import is_emergency
+from lockflight.policy.gates.soak import soak_without_upstream
 from lockflight.policy.promotion.change_decision import ChangeInputs
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.digests import change_digest
@@ -489,11 +490,10 @@ def plans_of(
         if isinstance(answer, PlanProblem):
             problems.append(f"{name}: {answer.message}")
         elif name not in kept_names:
-            plans.append(
-                _plan_for_environment(
-                    change, answer, controlled=effective_environments[name].spec.change_control is not None
-                )
-            )
+            effective = effective_environments[name]
+            plan = _plan_for_environment(change, answer, controlled=effective.spec.change_control is not None)
+            deploys = not (change.spec.removes or plan.adoption)
+            plans.append(plan.with_fields(soak_without_upstream=soak_without_upstream(effective) if deploys else None))
     return tuple(sorted(plans, key=lambda plan: order.index(plan.environment))), tuple(problems)
 
 
@@ -567,7 +567,8 @@ async def _evaluate_standard_change(
             ballot = pattern_approvals(standard, rule.catalog, change.metadata.namespace, effective_environments[name])
             count = ballot.count(await ask_rights(deps, ballot.questions(), fresh=False))
             events = await adverse_events(deps, assessment.release, change)
-            objection = standard_objection(events, assessment.release, name, change)
+            find = partial(deps.store.get, Release, change.metadata.namespace)
+            objection = standard_objection(events, assessment.release, effective_environments[name], change, find)
             targets = (replace(each, objection=objection) for each in assessment.targets)
             verdicts += [
                 judge_standard_change(standard, rule, count, uses, target, now, asking=own_promotion)

@@ -15,6 +15,7 @@ from lockflight.policy.approvals.lasting import rejection_subject, rejects_other
 from lockflight.policy.calendar.aboard import stops_in_force
 from lockflight.policy.calendar.boarding import UnknownTrain
 from lockflight.policy.calendar.times import InvalidTime
+from lockflight.policy.changes.change import with_unseen_crashes
 from lockflight.policy.changes.change_route import route_of_change
 from lockflight.policy.changes.past import (
     Past,
@@ -56,6 +57,7 @@ async def with_past(deps: Deps, change: ChangeRequest, status: ChangeRequestStat
         for name in releases_of(change)
         for each in deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, *name)
     ]
+    status = with_unseen_crashes(change, status, promotions)
     status = status.with_fields(route=route_of_change(planned, releases, promotions))
     recorded, problem = list[HistoryEvent](), None
     current = [*_train_holds(deps, planned, releases), *_lost_companions(deps, planned)]

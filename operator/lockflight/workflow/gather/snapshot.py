@@ -32,6 +32,7 @@ from lockflight.policy.changes.standard import is_unfit
 from lockflight.policy.environments.effective import allowed_attempts, merge_baseline
 from lockflight.policy.environments.handovers import awaiting_new_name, lost_fixes
 from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.environments.soak_time import current_interruption
 from lockflight.policy.environments.targets import revisions_from_status
 from lockflight.policy.environments.waves import promotions_in
 from lockflight.policy.snapshot import (
@@ -226,13 +227,15 @@ def _with_environment(context: ReadContext, objects: Objects, snapshot: Snapshot
         snapshot = replace(snapshot, signing=signing_of(context, objects.environments))
     destinations = tuple(_destinations(context, objects, effective))
     has_emergency = any(map(is_emergency, (*objects.changes, *objects.hotfix_changes)))
-    # Some routes skip environments or sign-offs, and results can be withdrawn: then all upstream ones matter.
+    # Some routes skip environments or sign-offs, results can be withdrawn, and pods can crash:
+    # then all upstream ones matter.
     # They also do for a promotion that does not exist yet, because people are told where its release has to go first.
     all_upstream = (
         bool(destinations)
         or snapshot.promotion.metadata.uid == PLANNED_UID
         or has_emergency
         or (release is not None and any(each.skipped_sign_offs for each in release.status.environments))
+        or (release is not None and any(map(current_interruption, release.status.environments)))
         or (release is not None and (release.spec.type is ReleaseType.HOTFIX or may_have_withdrawn_results(release)))
     )
     upstream = _upstream_environments(context, objects, effective, all_upstream=all_upstream)

@@ -585,16 +585,18 @@ async def _complete(run: Run, s: Snapshot, release: Release, effective: Effectiv
     status = run.status.with_fields(
         verified_at=now, beside=verified_with, watch=begin_watch(run, s, release, effective)
     )
-    verified = f"had {no_tests_in(status.without_tests)}" if status.without_tests else "verified"
+    verified = " and verified" if status.is_checked else ""
+    if status.without_tests:
+        verified = f" and had {no_tests_in(status.without_tests)}"
     if effective.spec.exit and effective.spec.exit.sign_offs and run.promotion.spec.action is Action.DEPLOY:
-        status = enter_phase(status, Phase.AWAITING_SIGN_OFF, now, f"{verified}; waiting for sign-off")
-        message = "; ".join(filter(None, (f"applied and {verified}; waiting for sign-off", kept)))
+        status = enter_phase(status, Phase.AWAITING_SIGN_OFF, now, f"applied{verified}; waiting for sign-off")
+        message = "; ".join(filter(None, (f"applied{verified}; waiting for sign-off", kept)))
     else:
         where = ", ".join(wave.cluster for wave in run.status.waves) or run.namespace
         # The message stays when another release has long taken its place.
         is_adopted = release.spec.adopts and run.promotion.spec.action is Action.DEPLOY
         how = f"was adopted in {where}" if is_adopted else f"was deployed to {where}"
-        result = f"{release.metadata.name} {how} {'as it ran' if release.spec.adopts else f'and {verified}'}"
+        result = f"{release.metadata.name} {how}{' as it ran' if release.spec.adopts else verified}"
         if run.promotion.spec.action is Action.ROLLBACK:
             result = f"as a rollback, {result}"
         if status.returning_values is not None:

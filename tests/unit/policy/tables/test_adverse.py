@@ -62,6 +62,11 @@ def event(kind, environment="production", source="uid-other", **given):
     return AdverseEvent.model_construct(**facts, **place, source_uid=source, event=happened)
 
 
+def objection(happened, made, target, own_change):
+    effective = replace(patch_world().effective, name=target)
+    return adverse.standard_objection([happened], made, effective, own_change, {}.get)
+
+
 @pytest.mark.parametrize(
     ("happened", "target", "made", "objects"),
     [
@@ -77,7 +82,7 @@ def event(kind, environment="production", source="uid-other", **given):
     ],
 )
 def test_an_adverse_event_excludes_standard_changes_unless_it_is_routine_or_their_own(happened, target, made, objects):
-    assert bool(adverse.standard_objection([happened], release(passed=()), target, made)) is objects
+    assert bool(objection(happened, release(passed=()), target, made)) is objects
 
 
 @pytest.mark.parametrize(
@@ -92,7 +97,7 @@ def test_an_adverse_event_excludes_standard_changes_unless_it_is_routine_or_thei
 )
 def test_a_verified_deployment_after_an_adverse_event_answers_it(proof, at, objects):
     made = release(passed=(proof,))
-    assert bool(adverse.standard_objection([event("FAILED", at=at)], made, "production", None)) is objects
+    assert bool(objection(event("FAILED", at=at), made, "production", None)) is objects
 
 
 @pytest.mark.parametrize("given", [{"rejected_changes": ("chg-1",)}, {"adverse_events": (event("BACKED_OUT"),)}])

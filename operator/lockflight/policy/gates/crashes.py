@@ -1,0 +1,99 @@
+"""The part of gate Soak for tier Production: a release that keeps crashing upstream enters only if a person says so.
+
+The crashes void no approval, because the test environment may be at fault. One approval since they began is enough, and
+the gate opens without it when they stop.
+"""
+
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+from typing import Final
+
+from lockflight.api import reasons
+from lockflight.api.common import ChangeType, Tier
+from lockflight.api.health import HealthState, InterruptionCause, TargetHealth
+from lockflight.api.next_steps import StepAction
+from lockflight.api.promotion import WaitingFor
+from lockflight.policy.approvals.decisions import change_approvals_for_target, how_to_approve
+from lockflight.policy.approvals.required import barred_from_approving
+from lockflight.policy.changes.fixes.acceptance import accepting_roles
+from lockflight.policy.changes.leaving import normal_change_step
+from lockflight.policy.environments.soak_time import current_interruption
+from lockflight.policy.environments.urgency import is_emergency
+from lockflight.policy.snapshot import GateInput
+from lockflight.policy.terms.steps import step
+from lockflight.policy.terms.verdicts import Verdict, format_utc, passed, waiting
+from lockflight.policy.upstream import find_passage
+
+_LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
+_MAX_PAUSE: Final = timedelta(hours=1)
+"""The longest time between two crashes of one series."""
+
+
+def with_crashes(soaked: Verdict, inputs: GateInput, now: datetime) -> Verdict:
+    """The verdict of gate Soak, given the open one about the time alone."""
+    s, change, roles = inputs.snapshot, inputs.snapshot.change, accepting_roles(inputs.effective)
+    if inputs.effective.spec.tier is not Tier.PRODUCTION or (change is not None and is_emergency(change)):
+        return soaked
+    crashes = sorted(_crashes_upstream(inputs))
+    if not crashes:
+        return soaked
+    since, places = crashes[-1][0], ", ".join(dict.fromkeys(name for _, name in crashes))
+    problem = f"{inputs.release.metadata.name} has kept crashing in {places} since {format_utc(since)}"
+    # Gate ChangeControl waits for approvals that are still to come, and their authors read of the crashes.
+    undecided = passed(f"{soaked.message}; {problem}, so only an approval since then lets it in")
+    if change is None:
+        return undecided
+    if change.spec.type is ChangeType.STANDARD:
+        message = f"{problem}, which a standard change does not cover: remove the cause, or create a normal change"
+        way_on = normal_change_step(change, message)
+        requester = WaitingFor(who="requester", what=way_on.what)
+        return waiting(reasons.CRASHES_UNSEEN, message, waiting_for=[requester]).opened_by(way_on)
+    ballot = change_approvals_for_target(s, change, (), change.status.plan_digest, now=now)
+    deciding = {*roles, *(need.role for need in change.status.required_approvals or ())}
+    if person := ballot.approver_since(since, "", deciding, s.rights, now):
+        return passed(f"{soaked.message}; {problem}, and {person} has approved it since")
+    if not roles or not ballot.approver_since(_LONG_AGO, "", deciding, s.rights, now):
+        return undecided
+    whole, role = s.bulk_change or change, roles[0]
+    name = whole.metadata.name
+    command = f"lockflight -n {whole.metadata.namespace} approve {name} --role {role}"
+    approval = step(
+        StepAction.APPROVE,
+        role,
+        f"approve change {name}",
+        whole,
+        count=1,
+        barred=tuple(barred_from_approving(change, inputs.release)) or None,
+        command=command,
+        kubectl=how_to_approve(whole, role, whole.status.plan_digest),
+    )
+    message = (
+        f"{problem}, and nobody has approved it since: remove the cause, or, if the release is not at fault, have it "
+        f"approved once more with {command}"
+    )
+    approver = WaitingFor(who=role, what=f"one more approval of {name}")
+    return waiting(reasons.CRASHES_UNSEEN, message, waiting_for=[approver]).opened_by(approval)
+
+
+def _crashes_upstream(inputs: GateInput) -> Iterator[tuple[datetime, str]]:
+    """Since when, and in which environment, for each cluster in which it keeps crashing.
+
+    The proof joins the interruptions of all clusters, so it only tells where to look.
+    """
+    for name, upstream in inputs.snapshot.upstream.items():
+        passage, environment = find_passage(inputs.snapshot, name), upstream.environment
+        if passage is None or environment is None or upstream.spec.tier is Tier.LOCAL:
+            continue
+        targets = (each for each in environment.status.targets if each.release == inputs.release.metadata.name)
+        for health in filter(None, map(environment.health_of, targets)) if current_interruption(passage) else ():
+            if (since := _crashing_since(health)) is not None:
+                yield since, name
+
+
+def _crashing_since(health: TargetHealth) -> datetime | None:
+    """Scaling down or deleting what keeps crashing does not show that it would have stopped."""
+    if health.crashes is not None and health.crashes.is_lasting:
+        return health.crashes.since
+    series = (each for each in health.interruptions if each.cause is InterruptionCause.CRASHING)
+    cut_short = (each.since for each in series if each.until is not None and health.since - each.until < _MAX_PAUSE)
+    return max(cut_short, default=None) if health.state is HealthState.GONE else None
