@@ -10,6 +10,7 @@ from lockflight.policy.notifications.requests import change_requests
 from tests.workflow import test_bulk as bulk
 from tests.workflow import test_standard as standard
 from tests.workflow.hubs import backed_up_hub
+from tests.workflow.terminal import run_as
 from tests.workflow.world import PRODUCTION
 
 BACKUP = "Condition: only after the backup"
@@ -53,7 +54,8 @@ async def test_a_confirmation_starts_the_deployment_and_is_sealed(fake, person):
     assert fake.records(AuditAction.APPROVED)[-1].spec.facts["confirms"] == [0]
     sealed = fake.records(AuditAction.APPLIED)[0].spec.facts["authorization"]
     condition = {"index": 0, "role": "cab", "by": "alice", "text": "only after the backup", "confirmedBy": person}
-    assert sealed["conditions"] == [condition]
+    confirmed_at = (await fake.status("ChangeRequest", "chg"))["observed"][1]["at"]
+    assert sealed["conditions"] == [{**condition, "endedAt": confirmed_at}]
     assert [sealed["approvals"][0][key] for key in ("by", "condition", "confirmedBy")] == [
         "alice",
         condition["text"],
@@ -65,6 +67,10 @@ async def test_a_confirmation_starts_the_deployment_and_is_sealed(fake, person):
     "entries",
     [
         [{"person": "bob"}],
+        [{}],
+        [{"person": "bob"}, {"decision": "Withdrawn"}],
+        [{"person": "bob", "takesBack": [0]}],
+        [{"person": "bob"}, {"person": "carl", "onBehalfOf": "alice", "decision": "Withdrawn", "takesBack": [0]}],
         [{"person": "jo", "confirms": [0]}],
         [{"person": "bob", "role": "business", "confirms": [0]}],
         [{"person": "bob", "confirms": [1, -1, 7]}],
@@ -93,9 +99,19 @@ async def test_a_condition_outlasts_an_edit_until_its_author_takes_it_back(fake,
     await fake.settle()
     assert await fake.gate(promotion, "ChangeControl") == "ConditionUnmet"
 
-    await fake.approve("chg", decision=decision)
+    command = {"Approved": "approve", "Withdrawn": "withdraw"}[decision]
+    shown = await run_as(fake, "alice", [command, "chg", "--yes"], "payments")
+    await fake.settle()
+    assert "condition 0 of alice (cab), not confirmed yet: only after the backup" in shown.output
+    assert await fake.gate(promotion, "ChangeControl") == "ConditionUnmet"
+
+    await run_as(fake, "alice", [command, "chg", "--take-back", "0", "--yes"], "payments")
     await fake.settle()
     assert await fake.phase(promotion) == "Succeeded"
+    (sealed,) = fake.records(AuditAction.APPLIED)[0].spec.facts["authorization"]["conditions"]
+    assert (sealed["takenBackBy"], "confirmedBy" in sealed) == ("alice", False)
+    minutes = await run_as(fake, "bob", ["cab", "minutes", "--meeting", f"{fake.clock.now():%Y-%m-%d}"], "payments")
+    assert f"taken back by alice, {fake.clock.now():%Y-%m-%d %H:%M}" in " ".join(minutes.output.split())
 
 
 async def test_approvals_expire_while_they_wait_for_a_confirmation(fake):

@@ -337,16 +337,20 @@ spec:
       || variables.serviceAccount
       || variables.refusals[0] == ''
     messageExpression: |-
-      'only a person can approve, and ' + variables.refusals[0]
+      'only a person can '
+      + (variables.word == 'Rejected' ? 'reject' : variables.word == 'Withdrawn' ? 'withdraw' : 'approve')
+      + ', and ' + variables.refusals[0]
     message: refused by lockflight-people-changerequests-approvals
     reason: Forbidden
   - expression: |-
       !variables.judged
       || authorizer.group('lockflight.dev').resource('approvalroles').namespace(variables.stack).name(variables.role).check(variables.verb).allowed()
     messageExpression: |-
-      'you cannot approve as \'' + variables.role + '\''
-      + (variables.principal == '' ? '' : ' for ' + variables.principal) + ': ask for the permission '
-      + variables.verb + ' on approvalroles/' + variables.role + ' in namespace ' + variables.stack
+      'you cannot '
+      + (variables.word == 'Rejected' ? 'reject' : variables.word == 'Withdrawn' ? 'withdraw' : 'approve')
+      + ' as \'' + variables.role + '\'' + (variables.principal == '' ? '' : ' for ' + variables.principal)
+      + ': ask for the permission ' + variables.verb + ' on approvalroles/' + variables.role
+      + ' in namespace ' + variables.stack
     message: refused by lockflight-people-changerequests-approvals
     reason: Forbidden
   - expression: |-
@@ -403,14 +407,17 @@ spec:
         && !(variables.user in variables.editors)
         && !(variables.user in variables.submissions.map(s, s.?by.orValue('')))
     messageExpression: |-
-      'four eyes: ' + variables.user
-      + ' created, requested, submitted or edited this object and cannot approve: ask somebody else'
+      'four eyes: ' + variables.user + ' created, requested, submitted or edited this object and cannot '
+      + (variables.word == 'Rejected' ? 'reject' : variables.word == 'Withdrawn' ? 'withdraw' : 'approve')
+      + ': ask somebody else'
     message: refused by lockflight-people-changerequests-approvals
     reason: Forbidden
   - expression: '!variables.approves || size(variables.userIsBarredAs) == 0'
     messageExpression: |-
       'four eyes: ' + variables.user + ' may be the same person as ' + variables.userIsBarredAs[0]
-      + ', who made or requested this, so you cannot approve: ask somebody else. If these are two persons, the platform team can say so in the chart value identities.aliases'
+      + ', who made or requested this, so you cannot '
+      + (variables.word == 'Rejected' ? 'reject' : variables.word == 'Withdrawn' ? 'withdraw' : 'approve')
+      + ': ask somebody else. If these are two persons, the platform team can say so in the chart value identities.aliases'
     message: refused by lockflight-people-changerequests-approvals
     reason: Forbidden
   - expression: |-

@@ -297,13 +297,16 @@ spec:
       || (
         variables.entry.?answers.orValue([]).all(i,
           i >= 0
-          && i < size(variables.was.?approvals.orValue([]))
-          && variables.was.?approvals.orValue([])[i].?deferred.orValue(false)
+            && i < size(variables.was.?approvals.orValue([]))
+            && variables.was.?approvals.orValue([])[i].?deferred.orValue(false)
+          || variables.was.?inheritedPauses.orValue([]).exists(p,
+            p.number == i && p.type != 'Condition' && !has(p.openIn)
+          )
         )
       )
     messageExpression: |-
-      'answers can only name deferrals in status.approvals: lockflight -n ' + variables.stack
-      + ' change answer ' + variables.name + ' --comment TEXT'
+      'answers can only name deferrals in status.approvals, and those in status.inheritedPauses, or holds there whose change has ended: lockflight -n '
+      + variables.stack + ' change answer ' + variables.name + ' --comment TEXT'
     message: refused by lockflight-people-changerequests-submissions
     reason: Invalid
   - expression: |-

@@ -217,9 +217,11 @@ LISTS = (
         statements=("comment",),
         # Otherwise, a deferral could arrive with its answer already next to it.
         open=f"variables.entry.?answers.orValue([]).all(i, i >= 0 && i < size({_APPROVALS}) && "
-        f"{_APPROVALS}[i].?deferred.orValue(false))",
-        closed_message="'answers can only name deferrals in status.approvals: lockflight -n ' + variables.stack + "
-        "' change answer ' + variables.name + ' --comment TEXT'",
+        f"{_APPROVALS}[i].?deferred.orValue(false) || variables.was.?inheritedPauses.orValue([]).exists(p, "
+        "p.number == i && p.type != 'Condition' && !has(p.openIn)))",
+        closed_message="'answers can only name deferrals in status.approvals, and those in status.inheritedPauses, or "
+        "holds there whose change has ended: lockflight -n ' + variables.stack + ' change answer ' + variables.name + "
+        "' --comment TEXT'",
         command="(has(variables.entry.answers) ? 'change answer ' + variables.name + ' --comment ANSWER' : "
         f"'change submit ' + {_IN_ROLE})",
     ),
@@ -623,6 +625,8 @@ def _person(row: PeopleList) -> Iterator[Check]:
 
 def _action_text(row: PeopleList) -> str:
     """For the middle of a string in CEL."""
+    if row.deputies:
+        return f"' + {_DECIDE} + '"
     return "' + variables.verb + '" if row.waiver else row.action_text
 
 

@@ -98,7 +98,9 @@ class Submission(Schema):
         None, description="Generation submitted. Set automatically; any other value than the current one is refused."
     )
     answers: Annotated[tuple[int, ...], Field(max_length=32)] | None = Field(
-        None, description="Indexes of the deferrals in approvals that the comment answers."
+        None,
+        description="Indexes of the deferrals in approvals that the comment answers, or numbers of the deferrals and "
+        "holds in inheritedPauses that this ends.",
     )
 
 

@@ -59,6 +59,7 @@ from lockflight.api.fixes import FixName, UndoneFixes
 from lockflight.api.history import ChangeHistory, ChangeTrain
 from lockflight.api.next_steps import NEXT_STEPS, NextSteps
 from lockflight.api.obstacles import MAX_OBSTACLES, ClosedGate
+from lockflight.api.pauses import InheritedPauses
 from lockflight.api.removals import RemovalOptions, Removals, WithRemovalOptions
 from lockflight.api.replacing import MAX_REPLACED, ImmutableChange
 from lockflight.api.restored import Restorable
@@ -447,7 +448,10 @@ class Approval(Decision):
     )
     confirms: Annotated[tuple[int, ...], Field(max_length=32)] | None = Field(
         None,
-        description="With Approved, on a change: the indexes of earlier approvals in this role whose condition is met.",
+        description="With Approved, on a change: the indexes of the conditions in this role that are met.",
+    )
+    takes_back: Annotated[tuple[int, ...], Field(max_length=32)] | None = Field(
+        None, description="On a change: the indexes of the person's own conditions in this role that no longer apply."
     )
     accepts_loss_of: Annotated[tuple[FixName, ...], Field(max_length=32)] | None = Field(
         None, description="With Approved, on a change: the fixes in status.undoes that production may lose."
@@ -468,6 +472,11 @@ class Observed(Schema):
     base: Digest | None = Field(None, description="Digest of what was running in the targets at that time.")
     enforces_condition: bool | None = Field(
         None, description="true: its condition has to be confirmed. Conditions that older operators saw are notes."
+    )
+    delegation: Literal["Unchecked", "Missing"] | None = Field(
+        None,
+        description="For an entry in somebody else's name. Missing: its author had no delegation then, so it withdraws "
+        "and takes back nothing.",
     )
 
 
@@ -736,6 +745,12 @@ class ChangeRequestStatus(Schema):
     unmet_conditions: ApprovalConditions | None = Field(
         None, description="Conditions of approvals that nobody has confirmed yet. Nothing starts until then."
     )
+    approval_conditions: ApprovalConditions | None = Field(
+        None, description="All conditions of approvals, also inherited ones, each with who ended it, and when."
+    )
+    inherited_pauses: InheritedPauses | None = Field(
+        None, description="Holds, conditions, and deferrals of other changes for the same release and environment."
+    )
     how_to_confirm: Annotated[str, Field(max_length=2048)] | None = Field(
         None, description="The command that confirms the first of unmetConditions."
     )
@@ -769,6 +784,37 @@ class ChangeRequestStatus(Schema):
     history: ChangeHistory | None = None
     train: ChangeTrain | None = None
     next_steps: NextSteps | None = Field(None, description=NEXT_STEPS)
+
+    @property
+    def void_withdrawals(self) -> frozenset[int]:
+        """The indexes of the withdrawals and deferrals that somebody wrote for another person without a delegation."""
+        missing = {each.index for each in self.observed if each.delegation == "Missing"}
+        return frozenset(n for n, entry in enumerate(self.approvals) if n in missing and entry.decision == "Withdrawn")
+
+    @property
+    def decisions(self) -> dict[int, Approval]:
+        """The entries in ``approvals`` by index, without the void withdrawals."""
+        void = self.void_withdrawals
+        return {index: entry for index, entry in enumerate(self.approvals) if index not in void}
+
+    @property
+    def attributed_approvals(self) -> tuple[Approval, ...]:
+        """``approvals`` for a record, in which a void withdrawal is the act of its author alone."""
+        void = self.void_withdrawals
+        return tuple(e.with_fields(on_behalf_of=None) if n in void else e for n, e in enumerate(self.approvals))
+
+    def later_words(self, person: str, role: str, start: int) -> dict[int, Approval]:
+        """The entries from index ``start`` on with which a person can take back a condition or a deferral.
+
+        A ticket knows of neither. What somebody wrote for the person counts once the operator has seen a delegation.
+        """
+        delegated = {each.index for each in self.observed if each.delegation is None}
+        return {
+            index: entry
+            for index, entry in enumerate(self.approvals)
+            if index >= start and (entry.on_behalf_of or entry.by, entry.role) == (person, role)
+            if entry.ticket is None and (entry.on_behalf_of is None or index in delegated)
+        }
 
 
 class ChangeRequest(Restorable):

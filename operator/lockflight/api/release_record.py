@@ -65,7 +65,13 @@ class AdverseEvent(Schema):
     at: Time | None = None
     """When it happened, or else when it was recorded. None: it has only just been noticed."""
     lifted: bool = False
-    """Whether the hold has ended, or the condition is met."""
+    """Whether the hold, the condition, or the deferral has ended."""
+    lifted_by: ObjectName | None = None
+    """Who has ended it. The audit record says when."""
+    lifted_in: Uid | None = None
+    """The change in which they did, if that has only inherited it."""
+    open_in: str | None = Field(None, exclude=True)
+    """For the hold of a change that is still open: its namespace. Only the objects can say that, and no record."""
     revision: int = 0
     """How often it was lifted or has returned."""
     build: Build | None = None

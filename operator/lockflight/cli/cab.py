@@ -237,7 +237,8 @@ def _is_left_out(app: App, zone: ZoneInfo, role: str | None, change: ChangeReque
 def defer(app: App, *, changes: Sequence[str], role: str | None, reason: str, yes: bool) -> None:
     """Defer your decision on changes, with a reason for the minutes.
 
-    This is not final: they stay on the agenda, and others can still decide. Your own approval, if any, is withdrawn.
+    Planned work waits until the requester answers, or you decide or withdraw. Others can still decide. Your own
+    approval, if any, is withdrawn.
     """
     decide_on_changes(app, changes, "Deferred", DecisionOptions(role, reason, yes))
 

@@ -40,8 +40,11 @@ from lockflight.operations.promotions import has_ended
 from lockflight.operations.reading import zone_of_stack
 from lockflight.operations.stop_names import freezes_to_ask_for
 from lockflight.operations.under_way import note_too_late_for_change
+from lockflight.policy.changes.answers import inherited_holds
 from lockflight.policy.changes.emergency import SETTLED_BY_REVIEW, acceptance
 from lockflight.policy.terms.debts import open_debts
+
+_PAUSED = (reasons.CHANGE_HELD, reasons.OTHER_CHANGE_HELD, reasons.CHANGE_DEFERRED, reasons.CONDITION_UNMET)
 
 
 @click.command(cls=Command)
@@ -67,7 +70,7 @@ def submit(app: App, *, change: str, role: str, comment: str | None) -> None:
 @command_options
 @pass_app
 def answer(app: App, *, change: str, comment: str) -> None:
-    """Answer those who have deferred a change. The agenda shows it next to their question.
+    """Answer those who have deferred a change, so that it can start. The agenda shows it next to their question.
 
     This voids no approval. You cannot approve the change afterwards.
     """
@@ -166,9 +169,12 @@ def _edited(app: App, change: str, spec: Mapping[str, Any], result: str) -> None
 @command_options
 @pass_app
 def hold(app: App, change: str, reason: str) -> None:
-    """Put a change on hold, so that nothing starts under it. It then has to be approved again."""
+    """Put a change on hold. It then has to be approved again.
+
+    Nothing starts under it, and no other change brings its release there, except for an emergency or a rollback.
+    """
     _edited(app, change, {"hold": {"reason": reason}}, "held")
-    _note_what_goes_on(app, change)
+    note_too_late_for_change(app, get(app, ChangeRequest, change))
 
 
 def _note_what_goes_on(app: App, name: str) -> None:
@@ -180,7 +186,7 @@ def _note_what_goes_on(app: App, name: str) -> None:
         promotions += list_present(app, Promotion, app.namespace)
     for each in promotions:
         is_same = each.spec.release_ref.name == spec.release and each.spec.environment_ref.name in spec.environments
-        is_stopped = has_ended(each) or any(gate.reason == reasons.CHANGE_HELD for gate in each.status.gates)
+        is_stopped = has_ended(each) or any(gate.reason in _PAUSED for gate in each.status.gates)
         other = change_of_promotion(each)
         has_other_change = other not in (None, name, f"{app.namespace}/{name}")
         if is_same and each.spec.action is Action.DEPLOY and has_other_change and not is_stopped:
@@ -193,8 +199,17 @@ def _note_what_goes_on(app: App, name: str) -> None:
 @command_options
 @pass_app
 def unhold(app: App, change: str) -> None:
-    """End the hold on a change. It then has to be approved again."""
-    _edited(app, change, {"hold": None}, "no longer held")
+    """End the hold on a change. It then has to be approved again.
+
+    If it has none of its own, this ends those that it has inherited from earlier changes, and voids no approval.
+    """
+    current = get(app, ChangeRequest, change)
+    if current.spec.hold is not None or not inherited_holds(current):
+        _edited(app, change, {"hold": None}, "no longer held")
+        return
+    sources = ", ".join(dict.fromkeys(each.change for each in inherited_holds(current) if not each.open_in))
+    written = changes.end_inherited_holds(app, current)
+    output.show_object(app, written, CHANGE_REQUEST.plural, f"no longer held by {sources}")
 
 
 @click.command(cls=Command)

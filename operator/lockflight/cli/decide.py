@@ -55,6 +55,7 @@ from lockflight.operations.reading import readable_objects, readable_release, zo
 from lockflight.operations.under_way import note_too_late_for_change
 from lockflight.operations.vote_effects import warnings_for
 from lockflight.policy.approvals.conditions import list_conditions
+from lockflight.policy.changes.answers import open_deferrals
 from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.environments.health_text import health_of_promotion
 from lockflight.policy.environments.upstream import declared_upstream
@@ -82,6 +83,8 @@ class DecisionOptions:
     """The indexes of the approvals whose condition is confirmed."""
     accepts_loss_of: Sequence[str] = ()
     """The fixes that production may lose."""
+    takes_back: Sequence[int] = ()
+    """The numbers of the person's own conditions that no longer apply."""
 
     @property
     def text(self) -> str | None:
@@ -92,7 +95,14 @@ class DecisionOptions:
         """The decision with these options."""
         comment, condition = self.comment or "", self.condition or ""
         return Vote(
-            decision, self.role or "", comment, condition, self.confirms, self.on_behalf_of, self.accepts_loss_of
+            decision,
+            self.role or "",
+            comment,
+            condition,
+            self.confirms,
+            self.on_behalf_of,
+            self.accepts_loss_of,
+            self.takes_back,
         )
 
 
@@ -111,6 +121,14 @@ _accept_loss_option = click.option(
     metavar="FIX",
     multiple=True,
     help="Accept that production loses this fix or rollback, which the change names. Can be repeated.",
+)
+_take_back_option = click.option(
+    "--take-back",
+    "takes_back",
+    type=click.IntRange(min=0),
+    metavar="NUMBER",
+    multiple=True,
+    help="Take back your own condition with this number. Can be repeated.",
 )
 _plan_option = click.option(
     "--plan",
@@ -246,7 +264,11 @@ def _decide_on_change(app: App, subject: Subject, decision: Decision, options: D
         question = f"Accept the loss of {fixes}, and approve {subject.name}"
         result = f"approved despite the loss of {fixes}"
         return decide(app, subject, decision, options, question=question, result=result)
-    written = decide(app, subject, decision, options, question=f"{VERBS[decision].capitalize()} {subject.name}")
+    question, result = f"{VERBS[decision].capitalize()} {subject.name}", decision.lower()
+    if numbers := ", ".join(map(str, options.takes_back)):
+        question = f"Take back condition {numbers}, and {VERBS[decision]} {subject.name}"
+        result = f"condition {numbers} taken back, and {decision.lower()}"
+    written = decide(app, subject, decision, options, question=question, result=result)
     if written and decision in (REJECTED, "Withdrawn") and subject.matter:
         note_too_late_for_change(app, change_of(subject.matter))
     change = change_of(subject.matter) if written and decision == APPROVED and subject.matter else None
@@ -272,7 +294,11 @@ def _change(app: App, decider: Decider, name: str, decision: Decision, zone: Cal
         for statement in (change.status.missing_statements or ()) if decision == APPROVED else ():
             output.note(f"{name} is not complete, and an edit voids your approval: {statement.message}")
         for each in change.status.unmet_conditions or ():
-            output.line(f"condition {each.index} of {each.by} ({each.role}), not confirmed yet: {each.text}")
+            place = f", from change {each.change}" if each.change else ""
+            output.line(f"condition {each.index} of {each.by} ({each.role}){place}, not confirmed yet: {each.text}")
+        for deferral in open_deferrals(change) if decision != REJECTED else ():
+            if deferral.by == decider.name:
+                output.line(f"this takes back your deferral: {deferral.entry.comment or 'no reason given'}")
         click.echo()
 
     return _subject(decider, matter, show)
@@ -289,12 +315,16 @@ def _on_changes(name: str, decision: Decision, text: str) -> click.Command:
     @(_reason_option if decision == REJECTED else comment_option)
     @(condition_option if decision == "Approved" else _unchanged)
     @(_accept_loss_option if decision == "Approved" else _unchanged)
+    @(_unchanged if decision == REJECTED else _take_back_option)
     @behalf_option
     @_plan_option
     @yes_option
     @command_options
     @pass_app
     def command(app: App, /, *, changes: Sequence[str], **given: Any) -> None:
+        if given.get("takes_back") and len(set(changes)) > 1:
+            msg = "--take-back names a condition of one change: give only that change"
+            raise click.UsageError(msg)
         decide_on_changes(app, changes, decision, DecisionOptions(**given))
 
     return command
@@ -307,7 +337,11 @@ approve = _on_changes(
     "the plan shown: if that changed meanwhile, the API server refuses it.",
 )
 reject = _on_changes("reject", "Rejected", "Reject changes, with a reason; a rejection is final.")
-withdraw = _on_changes("withdraw", "Withdrawn", "Withdraw your approval of changes.")
+withdraw = _on_changes(
+    "withdraw",
+    "Withdrawn",
+    "Withdraw your approval or your deferral of changes. Your conditions stay, unless you name them.",
+)
 
 
 @click.command("confirm", cls=Command)

@@ -34,6 +34,7 @@ def decision_fields(  # noqa: PLR0913
     on_behalf_of: str | None = None,
     confirms: Sequence[int] = (),
     accepts_loss_of: Sequence[str] = (),
+    takes_back: Sequence[int] = (),
 ) -> dict[str, Any]:
     """An entry for approvals or sign-offs, still unsigned. A deferral withdraws the person's own approval, if any."""
     return {
@@ -44,6 +45,7 @@ def decision_fields(  # noqa: PLR0913
         "onBehalfOf": on_behalf_of,
         "planDigest": plan_digest,
         **({"confirms": list(confirms)} if confirms else {}),
+        **({"takesBack": list(dict.fromkeys(takes_back))} if takes_back else {}),
         **({"acceptsLossOf": list(dict.fromkeys(accepts_loss_of))} if accepts_loss_of else {}),
     }
 

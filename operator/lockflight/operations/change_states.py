@@ -2,7 +2,7 @@
 
 from lockflight.api.change_records import REQUESTER as REQUESTER
 from lockflight.api.changerequest import BEGUN, ENDED, ChangePhase, ChangeRequest
-from lockflight.policy.changes.answers import standing_deferrals
+from lockflight.policy.changes.answers import inherited_holds, standing_deferrals
 
 
 def why_not_editable(change: ChangeRequest) -> str | None:
@@ -25,6 +25,19 @@ def why_not_answerable(change: ChangeRequest) -> str | None:
     if phase is not None and phase.ended:
         return f"change {name} is {phase}, so nobody decides on it anymore: raise another one"
     return None if standing_deferrals(change) else f"nobody has deferred change {name}, so there is nothing to answer"
+
+
+def why_no_hold_to_end(change: ChangeRequest) -> str | None:
+    """Why no inherited hold can be ended in this change; None if one can."""
+    name, phase, holds = change.metadata.name, change.status.phase, inherited_holds(change)
+    if not holds:
+        return f"change {name} has inherited no hold"
+    if phase is not None and phase.ended:
+        return f"change {name} is {phase}, so the hold has passed on: end it in the release's next change"
+    if all(each.open_in for each in holds):
+        command = f"lockflight -n {holds[0].open_in} change unhold {holds[0].change}"
+        return f"the hold that stops change {name} is that of change {holds[0].change}, which is still open: {command}"
+    return None
 
 
 def why_not_cancelable(change: ChangeRequest) -> str | None:

@@ -19,6 +19,7 @@ from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
 from lockflight.operations.change_states import REQUESTER as REQUESTER
+from lockflight.operations.change_states import why_no_hold_to_end as why_no_hold_to_end
 from lockflight.operations.change_states import why_not_answerable as why_not_answerable
 from lockflight.operations.change_states import why_not_cancelable as why_not_cancelable
 from lockflight.operations.change_states import why_not_editable as why_not_editable
@@ -35,7 +36,7 @@ from lockflight.operations.objects import (
 from lockflight.operations.promotions import free_name
 from lockflight.operations.rollbacks import expected_reversals
 from lockflight.operations.session import Session
-from lockflight.policy.changes.answers import standing_deferrals
+from lockflight.policy.changes.answers import inherited_holds, standing_deferrals
 from lockflight.policy.changes.automatic import draft_change
 from lockflight.policy.changes.review import review_command_for
 from lockflight.policy.changes.standard import can_become_normal as can_become_normal
@@ -132,7 +133,7 @@ def completed(drafted: Mapping[str, Any], statements: Mapping[str, Any]) -> Chan
 def _standing_approvals(change: ChangeRequest) -> Iterator[Approval]:
     status = change.status
     uncounted = {each.index for each in status.uncounted_approvals or ()}
-    latest = {(e.on_behalf_of or e.by, e.role): (index, e) for index, e in enumerate(status.approvals)}
+    latest = {(e.on_behalf_of or e.by, e.role): (index, e) for index, e in status.decisions.items()}
     for index, entry in latest.values():
         is_current = entry.generation in (None, change.metadata.generation) and index not in uncounted
         if entry.decision == "Approved" and is_current:
@@ -221,14 +222,28 @@ def answer_deferrals(app: Session, name: str, text: str) -> tuple[Manifest, bool
     if problem := placeholder_error(text) if text else "it must not be empty":
         msg = f"comment: {problem}"
         raise InputError(msg, field="comment")
-    if any(app.api.whoami().user in (entry.by, entry.on_behalf_of) for entry in _standing_approvals(change)):
-        msg = f"you have approved change {name}, and that would no longer count after your answer"
-        raise CliError(msg, advice="ask its author to answer")
+    _require_no_own_approval(app, change, "answer")
     deferrals = standing_deferrals(change)
     if all(any(answer.comment == text for answer in deferral.answers) for deferral in deferrals):
         return manifest, False
     indexes = [deferral.index for deferral in deferrals]
     return submit_change(app, name, change.metadata.generation, comment=text, answers=indexes), True
+
+
+def end_inherited_holds(app: Session, change: ChangeRequest) -> Manifest:
+    """End the holds that a change has inherited from changes that have ended. That voids nothing. Raises CliError."""
+    if (refusal := why_no_hold_to_end(change)) is not None:
+        raise CliError(refusal)
+    _require_no_own_approval(app, change, "end the hold")
+    numbers = [each.number for each in inherited_holds(change) if not each.open_in]
+    return submit_change(app, change.metadata.name, change.metadata.generation, answers=numbers)
+
+
+def _require_no_own_approval(app: Session, change: ChangeRequest, action: str) -> None:
+    """Whoever writes a submission is one of the change's authors from then on."""
+    if any(app.api.whoami().user in (entry.by, entry.on_behalf_of) for entry in _standing_approvals(change)):
+        msg = f"you have approved change {change.metadata.name}, and that would no longer count if you {action}"
+        raise CliError(msg, advice=f"ask its author to {action}")
 
 
 def cancel_change(app: Session, name: str, reason: str) -> tuple[Manifest, bool]:

@@ -17,7 +17,7 @@ from lockflight.api.approval_conditions import ApprovalCondition
 from lockflight.api.ballots import signed
 from lockflight.api.change_records import ReviewOutcome
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import CANARY
+from lockflight.api.common import CANARY, Decision
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import DriftStatus
 from lockflight.api.kinds import PROMOTION, RELEASE, Kind
@@ -52,6 +52,7 @@ from lockflight.operations.permissions import may
 from lockflight.operations.session import Session
 from lockflight.policy.approvals.ballot import appoints, is_in_force
 from lockflight.policy.approvals.required import same_person, why_barred
+from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.review import owes_security_impact
 from lockflight.policy.terms.persons import BUILT_IN, persons_of
 from lockflight.policy.terms.persons import Kind as NameKind
@@ -77,6 +78,8 @@ class Vote:
     on_behalf_of: str | None = None
     accepts_loss_of: Sequence[str] = ()
     """The fixes that production may lose."""
+    takes_back: Sequence[int] = ()
+    """The numbers of the person's own conditions that no longer apply."""
 
     @property
     def text(self) -> str:
@@ -107,7 +110,14 @@ class Vote:
     def fields(self, digest: str) -> dict[str, Any]:
         """The entry for the plan or rule with this digest, still unsigned."""
         return decision_fields(
-            self.role, self.choice, digest, self.text, self.on_behalf_of, self.confirms, self.accepts_loss_of
+            self.role,
+            self.choice,
+            digest,
+            self.text,
+            self.on_behalf_of,
+            self.confirms,
+            self.accepts_loss_of,
+            self.takes_back,
         )
 
 
@@ -204,18 +214,20 @@ class Decider:
             msg = f"emergency {matter.name} has been carried out, so a condition would hold nothing back"
             raise CliError(msg, advice="ratify it without --condition, or defer it until that is met")
         own = matter.own_decision(self.name)
-        if vote.choice == DEFERRED and own is not None and own.choice == DEFERRED:
+        if vote.choice == DEFERRED and own is not None and own.choice == DEFERRED and not _is_answered(matter, own):
             # A person has few entries per generation, and needs one to approve.
             msg = f"nothing was recorded, because your deferral still stands: {own.comment}"
             raise CliError(msg)
+        if vote.takes_back:
+            vote = replace(vote, role=_role_to_take_back(matter, vote, vote.on_behalf_of or self.name))
         vote = replace(vote, role=self._role(matter, vote))
         if vote.accepts_loss_of and vote.role not in (roles := _roles_to_accept(matter, vote.accepts_loss_of)):
             msg = f"the role {vote.role} cannot accept the loss"
             raise ForbiddenError(msg, advice=f"ask somebody with the role {' or '.join(roles)}")
         for index in vote.confirms:
             conditions_to_confirm(matter, vote.role, index)
-        if vote.choice == APPROVED and vote.on_behalf_of and not self.is_program(matter):
-            self._check_delegation(matter, vote.on_behalf_of, vote.role)
+        if vote.choice != REJECTED and vote.on_behalf_of and not self.is_program(matter):
+            self._check_delegation(matter, vote.on_behalf_of, vote)
         return vote
 
     def confirming_role(self, matter: Matter, on_behalf_of: str | None, index: int | None) -> str:
@@ -283,16 +295,26 @@ class Decider:
             msg = f"four eyes: {on_behalf_of} is {reason}, so nobody can {action} on their behalf"
             raise ForbiddenError(msg)
 
-    def _check_delegation(self, matter: Matter, person: str, role: str) -> None:
-        """Warn a deputy whose approval will not count. They may not be able to read all delegations."""
-        app = self._app
+    def _check_delegation(self, matter: Matter, person: str, vote: Vote) -> None:
+        """Raises ForbiddenError for a withdrawal without a delegation, and warns of such an approval.
+
+        The deputy may not be able to read all delegations. Then the operator decides whether the entry counts.
+        """
+        app, role = self._app, vote.role
         delegations, unread = read_delegations(app)
         own = (each for each in delegations if appoints(each, person, self.name, role, matter.persons or BUILT_IN))
-        if not any(is_in_force(each, app.now()) for each in own):
-            command = app.command(f"delegate to {self.name} --role {role} --reason WHY --end 2w")
-            unless = f", unless there is one in {' or '.join(unread)}" if unread else ""
-            problem = f"this approval will not count: you have no delegation from {person} for {role} now{unless}"
-            app.note(f"! {problem}. {person} can give you one, before you approve: {command}")
+        if any(is_in_force(each, app.now()) for each in own):
+            return
+        command = app.command(f"delegate to {self.name} --role {role} --reason WHY --end 2w")
+        lack = f"you have no delegation from {person} for {role} now"
+        if vote.choice != APPROVED and not unread:
+            msg = f"{lack}, so you cannot withdraw for them"
+            raise ForbiddenError(msg, advice=f"{person} can withdraw, or give you one: {command}")
+        noun, verb = ("approval", "approve") if vote.choice == APPROVED else ("withdrawal", "withdraw")
+        unless = f", unless there is one in {' or '.join(unread)}" if unread else ""
+        app.note(
+            f"! this {noun} will not count: {lack}{unless}. {person} can give you one, before you {verb}: {command}"
+        )
 
     def _roles_to_withdraw(self, matter: Matter, vote: Vote) -> list[str]:
         """The role of the withdrawal, or those that it may mean.
@@ -301,7 +323,13 @@ class Decider:
         such an entry, a withdrawal that names its role is only warned, because released scripts defer in that way.
         """
         same, person = (matter.persons or BUILT_IN).same, vote.on_behalf_of or self.name
-        last = {(getattr(each, "on_behalf_of", None) or each.by or "", each.role): each for each in matter.entries}
+        if vote.takes_back:
+            return [vote.role]
+        said = matter.entries
+        if isinstance(matter.subject, ChangeRequest):
+            inherited = (each.entry for each in standing_deferrals(matter.subject) if each.change)
+            said = (*matter.subject.status.decisions.values(), *inherited)
+        last = {(getattr(each, "on_behalf_of", None) or each.by or "", each.role): each for each in said}
         standing = {key: each for key, each in last.items() if getattr(each, "choice", None) != WITHDRAWN}
         entries = last if vote.role else standing
         if roles := [role for decider, role in entries if same(decider, person) and vote.role in ("", role)]:
@@ -384,6 +412,27 @@ def _candidates(matter: Matter, vote: Vote) -> list[list[str]]:
     return [matter.asked_roles, matter.other_roles]
 
 
+def _is_answered(matter: Matter, deferral: Decision) -> bool:
+    """An answered deferral stops nothing, so its author may defer again."""
+    deferrals = standing_deferrals(matter.subject) if isinstance(matter.subject, ChangeRequest) else ()
+    return any(each.answers for each in deferrals if each.entry is deferral)
+
+
+def _role_to_take_back(matter: Matter, vote: Vote, person: str) -> str:
+    """The role of the conditions that the vote takes back. Raises CliError unless they are open, and the person's."""
+    role = vote.role
+    for number in vote.takes_back:
+        (condition,) = conditions_to_confirm(matter, role, number, verb="take back")
+        if condition.by != person:
+            msg = f"condition {number} is that of {condition.by}, and only its author can take it back"
+            confirm = f"lockflight -n {matter.subject.metadata.namespace} confirm {matter.name} --only {number}"
+            raise ForbiddenError(
+                msg, advice=f"once it is met, anybody with the role {condition.role} can run {confirm}"
+            )
+        role = condition.role
+    return role
+
+
 def _roles_to_accept(matter: Matter, fixes: Sequence[str]) -> list[str]:
     """The roles that can accept the loss of these fixes. Raises CliError unless the change waits for all of them."""
     change = change_of(matter)
@@ -415,14 +464,16 @@ def change_of(matter: Matter) -> ChangeRequest:
     return matter.subject
 
 
-def conditions_to_confirm(matter: Matter, role: str = "", index: int | None = None) -> list[ApprovalCondition]:
+def conditions_to_confirm(
+    matter: Matter, role: str = "", index: int | None = None, *, verb: str = "confirm"
+) -> list[ApprovalCondition]:
     """The open conditions of a change, or only those of a role, or one of them. Raises CliError if there is none."""
     unmet = change_of(matter).status.unmet_conditions or ()
     chosen = [each for each in unmet if role in ("", each.role) and index in (None, each.index)]
     if not chosen:
         others = "; ".join(f"number {each.index} for role {each.role}: {each.text}" for each in unmet)
         msg = (
-            f"change {matter.name} has no such condition to confirm: {f'it has {others}' if others else 'none is open'}"
+            f"change {matter.name} has no such condition to {verb}: {f'it has {others}' if others else 'none is open'}"
         )
         raise CliError(msg)
     return chosen

@@ -1,14 +1,13 @@
-"""Warns of a vote on a change that stops less than it seems to, or that ends a stop. It decides nothing."""
+"""Warns of a vote on a change that stops less than it seems to. It decides nothing."""
 
 from collections.abc import Iterator
 
-from lockflight.api.approval_conditions import ApprovalCondition
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType
-from lockflight.insight.decisions import DEFERRED
 from lockflight.operations.decisions import Vote
 from lockflight.operations.matters import APPROVED, WITHDRAWN, Matter
 from lockflight.operations.session import Session
+from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.asked import roles_required
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 
@@ -23,32 +22,15 @@ def warnings_for(app: Session, matter: Matter, vote: Vote, user: str) -> Iterato
             yield f"change {name} has been carried out, and this does not take back what was done under it"
         return
     person, persons = vote.on_behalf_of or user, matter.persons or BUILT_IN
-    ending = _conditions_that_end(change, vote, person, persons)
-    for each in ending:
-        defer = app.command(f"cab defer {name} --role {vote.role} --reason WHY")
-        keep = f"run {defer} instead" if vote.choice == WITHDRAWN else "repeat it with --condition"
-        yield f'this ends your condition "{each.text}", which nobody has confirmed: to keep it, {keep}'
-    ends_all_conditions = bool(ending) and len(ending) == len(change.status.unmet_conditions or ())
-    may_start = change.status.phase is ChangePhase.SCHEDULED or ends_all_conditions
-    if vote.choice in (WITHDRAWN, DEFERRED) and may_start and _is_approved_without(change, matter, person, persons):
+    is_approved = change.status.phase is ChangePhase.SCHEDULED and not standing_deferrals(change)
+    if vote.choice == WITHDRAWN and is_approved and _is_approved_without(change, matter, person, persons):
         stop = app.command(f"change hold {name} --reason WHY")
         yield f"this does not stop {name}, which has enough approvals without yours: to stop it, run {stop}"
 
 
-def _conditions_that_end(change: ChangeRequest, vote: Vote, person: str, persons: Persons) -> list[ApprovalCondition]:
-    """A withdrawal, or an approval without a word about conditions, takes back the person's own in that role."""
-    has_other_purpose = vote.condition or vote.confirms or vote.accepts_loss_of
-    if vote.choice not in (APPROVED, WITHDRAWN) or has_other_purpose:
-        return []
-    unmet = change.status.unmet_conditions or ()
-    return [each for each in unmet if each.role == vote.role and persons.same(each.by, person)]
-
-
 def _is_approved_without(change: ChangeRequest, matter: Matter, person: str, persons: Persons) -> bool:
     """Whether others have given all approvals that the status counts. False if anything may rest on this person."""
-    last = {
-        (each.on_behalf_of or each.by or "", each.role): (n, each) for n, each in enumerate(change.status.approvals)
-    }
+    last = {(each.on_behalf_of or each.by or "", each.role): (n, each) for n, each in change.status.decisions.items()}
     own = [each for each in change.status.approvals if persons.same(each.on_behalf_of or each.by or "", person)]
     if any(each.confirms or each.accepts_loss_of or change.spec.freeze_override for each in own):
         return False

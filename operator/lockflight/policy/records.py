@@ -287,10 +287,11 @@ def change_entries(change: ChangeRequest) -> Iterator[AuditEntry]:
         yield _entry_of_person(AuditAction.SUBMITTED, subject, "submissions", index, submission)
     yield from _ticket_entries(change, ("Opened",))
     tickets = {ticket.key: ticket for ticket in status.tickets}
-    for index, entry in enumerate(status.approvals):
+    for index, entry in enumerate(status.attributed_approvals):
         decision, ticket = _decision(subject, "approvals", index, entry), tickets.get(entry.ticket or "")
         source = {"relayedFrom": _ticket_facts(change, ticket)} if ticket is not None else {}
-        yield replace(decision, facts={**decision.facts, **source})
+        void = {"noDelegationFrom": status.approvals[index].on_behalf_of} if index in status.void_withdrawals else {}
+        yield replace(decision, facts={**decision.facts, **source, **void})
     yield from _ticket_entries(change, ("Approved", "Rejected", "Canceled"))
     if activity_was_started(change):
         schedule = change.spec.schedule.dump() if change.spec.schedule else None
@@ -473,7 +474,7 @@ def _change_facts(change: ChangeRequest) -> dict[str, Any]:
         "environments": list(spec.environments),
         "requestedBy": spec.requested_by,
         "planDigest": status.plan_digest,
-        "approvals": _dumped(status.approvals),
+        "approvals": _dumped(status.attributed_approvals),
         "observed": _dumped(status.observed),
         "incident": spec.incident.dump() if spec.incident else None,
         "debts": _dumped(status.debts),

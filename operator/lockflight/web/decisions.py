@@ -56,12 +56,19 @@ class Given:
     condition: str = ""
     confirms: tuple[int, ...] = ()
     accepts_loss_of: tuple[str, ...] = ()
+    takes_back: tuple[int, ...] = ()
 
     @property
     def vote(self) -> Vote:
         """The decision, without what it is bound to."""
         return Vote(
-            self.decision, self.role, self.comment, self.condition, self.confirms, accepts_loss_of=self.accepts_loss_of
+            self.decision,
+            self.role,
+            self.comment,
+            self.condition,
+            self.confirms,
+            accepts_loss_of=self.accepts_loss_of,
+            takes_back=self.takes_back,
         )
 
     @property
@@ -150,7 +157,8 @@ def given(form: MultiDictProxy[Any], digest: str, generation: str, choices: Iter
     comment, condition = text_of(form, "comment"), text_of(form, "condition")
     confirms = tuple(map(generation_of, texts_of(form, "confirms"))) if decision == APPROVED else ()
     losses = tuple(texts_of(form, "acceptsLossOf")) if decision == APPROVED else ()
-    return Given(role, decision, comment, digest, generation_of(generation), condition, confirms, losses)
+    taken_back = tuple(map(generation_of, texts_of(form, "takesBack")))
+    return Given(role, decision, comment, digest, generation_of(generation), condition, confirms, losses, taken_back)
 
 
 def generation_of(text: str) -> int:

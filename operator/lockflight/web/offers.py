@@ -21,9 +21,15 @@ from lockflight.api.release import Release
 from lockflight.insight.displaced import find_displaced, has_displaced
 from lockflight.insight.views.board import ordered
 from lockflight.insight.views.next_steps import current
-from lockflight.operations.change_states import REQUESTER, why_not_answerable, why_not_cancelable, why_not_editable
+from lockflight.operations.change_states import (
+    REQUESTER,
+    why_no_hold_to_end,
+    why_not_answerable,
+    why_not_cancelable,
+    why_not_editable,
+)
 from lockflight.operations.freezes import requested_lift
-from lockflight.policy.changes.answers import standing_deferrals
+from lockflight.policy.changes.answers import open_deferrals
 from lockflight.policy.changes.following import Follower, missing_change
 from lockflight.policy.changes.route_status import successor_of, takes_train
 from lockflight.policy.environments.effective import merge_baseline
@@ -309,8 +315,10 @@ async def for_change(visit: Visit, change: ChangeRequest) -> list[Offer]:
     wanted = (Right("patch", CHANGE_REQUEST.plural, stack, name), Right("submit", APPROVAL_ROLES, stack, REQUESTER))
     verbs, offers = {right.verb for right in await visit.person.may_each(wanted)}, list[Offer]()
     if "submit" in verbs and why_not_answerable(change) is None:
-        is_open = any(not deferral.answers for deferral in standing_deferrals(change))
+        is_open = bool(open_deferrals(change))
         offers.append(Offer("Answer the deferral", visit.link("answer", stack, name), "primary" if is_open else ""))
+    if "submit" in verbs and why_no_hold_to_end(change) is None:
+        offers.append(Offer("End the inherited hold", visit.link("end-hold", stack, name)))
     if "patch" in verbs and why_not_editable(change) is None:
         offers.append(Offer("Edit", visit.link("edit", stack, name)))
     if "patch" in verbs and why_not_cancelable(change) is None and change.spec.unauthorized is None:

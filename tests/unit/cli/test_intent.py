@@ -20,9 +20,9 @@ STEP, BUILD = test_attest.NAME, test_attest_release.NAME
 DECIDE = "--role ecab | --comment x | --on-behalf-of bob | --plan sha256:0"
 ON_RULE = "--role ecab | --comment x"
 TRIED = {
-    "approve chg-1042 --role cab --yes": f"{DECIDE} | --condition x | --accept-loss fix",
+    "approve chg-1042 --role cab --yes": f"{DECIDE} | --condition x | --accept-loss fix | --take-back 0",
     "reject chg-1042 --role cab --yes": DECIDE,
-    "withdraw chg-1042 --role cab --yes": DECIDE,
+    "withdraw chg-1042 --role cab --yes": f"{DECIDE} | --take-back 0",
     "confirm conditional --role cab --yes": f"{DECIDE} | --only 5",
     "cab approve --role cab --yes": f"{ON_RULE} | --on-behalf-of bob | --condition x | --except chg-1042 | "
     "--selector team=x | --meeting 2020-01-01",

@@ -227,10 +227,10 @@ LOSSES = change(
             Vote(WITHDRAW),
             Refused("no decision of alice"),
         ),
-        "a deputy withdraws for somebody": (
+        "a deputy withdraws for nobody without a delegation": (
             {"subject": change(approvals=[entry(onBehalfOf="bob")]), "rights": "deputize:cab"},
             Vote(WITHDRAW, on_behalf_of="bob"),
-            "cab",
+            Refused("no delegation from bob for cab"),
         ),
         "a condition is confirmed in its role": (
             {"subject": CONDITIONS, "rights": BOTH},

@@ -76,13 +76,17 @@ async def test_an_approval_of_a_change_is_withdrawn_on_its_page(api: KubeApi, op
     assert [entry["decision"] for entry in entries] == ["Approved", "Withdrawn"]
 
 
-async def test_the_page_says_that_a_withdrawal_ends_the_condition_of_its_approval(api: KubeApi, opened: Open) -> None:
+async def test_its_author_takes_back_a_condition_by_name_and_keeps_the_approval(api: KubeApi, opened: Open) -> None:
     alice = await opened("alice")
     assert "If you withdraw it" not in await decide(alice, CHANGE, "cab", "Approved", digest("plans chg-1042"), 2)
     change = api.get("ChangeRequest", "payments", "chg-1042")
     change["status"]["unmetConditions"] = [{"index": 0, "role": "cab", "by": "alice", "text": "after the backup"}]
     api.put(change)
-    assert "If you withdraw it,</strong> this ends your condition" in await (await alice.get(BASE + CHANGE)).text()
+    assert 'value="Approved">Take back my condition' in await (await alice.get(BASE + CHANGE)).text()
+    assert "Take back my condition" not in await (await (await opened("bob")).get(BASE + CHANGE)).text()
+
+    await decide(alice, CHANGE, "cab", "Approved", digest("plans chg-1042"), 2, takesBack="0")
+    assert api.get("ChangeRequest", "payments", "chg-1042")["status"]["approvals"][-1]["takesBack"] == [0]
 
 
 TWO_ROLES = {"exit": {"signOffs": [{"role": "business", "count": 2}, {"role": "qa", "count": 1}]}}

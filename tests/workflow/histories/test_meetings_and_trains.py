@@ -94,15 +94,16 @@ async def test_raising_together_says_how_to_add_a_release_that_has_its_change(fl
 
 
 @pytest.mark.parametrize("decision", ["withdraw chg-2 --comment 'The backup has failed'", "cab approve"])
-async def test_a_decision_that_ends_a_condition_says_so(company, decision):
+async def test_a_later_decision_of_its_author_leaves_a_condition_open(company, decision):
     await company.run("chris", "approve chg-2 --role cab --condition 'after the backup'")
-    assert '! this ends your condition "after the backup"' in await company.run("chris", f"{decision} --role cab")
-    assert (await company.status("ChangeRequest", "chg-2"))["phase"] == "Scheduled"
+    assert "not confirmed yet: after the backup" in await company.run("chris", f"{decision} --role cab")
+    assert (await company.status("ChangeRequest", "chg-2"))["phase"] == "Authorize"
 
 
 @pytest.mark.parametrize(("person", "goes_ahead"), [("chris", True), ("carl", False)])
-async def test_a_deferral_says_that_the_change_stays_approved(company, person, goes_ahead):
-    printed = await company.run(person, "cab defer chg-2 --role cab --reason Capacity")
+async def test_a_withdrawal_says_that_the_change_stays_approved(company, person, goes_ahead):
+    await company.run(person, "approve chg-2 --role cab")
+    printed = await company.run(person, "withdraw chg-2 --role cab")
     assert ("this does not stop chg-2" in printed) is goes_ahead
     await company.until("2027-02-23")
     assert (await company.running("production") == {"app": "1.1.0"}) is goes_ahead

@@ -95,7 +95,7 @@ async def test_the_step_after_a_rejected_rule_edits_that_rule(company, rule):
     )
 
 
-async def test_stopping_a_change_says_that_a_bulk_change_still_carries_the_release(tmp_path):
+async def test_canceling_a_change_says_that_a_bulk_change_still_carries_the_release(tmp_path):
     fleet = await small_fleet(tmp_path)
     await fleet.build_all("1.1.0")
     await fleet.through_uat("2027-02-16")
@@ -105,13 +105,12 @@ async def test_stopping_a_change_says_that_a_bulk_change_still_carries_the_relea
     fleet.approve_changes()
     await fleet.settle()
     await fleet.run("jo", f"{NEW} web-1.1.0")
-    for stop in ("hold", "cancel"):
-        printed = await fleet.run("jo", f"change {stop} web-1.1.0-production --reason Unsafe")
-        assert "web-1.1.0 still goes ahead under change lockflight-system/cve" in printed
+    printed = await fleet.run("jo", "change cancel web-1.1.0-production --reason Unsafe")
+    assert "web-1.1.0 still goes ahead under change lockflight-system/cve" in printed
 
 
 async def test_stopping_the_only_change_of_a_release_needs_no_warning(company):
-    assert "goes ahead" not in await company.run("jo", "change hold chg-2 --reason Unsafe")
+    assert "goes ahead" not in await company.run("jo", "change cancel chg-2 --reason Unsafe")
 
 
 async def test_a_release_does_not_go_ahead_under_a_change_that_is_on_hold(company):

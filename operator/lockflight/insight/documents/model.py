@@ -502,7 +502,9 @@ def decisions(changes: Iterable[ChangeRequest]) -> Block:
         )
         for change in changes
         for seen in ({o.index: o.at for o in change.status.observed},)
-        for index, (entry, word) in enumerate(zip(change.status.approvals, decision_words(change), strict=True))
+        for index, (entry, word) in enumerate(
+            zip(change.status.attributed_approvals, decision_words(change), strict=True)
+        )
     ]
     headers = ("Change", "Role", "Decision", "By", "On behalf of", "Recorded", "Refers to", "Plan", "Comment")
     return table(headers, rows, "There are no decisions.")

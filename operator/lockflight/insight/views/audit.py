@@ -531,23 +531,29 @@ def _what_was_decided(record: AuditRecord) -> str:
         case AuditAction.ADVERSE_EVENT:
             adverse = facts.get("adverseEvent", {})
             event, places = adverse.get("event", {}), _cell(adverse.get("environments"))
-            return f"{facts.get('release')} in {places}: {event.get('type')}{', lifted' * bool(adverse.get('lifted'))}"
+            lifted = f", lifted by {adverse['liftedBy']}" if adverse.get("liftedBy") else ", lifted"
+            return f"{facts.get('release')} in {places}: {event.get('type')}{lifted * bool(adverse.get('lifted'))}"
         case AuditAction.RELEASE_REJECTED:
             return f"{facts.get('release')} in {facts.get('environment')}: change {facts.get('changeName')}"
         case AuditAction.REVIEWED:
             accepted = f", accepts {_cell(facts['accepts'])}" if facts.get("accepts") else ""
             reverts = ", asks to revert it" if facts.get("revertDrift") else ""
             return f"{facts.get('outcome')}{accepted}{reverts}: {facts.get('summary')}"
-        case AuditAction.APPROVED if facts.get("acceptsLossOf"):
-            accepted = f"as {facts.get('role')}, accepts the loss of {_cell(facts['acceptsLossOf'])}"
-            return ": ".join(filter(None, (accepted, facts.get("comment"))))
-        case AuditAction.APPROVED if "confirms" in facts:
-            confirmed = (
-                f"as {facts.get('role')}, confirms the condition of approval {', '.join(map(str, facts['confirms']))}"
-            )
-            return ": ".join(filter(None, (confirmed, facts.get("comment"))))
         case _:
-            return ": ".join(filter(None, (f"as {facts['role']}" if "role" in facts else "", facts.get("comment"))))
+            return ": ".join(filter(None, (", ".join(_terms_of_entry(facts)), facts.get("comment"))))
+
+
+def _terms_of_entry(facts: Mapping[str, Any]) -> Iterator[str]:
+    if "role" in facts:
+        yield f"as {facts['role']}"
+    if facts.get("acceptsLossOf"):
+        yield f"accepts the loss of {_cell(facts['acceptsLossOf'])}"
+    if "confirms" in facts:
+        yield f"confirms the condition of approval {', '.join(map(str, facts['confirms']))}"
+    if "takesBack" in facts:
+        yield f"takes back the condition of approval {', '.join(map(str, facts['takesBack']))}"
+    if "noDelegationFrom" in facts:
+        yield f"not counted, because there was no delegation from {facts['noDelegationFrom']}"
 
 
 def basis(applied: AuditRecord, ratifications: Ratifications | None = None) -> Iterator[str]:
@@ -570,7 +576,10 @@ def _basis_in_decisions(applied: AuditRecord, ratifications: Ratifications) -> I
     if counted := approvals_of_start(applied.spec):
         yield f"approvals that counted: {', '.join(map(describe_approval, counted))}"
     for each in (facts.get("authorization") or {}).get("conditions") or ():
-        yield f"condition of {each['by']} ({each['role']}): {each['text']}; confirmed by {each.get('confirmedBy')}"
+        end = (
+            f"taken back by {name}" if (name := each.get("takenBackBy")) else f"confirmed by {each.get('confirmedBy')}"
+        )
+        yield f"condition of {each['by']} ({each['role']}): {each['text']}; {end}"
 
 
 def _basis_in_checks(facts: Mapping[str, Any]) -> Iterator[str]:

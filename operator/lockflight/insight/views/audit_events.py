@@ -18,7 +18,7 @@ from lockflight.insight.views.headline import Tone
 from lockflight.insight.views.wording import Fact, short
 from lockflight.policy.approvals.replaced import describe_replacement
 from lockflight.policy.audit.deliveries import is_uninstall_rollback
-from lockflight.policy.changes.ratifications import describe_decision
+from lockflight.policy.changes.ratifications import VOID_WITHDRAWAL, describe_decision
 from lockflight.policy.changes.removal_words import removal_noun
 from lockflight.policy.source.messages import describe_range
 
@@ -87,6 +87,10 @@ def _decision(record: AuditRecord, ratifications: Ratifications) -> tuple[str, T
     word, tone = _DECISIONS[spec.action]
     if ratifying := ratifications.word_for(spec):
         word, tone = ratifying, _OF_RATIFICATIONS.get(ratifying, Tone.PEOPLE)
+    elif "noDelegationFrom" in facts:
+        word, tone = VOID_WITHDRAWAL, Tone.QUIET
+    elif "takesBack" in facts:
+        word = f"{word}, and a condition taken back,"
     elif losses := facts.get("acceptsLossOf"):
         word = f"Approved, and the loss of {', '.join(losses)} accepted,"
     elif "confirms" in facts:

@@ -139,6 +139,8 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.APPROVALS_MISSING: "Needs approval",
         reasons.HELM_ENGINE_REQUIRED: "Needs the Helm engine",
         reasons.CONDITION_UNMET: "Condition not confirmed",
+        reasons.CHANGE_DEFERRED: "Question not answered",
+        reasons.OTHER_CHANGE_HELD: "Held in another change",
         reasons.FIX_NOT_INCLUDED: "Would undo a fix",
         reasons.ROLLBACK_UNSEEN: "Approve anew after rollback",
         reasons.STANDARD_CHANGE_MISSING: "Standard change not found",

@@ -1,14 +1,15 @@
 """The minutes of a meeting of the change advisory board (CAB): who decided, decisions, conditions, deferred items."""
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime, time
 from typing import Final
 from zoneinfo import ZoneInfo
 
+from lockflight.api.approval_conditions import ApprovalCondition
 from lockflight.api.change_records import Review, ReviewOutcome
-from lockflight.api.changerequest import Approval, ChangePhase, ChangeRequest
+from lockflight.api.changerequest import Approval, ChangePhase, ChangeRequest, ChangeRequestStatus
 from lockflight.api.common import ChangeType, find
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
@@ -21,11 +22,12 @@ from lockflight.insight.ratifications import decision_words
 from lockflight.insight.views.agenda import Agenda, Rule, is_to_decide, rule_name
 from lockflight.policy.account import account_of
 from lockflight.policy.account.statements import Part, by_label
-from lockflight.policy.approvals.conditions import condition_of, remark_of
+from lockflight.policy.approvals.conditions import author_of, condition_of, describe_end, remark_of, state_of_condition
 from lockflight.policy.calendar.freezes import is_lifted
+from lockflight.policy.changes.answers import open_deferrals
 from lockflight.policy.changes.asked import roles_required
-from lockflight.policy.changes.ratifications import describe_decision
 from lockflight.policy.terms.edits import rejection_of
+from lockflight.policy.changes.ratifications import VOID_WITHDRAWAL, describe_decision
 from lockflight.policy.terms.undone_text import awaiting_acceptance
 
 _STATES: Final = {
@@ -49,6 +51,8 @@ class Decision:
     at: datetime
     word: str = ""
     """What it is called, if that is not its choice, such as Ratified."""
+    index: int = 0
+    """Its place in ``status.approvals``."""
 
     @property
     def name(self) -> str:
@@ -67,10 +71,11 @@ def decisions(items: Agenda) -> list[Decision]:
     """What was decided on the day, about changes and rules, the earliest first."""
     recorded: list[Decision] = []
     for subject in (*items.all_changes, *items.all_rules):
-        entries = subject.status.approvals
+        status = subject.status
+        entries = status.attributed_approvals if isinstance(status, ChangeRequestStatus) else status.approvals
         seen = [e for e in subject.status.observed if e.index < len(entries) and _on(e.at, items.zone) == items.day]
         words = decision_words(subject) if seen and isinstance(subject, ChangeRequest) else [e.choice for e in entries]
-        recorded += (Decision(subject, entries[each.index], each.at, words[each.index]) for each in seen)
+        recorded += (Decision(subject, entries[each.index], each.at, words[each.index], each.index) for each in seen)
     return sorted(recorded, key=lambda decision: decision.at)
 
 
@@ -97,7 +102,7 @@ def reviews(items: Agenda) -> list[Reviewed]:
 def deferred(items: Agenda, recorded: Sequence[Decision]) -> list[ChangeRequest]:
     """Changes that waited for a decision on that day and got none or were deferred, whatever became of them later."""
     entries: dict[str, list[Approval]] = {}
-    for decision in recorded:
+    for decision in (each for each in recorded if each.word != VOID_WITHDRAWAL):
         entries.setdefault(decision.subject.metadata.uid, []).append(decision.entry)
 
     def is_deferred(change: ChangeRequest) -> bool:
@@ -105,14 +110,23 @@ def deferred(items: Agenda, recorded: Sequence[Decision]) -> list[ChangeRequest]
         if change.spec.type is ChangeType.EMERGENCY and of_day:
             # Its required approvals do not say when it is ratified.
             return of_day[-1].choice == "Deferred"
-        if _stood_approved(change, items.day, items.zone):
-            return False
-        if not of_day:
-            return _waited(change, items.day, items.zone)
-        choices = {each.choice for each in _last_words(of_day)}
-        return "Deferred" in choices and "Rejected" not in choices
+        if of_day:
+            choices = {each.choice for each in _last_words(of_day)}
+            return "Deferred" in choices and "Rejected" not in choices
+        if _waiting_for_answer(change, items.day, items.zone):
+            return True
+        return not _stood_approved(change, items.day, items.zone) and _waited(change, items.day, items.zone)
 
     return list(filter(is_deferred, items.all_changes))
+
+
+def _waiting_for_answer(change: ChangeRequest, day: date, zone: ZoneInfo) -> list[str]:
+    """Who had deferred it by the end of ``day``, and still keeps it from starting."""
+    status = change.status
+    if status.used_by or status.phase is None or status.phase.ended:
+        return []
+    seen = {each.index for each in status.observed if _on(each.at, zone) <= day}
+    return [each.by for each in open_deferrals(change) if each.index in seen]
 
 
 def _last_words(entries: Iterable[Approval]) -> Iterable[Approval]:
@@ -157,9 +171,30 @@ def _on(instant: datetime, zone: ZoneInfo) -> date:
     return instant.astimezone(zone).date()
 
 
-def conditions(decided: Iterable[Decision]) -> list[tuple[str, str, str]]:
-    """Change, condition, and who set it."""
-    return [(d.name, said, _person(d.entry)) for d in decided if (said := condition_of(d.entry))]
+def _condition_rows(decided: Iterable[Decision], zone: ZoneInfo) -> Iterator[tuple[str, str, str, str]]:
+    """The conditions that these decisions have set or ended, each with how it stands today."""
+    listed: set[tuple[str, int]] = set()
+    for decision in decided:
+        change, entry, said = decision.subject, decision.entry, condition_of(decision.entry)
+        if not isinstance(change, ChangeRequest):
+            yield from [(decision.name, said, _person(entry), "not binding")] if said else ()
+            continue
+        if said:
+            listed.add((change.metadata.uid, decision.index))
+            yield decision.name, said, _person(entry), _state(state_of_condition(change, decision.index), zone)
+        for each in change.status.approval_conditions or ():
+            key = change.metadata.uid, each.index
+            if each.index in (*(entry.confirms or ()), *(entry.takes_back or ())) and key not in listed:
+                listed.add(key)
+                yield decision.name, each.text, author_of(each), _state(each, zone)
+
+
+def _state(condition: ApprovalCondition | None, zone: ZoneInfo) -> str:
+    if condition is None:
+        return "not confirmed, and not binding"
+    if condition.ended_at is None:
+        return describe_end(condition) if condition.ended_by else "open"
+    return f"{describe_end(condition)}, {condition.ended_at.astimezone(zone):%Y-%m-%d %H:%M}"
 
 
 def dump_decision(decision: Decision) -> dict[str, object]:
@@ -209,7 +244,7 @@ def minutes_document(  # noqa: PLR0913
             c.metadata.name,
             c.spec.title,
             _since_then(c, items.day, zone),
-            _deferred_by(by_subject.get(c.metadata.uid, ())),
+            _deferred_by(by_subject.get(c.metadata.uid, ()), _waiting_for_answer(c, items.day, zone)),
         )
         for c in deferred(items, recorded)
     ]
@@ -252,7 +287,12 @@ def minutes_document(  # noqa: PLR0913
             ),
         ),
         section(
-            "Conditions", table(("Change", "Condition", "Set by"), conditions(recorded), "There are no conditions.")
+            "Conditions",
+            table(
+                ("Change", "Condition", "Set by", "State now"),
+                list(_condition_rows(recorded, zone)),
+                "There are no conditions.",
+            ),
         ),
         section(
             "Deferred items",
@@ -335,14 +375,17 @@ def _state_now(decision: Decision) -> tuple[str, str | None]:
     return f"replaced by version {subject.metadata.generation}", None
 
 
-def _deferred_by(recorded: Iterable[Decision]) -> str:
-    people = dict.fromkeys(d.entry.by or "?" for d in recorded if d.entry.choice == "Deferred")
-    return ", ".join(people) or "nobody: it was not decided"
+def _deferred_by(recorded: Iterable[Decision], earlier: Iterable[str]) -> str:
+    deferrals = (d for d in recorded if d.entry.choice == "Deferred" and d.word != VOID_WITHDRAWAL)
+    people = dict.fromkeys(d.entry.by or "?" for d in deferrals)
+    return ", ".join(people or earlier) or "nobody: it was not decided"
 
 
 def _since_then(change: ChangeRequest, day: date, zone: ZoneInfo) -> str:
     """What a deferred change waits for, or what became of it."""
     waits = is_to_decide(change, day, zone)
+    if not waits and _waiting_for_answer(change, day, zone):
+        return f"{_phase(change)}, but waits for an answer"
     return (waits and change.status.waits_for) or f"{_phase(change)} by now"
 
 

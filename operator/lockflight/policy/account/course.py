@@ -7,12 +7,12 @@ from typing import Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.changerequest import Approval, ChangeRequest
-from lockflight.api.history import StageResult
+from lockflight.api.history import EventType, StageResult
 from lockflight.api.promotion import Promotion
 from lockflight.policy.account.outcome import began_at, describe_use, use_result
 from lockflight.policy.account.statements import Account
 from lockflight.policy.account.way import describe_checks, describe_stage
-from lockflight.policy.approvals.conditions import condition_of, remark_of
+from lockflight.policy.approvals.conditions import author_of, condition_of, remark_of
 from lockflight.policy.changes.answers import answers_to
 from lockflight.policy.changes.ratifications import RATIFIED, decision_words
 from lockflight.policy.changes.stages import MISSING, PENDING, SIGN_OFF_MISSING, SIGN_OFF_VOID, SIGNED_OFF
@@ -165,11 +165,16 @@ def decision_acts(
     for each in (each for each in status.submissions if not each.answers):
         yield Act("Submitted", each.by or "?", submitted_at[id(each)], each.role, comment=each.comment or "")
     seen_at = {each.index: each.at for each in status.observed}
-    for index, (entry, word) in enumerate(zip(status.approvals, decision_words(change), strict=True)):
+    for index, (entry, word) in enumerate(zip(status.attributed_approvals, decision_words(change), strict=True)):
         terms = ", ".join(dict.fromkeys(_terms(change, index, word, (overridden or {}).get(index))))
         yield Act(word, _decider(change, entry), seen_at.get(index), entry.role, terms, remark_of(entry) or "")
         for answer in answers_to(change, index):
             yield Act("Answered", answer.by or "?", submitted_at[id(answer)], comment=answer.comment or "")
+    for pause in status.inherited_pauses or ():
+        what, noun = ("Hold ended", "hold") if pause.type is EventType.HELD else ("Answered", f"deferral of {pause.by}")
+        for answer in answers_to(change, pause.number):
+            terms = f"for the {noun} in change {pause.change}"
+            yield Act(what, answer.by or "?", submitted_at[id(answer)], terms=terms, comment=answer.comment or "")
 
 
 def _decider(change: ChangeRequest, entry: Approval) -> str:
@@ -184,6 +189,11 @@ def _terms(change: ChangeRequest, index: int, word: str, overridden: str | None)
         yield f'under the condition "{condition}"'
     earlier = (status.approvals[each] for each in entry.confirms or () if 0 <= each < index)
     yield from (f"confirming the condition of {each.on_behalf_of or each.by}" for each in earlier)
+    for each in status.approval_conditions or ():
+        if each.change and each.index in (entry.confirms or ()):
+            yield f"confirming the condition of {author_of(each)}"
+        if each.taken_back_by and each.index in (entry.takes_back or ()):
+            yield f'taking back the condition "{each.text}"'
     if entry.accepts_loss_of:
         yield f"accepting the loss of {', '.join(entry.accepts_loss_of)}"
     counted = {each for use in status.used_by for each in use.approvals or ()}

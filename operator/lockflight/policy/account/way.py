@@ -11,7 +11,7 @@ from lockflight.api.history import CheckResult, EventType, StageResult
 from lockflight.api.release import Release
 from lockflight.policy.account.statements import HISTORY, Part, Statement, Weight, detail, key, moment, unusual
 from lockflight.policy.approvals.failures import describe_replacements
-from lockflight.policy.changes.answers import Deferral, answers_to, standing_deferrals
+from lockflight.policy.changes.answers import Deferral, all_deferrals, standing_deferrals
 from lockflight.policy.changes.readiness import only_adopts
 from lockflight.policy.changes.stages import (
     NO_TESTS,
@@ -48,8 +48,8 @@ def setback_statements(
     for concern in concerns:
         yield unusual(Part.WAY, HISTORY, concern.describe(zone), *_topics(change, concern, zone))
     yield from (unusual(Part.WAY, HISTORY, gap, gap) for gap in story.gaps)
-    for index in range(len(status.approvals)):
-        for answer in answers_to(change, index):
+    for deferral in all_deferrals(change):
+        for answer in deferral.answers:
             yield unusual(Part.WAY, f"Answer of {answer.by} to a deferral", answer.comment or "-")
     checks = ", ".join(dict.fromkeys(each.check for each in status.replaced_failures)) or "a check"
     for text in describe_replacements(change, release, stack=stack):

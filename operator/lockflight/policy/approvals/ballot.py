@@ -12,7 +12,7 @@ at that moment. Both can change later, so every entry is checked again each time
 
 Enough different people must then fill every required role (see ``has_quorum``). One rejection of the current version is
 enough to reject it, whoever wrote it: rejecting requires no role. A condition keeps the count incomplete until an
-approval in the same role confirms it, or its author takes it back.
+approval in the same role confirms it, or its author takes it back by name.
 
 Where it is not certain whether two names belong to one person, the answer that lets less through applies.
 
@@ -138,12 +138,13 @@ class Ballot(Generic[E]):
     """What has rejected the current version without an entry, such as a ticket."""
     approved_persons: Persons | None = None
     """If the entries decide who is one person: how that was before. They must suffice both ways."""
-    conditions: Mapping[int, str] = field(default_factory=dict)
-    """The conditions that have to be confirmed, by index of their approval."""
+    conditions: Sequence[tuple[ApprovalCondition, int]] = ()
+    """The conditions, each with the index of the first entry that can confirm it."""
     sealed: Collection[int] = ()
     """The indexes of the approvals that have put a rule in force. Their authors are not checked again."""
     unrelated: Collection[int] = ()
-    """The indexes of the decisions on an edit of that rule. They neither count nor replace an entry."""
+    """The indexes of the entries that neither count nor replace another: the decisions on an edit of that rule, and
+    the withdrawals that somebody wrote for another person without a delegation."""
 
     def questions(self, persons: Persons = BUILT_IN) -> Iterator[Question]:
         """The access reviews needed before counting, without those for entries that cannot count anyway."""
@@ -204,33 +205,26 @@ class Ballot(Generic[E]):
         if not self.conditions:
             return count
         objections = {*self._objections(rights), *(e.index for e in count.uncounted if e.reason is _EXPIRED.reason)}
-        conditions = tuple(
-            ApprovalCondition(
-                index=index,
-                role=self.entries[index].role,
-                by=_decider(self.entries[index]),
-                text=text,
-                confirmed_by=self._confirmer(index, objections, rights.persons),
-            )
-            for index, text in sorted(self.conditions.items())
-            if not self._was_taken_back(index, objections, rights.persons)
-        )
+        conditions = tuple(self._confirmed(each, start, objections, rights.persons) for each, start in self.conditions)
         count = replace(count, conditions=conditions)
-        if count.unmet and count.complete:
+        # A rollback does not wait for an inherited one, so only the gate knows whether that stops anything.
+        if count.complete and any(each.change is None for each in count.unmet):
             return replace(count, complete=False, lacks_only_conditions=True, next_expiry=count.until)
         return count
 
-    def _later_in_role(self, index: int) -> Iterator[tuple[int, Approval]]:
-        for later, entry in enumerate(self.entries):
-            if later > index and isinstance(entry, Approval) and entry.role == self.entries[index].role:
-                yield later, entry
+    def _in_role(self, role: str, start: int) -> Iterator[tuple[int, Approval]]:
+        for index, entry in enumerate(self.entries):
+            if index >= start and index not in self.unrelated and isinstance(entry, Approval) and entry.role == role:
+                yield index, entry
 
-    def _confirmer(self, index: int, objections: Collection[int], persons: Persons) -> str | None:
-        """Who has confirmed the condition at ``index``, in a valid approval that was not withdrawn."""
-        for later, entry in self._later_in_role(index):
-            if index in (entry.confirms or ()) and self._still_stands(later, objections, persons):
-                return _decider(entry)
-        return None
+    def _confirmed(
+        self, condition: ApprovalCondition, start: int, objections: Collection[int], persons: Persons
+    ) -> ApprovalCondition:
+        """The condition with who has confirmed it, if anybody has in a valid approval that was not withdrawn."""
+        for index, entry in self._in_role(condition.role, start) if condition.ended_by is None else ():
+            if condition.index in (entry.confirms or ()) and self._still_stands(index, objections, persons):
+                return condition.with_fields(confirmed_by=_decider(entry), ended_at=self.first_seen.get(index))
+        return condition
 
     def accepted_losses(self, roles: Collection[str], rights: Rights, now: datetime) -> dict[str, str]:
         """Who has accepted the loss of which fix, in a valid approval in one of ``roles`` that was not withdrawn."""
@@ -258,23 +252,10 @@ class Ballot(Generic[E]):
     def _still_stands(self, index: int, objections: Collection[int], persons: Persons) -> bool:
         """Whether it is a valid approval that its person has not withdrawn. A later approval takes nothing back."""
         entry = self.entries[index]
-        retracted_by = (_decider(each) for _, each in self._later_in_role(index) if not _approves(each))
+        later = self._in_role(entry.role, index + 1)
+        retracted_by = (_decider(each) for _, each in later if not _approves(each))
         is_retracted = any(persons.same(name, _decider(entry)) for name in retracted_by)
         return _approves(entry) and index not in objections and not is_retracted
-
-    def _was_taken_back(self, index: int, objections: Collection[int], persons: Persons) -> bool:
-        """Whether the person has since withdrawn, or approved without a word about conditions."""
-        first = self.entries[index]
-        for later, entry in self._later_in_role(index):
-            # A ticket knows nothing of the condition, and a deferral decides nothing.
-            has_other_purpose = entry.confirms or entry.accepts_loss_of or later in self.conditions
-            says_nothing = entry.ticket or entry.deferred or has_other_purpose
-            if says_nothing or not is_certainly(_decider(entry), _decider(first), persons):
-                continue
-            is_valid_approval = _approves(entry) and later not in objections
-            if is_valid_approval or entry.on_behalf_of is None or entry.by == first.by:
-                return True
-        return False
 
     def evaluate_entries(self, rights: Rights) -> tuple[tuple[E, ...], tuple[str, ...]]:
         """For lists where one person decides: the entries that count, oldest first, and why the others do not."""
@@ -400,6 +381,13 @@ class Ballot(Generic[E]):
                 return None
             objection = f"decides for somebody who {lacking}"
         return objection
+
+    def was_delegated(self, index: int, persons: Persons) -> bool:
+        """Whether the author of an entry in somebody else's name could write for them when it was first seen."""
+        entry, seen_at = self.entries[index], self.first_seen.get(index)
+        if _is_program(entry.by or "", persons):
+            return entry.by in self.authority.relays
+        return seen_at is not None and any(is_in_force(each, seen_at) for each in self._delegations(entry, persons))
 
     def _delegations(self, entry: E, persons: Persons) -> Iterator[Delegation]:
         """Delegations from the person named in the entry to its author, in force or not."""

@@ -4,12 +4,13 @@ A confirmation is an approval with ``confirms``, so all policies for approvals a
 without standing behind it. A condition stays a comment, because a field would leave those of older commands unenforced.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
 from lockflight.api.approval_conditions import ApprovalCondition
 from lockflight.api.changerequest import Approval, ChangeRequest
 from lockflight.api.common import ChangeType
+from lockflight.api.history import EventType
 from lockflight.policy.terms.kubectl import append_command
 
 CONDITION: Final = "Condition: "
@@ -51,6 +52,61 @@ def enforced_conditions(change: ChangeRequest) -> Mapping[int, str]:
     }
 
 
+def conditions_to_count(change: ChangeRequest) -> Iterator[tuple[ApprovalCondition, int]]:
+    """Its own and its inherited conditions, each with the index of the first entry that can confirm it.
+
+    Only an entry that names a condition takes it back. A new approval or a withdrawal by itself does not.
+    """
+    status, found = change.status, list[tuple[ApprovalCondition, int]]()
+    for index, text in sorted(enforced_conditions(change).items()):
+        entry = status.approvals[index]
+        person = entry.on_behalf_of or entry.by or "?"
+        found.append((ApprovalCondition(index=index, role=entry.role, by=person, text=text), index + 1))
+    for each in status.inherited_pauses or ():
+        if each.type is EventType.CONDITION and each.role and not each.lapsed:
+            said = ApprovalCondition(
+                index=each.number, role=each.role, by=each.by or "?", text=each.text or "?", change=each.change
+            )
+            found.append((said, each.earlier_approvals))
+    seen_at = {each.index: each.at for each in status.observed}
+    for condition, start in found:
+        words = status.later_words(condition.by, condition.role, start)
+        last = next((n for n, entry in words.items() if condition.index in (entry.takes_back or ())), None)
+        end = {} if last is None else {"taken_back_by": words[last].by, "ended_at": seen_at.get(last)}
+        yield condition.with_fields(**end), start
+
+
+def conditions_on_record(
+    change: ChangeRequest, counted: Iterable[ApprovalCondition], *, confirmations_can_lapse: bool
+) -> tuple[ApprovalCondition, ...]:
+    """``status.approvalConditions``. Once nothing can start anymore, what was confirmed stays confirmed."""
+    stored = {each.index: each for each in change.status.approval_conditions or () if each.ended_by}
+    return tuple(each if confirmations_can_lapse else stored.get(each.index, each) for each in counted)
+
+
+def state_of_condition(change: ChangeRequest, index: int) -> ApprovalCondition | None:
+    """The condition with this index as it stands; None if it binds nobody, or the status does not tell."""
+    status = change.status
+    for each in (*(status.approval_conditions or ()), *(status.unmet_conditions or ())):
+        if each.index == index:
+            return each
+    # Before version 0.6.0, the status listed only the unmet ones.
+    entry, seen_at = status.approvals[index], {each.index: each.at for each in status.observed}
+    for later, word in reversed(list(enumerate(status.approvals))[index + 1 :]):
+        if (word.role, word.decision) == (entry.role, "Approved") and index in (word.confirms or ()):
+            person, text = entry.on_behalf_of or entry.by or "?", condition_of(entry) or "?"
+            confirmed = ApprovalCondition(index=index, role=entry.role, by=person, text=text)
+            return confirmed.with_fields(confirmed_by=word.on_behalf_of or word.by, ended_at=seen_at.get(later))
+    return None
+
+
+def describe_end(condition: ApprovalCondition) -> str:
+    """Such as "confirmed by bob"."""
+    if condition.ended_by is None:
+        return "not confirmed"
+    return f"{'confirmed' if condition.confirmed_by else 'taken back'} by {condition.ended_by}"
+
+
 def describe_unmet(change: ChangeRequest, unmet: Iterable[ApprovalCondition]) -> str:
     """What has to be confirmed, and the commands that do it."""
     meta, conditions = change.metadata, tuple(unmet)
@@ -60,7 +116,12 @@ def describe_unmet(change: ChangeRequest, unmet: Iterable[ApprovalCondition]) ->
 
 def list_conditions(conditions: Iterable[ApprovalCondition]) -> str:
     """The conditions with those who set them, shortened for a message."""
-    return ", ".join(dict.fromkeys(f'"{each.text[:100]}" ({each.by})' for each in conditions))
+    return ", ".join(dict.fromkeys(f'"{each.text[:100]}" ({author_of(each)})' for each in conditions))
+
+
+def author_of(condition: ApprovalCondition) -> str:
+    """Who has set it, and where, if it is inherited."""
+    return f"{condition.by}, in change {condition.change}" if condition.change else condition.by
 
 
 def how_to_confirm(change: ChangeRequest, condition: ApprovalCondition) -> str:

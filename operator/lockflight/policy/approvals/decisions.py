@@ -23,7 +23,7 @@ from lockflight.api.tickets import TicketApproval, TicketRecord
 from lockflight.policy.approvals import evidence
 from lockflight.policy.approvals.ballot import Authority, Ballot, Objection
 from lockflight.policy.approvals.chart_values import approved_persons
-from lockflight.policy.approvals.conditions import enforced_conditions
+from lockflight.policy.approvals.conditions import conditions_to_count
 from lockflight.policy.approvals.coverage import coverage_of_target, with_coverage
 from lockflight.policy.approvals.in_force import with_seal
 from lockflight.policy.approvals.required import (
@@ -101,7 +101,8 @@ def change_approvals(  # noqa: PLR0913
         valid_for=_shortest_validity(controls),
         closes=period.end if period else None,
         plan_before_upgrade=digest_before_upgrade(change.status.plans),
-        conditions=enforced_conditions(change),
+        conditions=tuple(conditions_to_count(change)),
+        unrelated=change.status.void_withdrawals,
     )
 
 

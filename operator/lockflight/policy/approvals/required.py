@@ -50,14 +50,14 @@ class Count:
     counted: tuple[int, ...] = ()
     """The indexes of the approvals that count: one for each person, in the required role that the person fills."""
     conditions: tuple[ApprovalCondition, ...] = ()
-    """The conditions that were not taken back, confirmed or not."""
+    """The conditions, open or not. An inherited one does not keep the count from being complete."""
     lacks_only_conditions: bool = False
     """It is not complete, but would be if all conditions were confirmed."""
 
     @property
     def unmet(self) -> tuple[ApprovalCondition, ...]:
-        """The conditions that nobody has confirmed."""
-        return tuple(each for each in self.conditions if each.confirmed_by is None)
+        """The conditions that nobody has confirmed or taken back."""
+        return tuple(each for each in self.conditions if each.ended_by is None)
 
     @property
     def people(self) -> tuple[str, ...]:

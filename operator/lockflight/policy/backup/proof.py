@@ -36,6 +36,7 @@ _DECISIVE_FACTS: Final = (
     "onBehalfOf",
     "ticket",
     "confirms",
+    "takesBack",
     "acceptsLossOf",
     "result",
     "outcome",

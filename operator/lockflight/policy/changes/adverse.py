@@ -8,18 +8,18 @@ from datetime import datetime
 from typing import Final
 
 from lockflight.api.auditrecord import AuditAction
-from lockflight.api.changerequest import ChangePhase, ChangeRequest
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.api.failures import MAX_KNOWN_FAILURES, EarlierEvents
 from lockflight.api.history import EventType, HistoryEvent
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.release_record import UNKNOWN, UNKNOWN_DIGEST, AdverseEvent
-from lockflight.policy.approvals.conditions import enforced_conditions
 from lockflight.policy.approvals.failures import failed_evidence
 from lockflight.policy.approvals.lasting import digest_subject
 from lockflight.policy.audit.chain import AuditEntry
-from lockflight.policy.changes.past import decision_events, event_in_change, promotion_events, rollback_event
+from lockflight.policy.changes.past import decision_events, promotion_events, rollback_event
+from lockflight.policy.changes.pauses import PAUSES, pause_events, with_ends_elsewhere, with_open_holds
 from lockflight.policy.environments.fates import Fate, State
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.builds import build_of, is_other_build
@@ -31,12 +31,13 @@ _FAILURES: Final = (EventType.FAILED, EventType.BACKED_OUT)
 """Of a deployment. Its change allows another attempt."""
 _IN_PROMOTIONS: Final = (*_FAILURES, EventType.UNHEALTHY, EventType.SIGN_OFF_REJECTED)
 _IN_PRODUCTION: Final = (*_IN_PROMOTIONS, EventType.ABORTED)
-_PAUSES: Final = (EventType.HELD, EventType.CONDITION, EventType.ABORTED)
+_PAUSES: Final = (*PAUSES, EventType.ABORTED)
 """These say "not yet", so they void no approval."""
 _DESCRIPTIONS: Final = {
     EventType.REJECTED: "that was rejected in change {change}",
     EventType.HELD: "that was put on hold in change {change}",
     EventType.CONDITION: "with an unmet condition in change {change}",
+    EventType.DEFERRED: "with an unanswered deferral in change {change}",
     EventType.SIGN_OFF_REJECTED: "whose sign-off was rejected in {environment}",
     EventType.UNHEALTHY: "that failed its watch period in {environment}",
     EventType.FAILED: "that failed in {environment}",
@@ -82,8 +83,7 @@ def events_in_objects(
     for change in (each for each in changes if not each.spec.removes):
         if (rejection := _rejection(change)) is not None:
             yield adverse(change, rejection)
-        for event, index, is_lifted in _pauses(change):
-            yield adverse(change, event, index).with_fields(lifted=is_lifted, at=_ended_at(change))
+        yield from pause_events(change, release, adverse)
     for promotion in promotions:
         is_deployment = promotion.spec.action is Action.DEPLOY and promotion.status.release_digest == digest
         tier = tiers.get(promotion.spec.environment_ref.name)
@@ -106,37 +106,6 @@ def _rejection(change: ChangeRequest) -> HistoryEvent | None:
     return next((event for event in decision_events(change) if event.type is EventType.REJECTED), None)
 
 
-def _ended_at(change: ChangeRequest) -> datetime | None:
-    """The latest time at which its hold or condition can have been set, if version 0.2.0 has not recorded that."""
-    has_ended = change.status.phase is not None and change.status.phase.ended
-    return max((each.last_transition_time for each in change.status.conditions if has_ended), default=None)
-
-
-def _pauses(change: ChangeRequest) -> Iterator[tuple[HistoryEvent, int | None, bool]]:
-    """Its hold, and its conditions with their index, and whether each is lifted. Canceling a change lifts nothing."""
-    hold, status = change.spec.hold, change.status
-    is_carried_out = status.phase is ChangePhase.CLOSED
-    if hold is not None or change.metadata.generation > 1:
-        event = event_in_change(change, EventType.HELD).with_fields(comment=hold.reason if hold else None)
-        yield event, None, hold is None or is_carried_out
-    for index, text in enforced_conditions(change).items():
-        entry, is_met = status.approvals[index], _is_met(change, index)
-        if is_met is not None:
-            event = event_in_change(change, EventType.CONDITION).with_fields(role=entry.role, comment=text)
-            yield event.with_fields(by=entry.on_behalf_of or entry.by, deputy=entry.deputy), index, is_met
-
-
-def _is_met(change: ChangeRequest, index: int) -> bool | None:
-    """Whether the condition of that approval was confirmed or taken back; None if the status does not say."""
-    status, condition = change.status, change.status.approvals[index]
-    is_answered = any(each.role == condition.role for each in status.approvals[index + 1 :])
-    if not is_answered or any(each.index == index for each in status.unmet_conditions or ()):
-        return False
-    is_over = status.phase is None or status.phase.ended or status.phase is ChangePhase.REVIEW
-    is_counted = status.plan_digest is not None and len(status.observed) == len(status.approvals)
-    return True if is_counted and not is_over else None
-
-
 def standing_events(
     release: Release, recorded: Mapping[str, AdverseEvent], shown: Iterable[AdverseEvent], names: Sequence[str] = ("",)
 ) -> tuple[AdverseEvent, ...]:
@@ -144,7 +113,8 @@ def standing_events(
 
     ``recorded`` are those under all ``names`` of its application, by ID.
     """
-    events = {**recorded, **{each.id: each for each in _news(recorded, shown)}}
+    shown = list(shown)
+    events = with_open_holds({**recorded, **{each.id: each for each in _news(recorded, shown)}}, shown)
     return tuple(each for each in events.values() if not each.lifted and _may_be_about(each, release, names))
 
 
@@ -165,13 +135,17 @@ def _may_be_about(event: AdverseEvent, release: Release, names: Sequence[str]) -
 
 def _news(recorded: Mapping[str, AdverseEvent], shown: Iterable[AdverseEvent]) -> Iterator[AdverseEvent]:
     """The events that are not on record as the objects show them."""
-    for event in shown:
+    for event in with_ends_elsewhere(recorded, shown):
         known = recorded.get(event.id)
         if known is None and not event.lifted:
             yield event
         elif known is not None and known.lifted != event.lifted:
-            changed = known.with_fields(lifted=True) if event.lifted else event
-            yield changed.with_fields(revision=known.revision + 1)
+            end = {"lifted": True, "lifted_by": event.lifted_by, "lifted_in": event.lifted_in}
+            yield (known.with_fields(**end) if event.lifted else event).with_fields(revision=known.revision + 1)
+        elif known is not None and event.event.type in PAUSES and set(event.environments) - set(known.environments):
+            # An edit of its change can widen a pause, but not narrow it.
+            environments = tuple(dict.fromkeys((*known.environments, *event.environments)))
+            yield known.with_fields(environments=environments, revision=known.revision + 1)
 
 
 def adverse_entries(

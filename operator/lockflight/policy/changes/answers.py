@@ -1,43 +1,78 @@
-"""Deferrals and rejections of a change, and what its authors have answered."""
+"""Deferrals, rejections, and inherited holds of a change, and what its authors have answered."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from textwrap import shorten
 from typing import Final
 
 from lockflight.api.change_records import Submission
 from lockflight.api.changerequest import Approval, ChangePhase, ChangeRequest
+from lockflight.api.history import EventType
+from lockflight.api.pauses import InheritedPause
 
 _MAX_QUOTE: Final = 500
 
 
 @dataclass(frozen=True, slots=True)
 class Deferral:
-    """A deferral that is still its author's last word. ``index`` is its place in ``status.approvals``."""
+    """A deferral. ``index`` is its place in ``status.approvals``, or its number if it is inherited."""
 
     index: int
     entry: Approval
     answers: tuple[Submission, ...]
+    decision: Approval | None = None
+    """The next decision of its author in that role. That is what they had put off, so it takes the deferral back."""
+    change: str | None = None
+    """The change from which it is inherited."""
 
     @property
     def by(self) -> str:
         """Who has deferred."""
         return self.entry.on_behalf_of or self.entry.by or "?"
 
+    @property
+    def ended_by(self) -> str | None:
+        """Who has answered it or taken it back; None while it is open."""
+        end = self.answers[0] if self.answers else self.decision
+        return (end.by or "?") if end else None
+
     def __str__(self) -> str:
         answers = (f"; answered by {answer.by}: {answer.comment}" for answer in self.answers)
-        return f"deferred by {self.by}: {self.entry.comment or 'no reason given'}{''.join(answers)}"
+        place = f" in change {self.change}" if self.change else ""
+        return f"deferred by {self.by}{place}: {self.entry.comment or 'no reason given'}{''.join(answers)}"
+
+
+def all_deferrals(change: ChangeRequest) -> Iterator[Deferral]:
+    """Its own deferrals, and those that it has inherited."""
+    status = change.status
+
+    def deferral(index: int, entry: Approval, start: int, source: str | None = None) -> Deferral:
+        later = status.later_words(entry.on_behalf_of or entry.by or "", entry.role, start).values()
+        # A withdrawal that names a condition is about that.
+        decisions = (each for each in later if not (each.takes_back and each.choice == "Withdrawn"))
+        return Deferral(index, entry, answers_to(change, index), next(decisions, None), source)
+
+    yield from (deferral(n, entry, n + 1) for n, entry in status.decisions.items() if entry.choice == "Deferred")
+    for each in status.inherited_pauses or ():
+        if each.type is EventType.DEFERRED and each.role and not each.lapsed:
+            entry = Approval(role=each.role, decision="Withdrawn", deferred=True, by=each.by, comment=each.text)
+            yield deferral(each.number, entry, each.earlier_approvals, each.change)
 
 
 def standing_deferrals(change: ChangeRequest) -> tuple[Deferral, ...]:
     """The deferrals after which the same person has decided nothing else in that role."""
-    entries = enumerate(change.status.approvals)
-    latest = {(entry.on_behalf_of or entry.by, entry.role): (index, entry) for index, entry in entries}
-    return tuple(
-        Deferral(index, entry, answers_to(change, index))
-        for index, entry in latest.values()
-        if entry.choice == "Deferred"
-    )
+    return tuple(each for each in all_deferrals(change) if each.decision is None)
+
+
+def open_deferrals(change: ChangeRequest) -> tuple[Deferral, ...]:
+    """The deferrals that were neither answered nor taken back. They stop planned work."""
+    return tuple(each for each in all_deferrals(change) if each.ended_by is None)
+
+
+def inherited_holds(change: ChangeRequest) -> tuple[InheritedPause, ...]:
+    """The holds of other changes that nobody has ended. They stop planned work."""
+    holds = (each for each in change.status.inherited_pauses or () if each.type is EventType.HELD)
+    return tuple(each for each in holds if not (each.lapsed or answers_to(change, each.number)))
 
 
 def rejecting_entry(change: ChangeRequest) -> Approval | None:
@@ -60,5 +95,5 @@ def last_rejected(changes: Iterable[ChangeRequest], release: str, environment: s
 
 
 def answers_to(change: ChangeRequest, index: int) -> tuple[Submission, ...]:
-    """The answers to the deferral at ``index`` of ``status.approvals``."""
+    """The answers to the deferral at ``index`` of ``status.approvals``, or to the inherited pause with that number."""
     return tuple(each for each in change.status.submissions if index in (each.answers or ()))

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
+from functools import partial
 from typing import Final
 
 from lockflight.api import reasons
@@ -35,13 +36,13 @@ from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.approvals.ballot import Ballot
-from lockflight.policy.approvals.conditions import how_to_confirm, is_enforced_when_seen
+from lockflight.policy.approvals.conditions import conditions_on_record, how_to_confirm, is_enforced_when_seen
 from lockflight.policy.approvals.decisions import change_approvals, how_to_approve, how_to_review
 from lockflight.policy.approvals.required import Count, lacks_submission, merge_role_counts
 from lockflight.policy.approvals.train_window import TrainWindow
 from lockflight.policy.calendar.meetings import end_of_lead_time
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone, local_and_utc, local_or_utc
-from lockflight.policy.changes.answers import standing_deferrals
+from lockflight.policy.changes.answers import open_deferrals
 from lockflight.policy.changes.back_out import uses_with_setbacks
 from lockflight.policy.changes.emergency import (
     Ratification,
@@ -111,10 +112,10 @@ def change_status(  # noqa: PLR0913
     used_by = current_uses(change, promotions)
     change = change.with_fields(status=change.status.with_fields(observed=observed, used_by=used_by))
     needs = required_approvals(change, effective_environments, risk.effective, freezes, calendars)
-    ballot = change_approvals(
-        change,
-        needs,
-        tuple(effective_environments.values()),
+    ballot_of = partial(
+        change_approvals,
+        needs=needs,
+        effective_environments=tuple(effective_environments.values()),
         release=release,
         plan_digest=change.status.plan_digest,
         delegations=delegations,
@@ -122,6 +123,8 @@ def change_status(  # noqa: PLR0913
         base=base,
         train=train,
     )
+    change = _with_delegations_checked(change, ballot_of(change), rights.persons)
+    ballot = ballot_of(change)
     count = ballot.count(rights, now)
     production = _includes_production(change, effective_environments)
     verdict = change_state(
@@ -158,6 +161,7 @@ def change_status(  # noqa: PLR0913
     # A deployment may have to go on in further clusters.
     may_go_on = may_start or verdict.phase is ChangePhase.IMPLEMENT
     unmet = count.unmet if may_go_on and change.status.plan_digest is not None else ()
+    can_lapse = may_start and change.status.plan_digest is not None
     in_use = verdict.phase in (ChangePhase.IMPLEMENT, ChangePhase.REVIEW)
     is_open = not verdict.phase.ended and not in_use
     statements = (
@@ -181,6 +185,8 @@ def change_status(  # noqa: PLR0913
             missing_approvals=missing,
             uncounted_approvals=uncounted,
             unmet_conditions=unmet or None,
+            approval_conditions=conditions_on_record(change, count.conditions, confirmations_can_lapse=can_lapse)
+            or None,
             how_to_review=_how_to_review(change, effective_environments) if verdict.reason in _NEEDS_REVIEW else None,
             how_to_submit=_how_to_submit(change, rights.persons) if may_start else None,
             how_to_confirm=how_to_confirm(change, unmet[0]) if unmet else None,
@@ -194,10 +200,24 @@ def change_status(  # noqa: PLR0913
     )
 
 
+def _with_delegations_checked(change: ChangeRequest, ballot: Ballot[Approval], persons: Persons) -> ChangeRequest:
+    """The change with whether those who wrote for somebody else had a delegation.
+
+    Once one was found, that is final. Otherwise, revoking or deleting it would bring a withdrawn approval back.
+    """
+    observed = tuple(
+        each.with_fields(delegation=None if ballot.was_delegated(each.index, persons) else "Missing")
+        if each.delegation
+        else each
+        for each in change.status.observed
+    )
+    return change.with_fields(status=change.status.with_fields(observed=observed))
+
+
 def _how_to_submit(change: ChangeRequest, persons: Persons) -> str | None:
     """A kubectl command that submits this generation of a change, or answers its deferrals; None if neither is due."""
     entry: dict[str, object] = {"role": REQUESTER, "generation": change.metadata.generation}
-    if unanswered := [deferral.index for deferral in standing_deferrals(change) if not deferral.answers]:
+    if unanswered := [deferral.index for deferral in open_deferrals(change)]:
         entry |= {"answers": unanswered, "comment": "ANSWER"}
     return append_command(change, "submissions", entry) if unanswered or lacks_submission(change, persons) else None
 
@@ -466,7 +486,12 @@ def observed_approvals(change: ChangeRequest, now: datetime) -> tuple[Observed, 
     return tuple(
         observed.get(index)
         or Observed(
-            index=index, at=now, risk=risk, base=base, enforces_condition=is_enforced_when_seen(change, entry) or None
+            index=index,
+            at=now,
+            risk=risk,
+            base=base,
+            enforces_condition=is_enforced_when_seen(change, entry) or None,
+            delegation="Unchecked" if entry.deputy else None,
         )
         for index, entry in enumerate(change.status.approvals)
     )

@@ -55,7 +55,7 @@ def approvals_in_status(change: ChangeRequest) -> Sequence[Mapping[str, Any]]:
         return [each.dump() for each in counted_approvals(change, sealed)]
     uncounted = {each.index for each in status.uncounted_approvals or ()}
     roles = {need.role for need in status.required_approvals or ()} or {entry.role for entry in status.approvals}
-    entries = [{**entry.dump(), "index": index} for index, entry in enumerate(status.approvals)]
+    entries = [{**entry.dump(), "index": index} for index, entry in status.decisions.items()]
     current = {"generation": change.metadata.generation, "planDigest": status.plan_digest, "approvals": entries}
     standing = [
         each for each in standing_approvals(current) if each["index"] not in uncounted and each["role"] in roles

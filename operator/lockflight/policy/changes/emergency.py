@@ -296,7 +296,7 @@ def ratification_state(
         return None
     approvers = dict.fromkeys(emergency_approvers(change, rule.approvals if rule else ()), APPROVER)
     ballot = replace(
-        approvals, needs=needs, barred={**approvers, **approvals.barred}, valid_for=None, closes=None, conditions={}
+        approvals, needs=needs, barred={**approvers, **approvals.barred}, valid_for=None, closes=None, conditions=()
     )
     return Ratification(ballot.count(rights), can_roll_back=bool(environments_to_roll_back(change, release)))
 

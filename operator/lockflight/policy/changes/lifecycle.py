@@ -18,8 +18,7 @@ from lockflight.api.environment_rules import REVIEW
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.analysis.watch import is_watched
-from lockflight.policy.approvals.conditions import CONDITION as CONDITION
-from lockflight.policy.approvals.conditions import condition_of, describe_unmet, enforced_conditions
+from lockflight.policy.approvals.conditions import condition_of, describe_end, describe_unmet, enforced_conditions
 from lockflight.policy.approvals.decisions import reviews, sign_offs
 from lockflight.policy.approvals.required import (
     Count,
@@ -386,7 +385,8 @@ def _conditions(change: ChangeRequest, count: Count) -> str:
         for index, entry in enumerate(change.status.approvals)
         if index not in enforced and entry.plan_digest in (None, change.status.plan_digest)
     )
-    texts = [*(f"{each.text} (confirmed by {each.confirmed_by})" for each in count.conditions), *filter(None, notes)]
+    binding = (each for each in count.conditions if each.taken_back_by is None)
+    texts = [*(f"{each.text} ({describe_end(each)})" for each in binding), *filter(None, notes)]
     return f" under the condition: {'; '.join(dict.fromkeys(texts))}" if texts else ""
 
 
@@ -592,7 +592,7 @@ def _who_has_decided(change: ChangeRequest) -> list[tuple[str, str]]:
     """Person and role of each standing decision about the current plan."""
     status = change.status
     uncounted = {each.index for each in status.uncounted_approvals or ()}
-    latest = {(same_person(e.on_behalf_of or e.by or ""), e.role): (n, e) for n, e in enumerate(status.approvals)}
+    latest = {(same_person(e.on_behalf_of or e.by or ""), e.role): (n, e) for n, e in status.decisions.items()}
     current = (change.metadata.generation, status.plan_digest)
     return [
         key

@@ -20,7 +20,7 @@ from lockflight.api.history import MAX_EVENTS, ChangeHistory, EventType, History
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.tickets import TicketApproval
-from lockflight.policy.approvals.conditions import condition_of
+from lockflight.policy.approvals.conditions import condition_of, state_of_condition
 from lockflight.policy.changes.route_status import places_behind
 from lockflight.policy.changes.stages import failed_tests, for_status, stages_of, standing_sign_offs
 from lockflight.policy.environments.fates import Fate, Fates
@@ -205,8 +205,9 @@ def decision_events(change: ChangeRequest) -> list[HistoryEvent]:
     """The rejections, deferrals, and conditions in a change, oldest first."""
     status, events = change.status, []
     seen_at = {each.index: each.at for each in status.observed}
-    for index, entry in enumerate(status.approvals):
+    for index, entry in status.decisions.items():
         condition = condition_of(entry)
+        state = state_of_condition(change, index) if condition else None
         event_type = EventType.CONDITION if condition else _DECISIONS.get(entry.choice)
         if event_type is not None:
             event = event_in_change(change, event_type).with_fields(
@@ -216,7 +217,8 @@ def decision_events(change: ChangeRequest) -> list[HistoryEvent]:
                 role=entry.role,
                 comment=condition or entry.comment,
                 plan_digest=entry.plan_digest,
-                confirmed_by=_confirmer(change, index) if condition else None,
+                confirmed_by=state.confirmed_by if state else None,
+                ended=True if state and state.taken_back_by else None,
             )
             events.append(event)
     for ticket in status.tickets:
@@ -239,16 +241,6 @@ def event_in_change(change: ChangeRequest, event_type: EventType) -> HistoryEven
 
 def _decider(entry: Approval) -> str | None:
     return entry.on_behalf_of or entry.by
-
-
-def _confirmer(change: ChangeRequest, index: int) -> str | None:
-    """Who has confirmed the condition at ``index``, unless the operator says that it is still open."""
-    status = change.status
-    if any(each.index == index for each in status.unmet_conditions or ()):
-        return None
-    later = (each for each in reversed(status.approvals[index + 1 :]) if each.role == status.approvals[index].role)
-    confirmations = (each for each in later if each.decision == "Approved" and index in (each.confirms or ()))
-    return next(map(_decider, confirmations), None)
 
 
 def bad_reviews(change: ChangeRequest) -> Iterator[HistoryEvent]:

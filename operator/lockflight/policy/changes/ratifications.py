@@ -18,6 +18,8 @@ DEFERRED: Final = "Ratification deferred"
 REFUSED: Final = "Refused to ratify"
 NOT_COUNTED: Final = "Ratification not counted"
 """Whoever approved an emergency cannot ratify it."""
+VOID_WITHDRAWAL: Final = "Withdrawal not counted"
+"""Somebody wrote it for another person, without a delegation."""
 _WORDS: Final = {"Approved": RATIFIED, "Rejected": REFUSED, "Withdrawn": WITHDRAWN, "Deferred": DEFERRED}
 
 _Entry = Mapping[str, Any]
@@ -65,6 +67,11 @@ def _persons(entry: _Entry) -> set[str]:
 
 def decision_words(change: ChangeRequest) -> tuple[str, ...]:
     """What each entry in ``status.approvals`` is called: its choice, or a word for a ratification."""
+    void = change.status.void_withdrawals
+    return tuple(VOID_WITHDRAWAL if index in void else word for index, word in enumerate(_words(change)))
+
+
+def _words(change: ChangeRequest) -> tuple[str, ...]:
     status = change.status
     if change.spec.type is not ChangeType.EMERGENCY or not status.used_by:
         return tuple(entry.choice for entry in status.approvals)
@@ -87,6 +94,8 @@ def ratifying_roles(debts: Iterable[_Entry]) -> frozenset[str]:
 
 def describe_decision(word: str, who: str) -> str:
     """Such as "Ratified by alice"."""
+    if word == VOID_WITHDRAWAL:
+        return f"Withdrawal by {who} not counted, for lack of a delegation"
     if word == NOT_COUNTED:
         return f"Ratification by {who} not counted"
     return f"Ratification refused by {who}" if word == REFUSED else f"{word} by {who}"

@@ -9,6 +9,8 @@ from typing import Final
 from lockflight.api.changerequest import ChangeRequest, RollbackPlan, Strategy
 from lockflight.api.environment_rules import RATIFICATION
 from lockflight.api.history import ChangeHistory, EventType, HistoryEvent
+from lockflight.policy.approvals.conditions import describe_end
+from lockflight.policy.changes.answers import all_deferrals, answers_to
 from lockflight.policy.changes.past import decision_events, in_order
 from lockflight.policy.changes.ratifications import ratifying_roles
 from lockflight.policy.environments.fates import Fate, State
@@ -200,17 +202,38 @@ def _context(change: ChangeRequest, event: HistoryEvent, *, is_own: bool) -> Ite
             yield "the same plan"
         was_deleted = event.change == change.metadata.name
         yield "in an earlier change of this name" if was_deleted else f"in change {event.change}"
+        yield from _state_of_inherited(change, event)
     if event.type is EventType.CONDITION:
         yield _state_of_condition(change, event, is_own=is_own)
 
 
 def _state_of_condition(change: ChangeRequest, event: HistoryEvent, *, is_own: bool) -> str:
-    if event.confirmed_by:
-        return f"confirmed by {event.confirmed_by}"
+    status, said = change.status, (event.by, event.comment, None if is_own else event.change)
+    if any((each.by, each.text, each.change) == said for each in status.unmet_conditions or ()):
+        return "not confirmed yet" if is_own else "not confirmed yet, and binding here"
+    for each in status.approval_conditions or ():
+        if (each.by, each.text, each.change) == said and each.ended_by:
+            return describe_end(each)
+    if event.confirmed_by or event.ended:
+        return f"confirmed by {event.confirmed_by}" if event.confirmed_by else "taken back"
     if not is_own:
-        return "not confirmed there, and not binding here"
-    is_open = any((each.by, each.text) == (event.by, event.comment) for each in change.status.unmet_conditions or ())
-    return "not confirmed yet" if is_open or event.at is None else "not confirmed"
+        is_inherited = any((each.by, each.text, each.change) == said for each in status.approval_conditions or ())
+        return "not confirmed" if is_inherited else "not confirmed there, and not binding here"
+    return "not confirmed yet" if event.at is None else "not confirmed"
+
+
+def _state_of_inherited(change: ChangeRequest, event: HistoryEvent) -> Iterator[str]:
+    """How a hold or a deferral of another change stands, if this one has inherited it."""
+    said = event.change, event.comment
+    if event.type is EventType.HELD:
+        holds = (each for each in change.status.inherited_pauses or () if each.type is EventType.HELD)
+        for each in [each for each in holds if (each.change, each.text) == said and not each.lapsed][-1:]:
+            ends = answers_to(change, each.number)
+            yield f"ended here by {ends[0].by}" if ends else "binding here"
+    elif event.type is EventType.DEFERRED:
+        for deferral in all_deferrals(change):
+            if (deferral.change, deferral.entry.comment) == said and deferral.by == event.by:
+                yield f"ended here by {deferral.ended_by}" if deferral.ended_by else "binding here"
 
 
 def describe_strategy(strategy: Strategy) -> str:

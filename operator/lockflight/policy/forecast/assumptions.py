@@ -25,6 +25,7 @@ from lockflight.api.release import Passage, Release
 from lockflight.policy.calendar.aboard import is_drop
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.windows import FOREVER
+from lockflight.policy.changes.answers import open_deferrals
 from lockflight.policy.changes.automatic import possible_rollback_plan
 from lockflight.policy.changes.expected_route import NEW_CHANGE as NEW_CHANGE
 from lockflight.policy.changes.expected_route import SOMEBODY, expected_change
@@ -217,6 +218,11 @@ def _gets_approved_change(s: Snapshot, verdict: Verdict, at: datetime, now: date
     if verdict.reason == reasons.CONDITION_UNMET and any(each.enforces_condition for each in change.status.observed):
         as_met = tuple(each.with_fields(enforces_condition=None) for each in change.status.observed)
         return _with_status(s, change, observed=as_met)
+    is_paused = verdict.reason in (reasons.CONDITION_UNMET, reasons.CHANGE_DEFERRED, reasons.OTHER_CHANGE_HELD)
+    if is_paused and (s.adverse_events or change.status.inherited_pauses or open_deferrals(change)):
+        answer = Submission(role="requester", by=f"{SOMEBODY} else", answers=tuple(range(len(change.status.approvals))))
+        ended = _with_status(s, change, submissions=(*change.status.submissions, answer), inherited_pauses=None)
+        return replace(ended, adverse_events=())
     if verdict.reason == reasons.APPROVALS_MISSING and s.bulk_change is None:
         return _approves(s, change, verdict)
     return None

@@ -21,6 +21,8 @@ from lockflight.policy.changes.bulk import why_not_approved
 from lockflight.policy.changes.change import current_uses, observed_approvals
 from lockflight.policy.changes.emergency import count_without_ratifiers, is_emergency, refuse_emergency
 from lockflight.policy.changes.hotfix import hotfix_approvals
+from lockflight.policy.changes.pause_steps import answer_steps, inherited_hold_steps
+from lockflight.policy.changes.pauses import as_it_stops, without_inherited_pauses
 from lockflight.policy.changes.risk import change_base, effective_risk, running_base, target_risk, used_environments
 from lockflight.policy.changes.route import replacement_approvals
 from lockflight.policy.changes.route_advice import change_command
@@ -68,6 +70,7 @@ def _under_change(inputs: GateInput, now: datetime) -> Verdict:
     used_up = _used_up(inputs, change, allowed_attempts(control))
     if used_up is not None:
         return _no_change(inputs) if _is_only_tried(inputs, change) else used_up
+    change = _with_its_pauses(inputs, change)
     if change.spec.type is ChangeType.STANDARD:
         return _pre_approved(inputs, change, now)
     if control.normal is None:
@@ -83,6 +86,16 @@ def _under_change(inputs: GateInput, now: datetime) -> Verdict:
     if refused_emergency is not None:
         return refused_emergency
     return _approved(inputs, change, control.normal, now, emergency)
+
+
+def _with_its_pauses(inputs: GateInput, change: ChangeRequest) -> ChangeRequest:
+    if not _is_planned_work(inputs, change):
+        return without_inherited_pauses(change)
+    return as_it_stops(change, inputs.snapshot.stack, inputs.effective.name, inputs.snapshot.adverse_events)
+
+
+def _is_planned_work(inputs: GateInput, change: ChangeRequest) -> bool:
+    return not inputs.rollback and not is_emergency(change)
 
 
 def _is_only_tried(inputs: GateInput, change: ChangeRequest) -> bool:
@@ -200,8 +213,8 @@ def _pre_approved(inputs: GateInput, change: ChangeRequest, now: datetime) -> Ve
     count = ballot.count(inputs.snapshot.rights, now)
     if count.rejected_by:
         return _rejected(change, count.rejected_by)
-    if count.unmet:
-        return _condition_unmet(change, count)
+    if (paused := _paused(inputs, change, count)) is not None:
+        return paused
     ref = change.spec.standard_change_ref
     verdict = passed(
         f"change {name} is pre-approved by standard change {ref.name if ref else '?'}: see gate StandardPattern"
@@ -212,6 +225,20 @@ def _pre_approved(inputs: GateInput, change: ChangeRequest, now: datetime) -> Ve
 def _rejected(change: ChangeRequest, by: str) -> Verdict:
     rejection = f"change {change.metadata.name} was rejected by {by}{quoted_objection(change)}"
     return denied(reasons.CHANGE_REJECTED, f"{rejection}: create another change that answers the objection")
+
+
+def _paused(inputs: GateInput, change: ChangeRequest, count: Count) -> Verdict | None:
+    """Return a verdict if somebody has said "not yet" to a change that has its approvals, or to another one."""
+    if count.unmet:
+        return _condition_unmet(change, count)
+    holds, answers = list(inherited_hold_steps(change)), list(answer_steps(change))
+    if not (holds or answers) or not _is_planned_work(inputs, change):
+        return None
+    causes = [f"{each.why}: {each.command}" for each in holds]
+    causes += [f"change {change.metadata.name} waits for an answer ({each.why}): {each.command}" for each in answers]
+    people = [WaitingFor(who="requester", what=each.what) for each in (*holds, *answers)]
+    reason = reasons.OTHER_CHANGE_HELD if holds else reasons.CHANGE_DEFERRED
+    return waiting(reason, "; ".join(causes), waiting_for=people).opened_by(*holds, *answers)
 
 
 def _condition_unmet(change: ChangeRequest, count: Count) -> Verdict:
@@ -293,7 +320,8 @@ def _approved(
         return _rejected(change, count.rejected_by)
     if not is_current:
         return _plan_changed(change, count, is_planned=status.plan_digest is not None and environment in plans)
-    if (closed := _lacks_approvals(change, count) or _lacks_approvals_elsewhere(inputs, change)) is not None:
+    lacking = _lacks_approvals(change, count) or _lacks_approvals_elsewhere(inputs, change)
+    if (closed := lacking or _paused(inputs, change, count)) is not None:
         return closed
     until = f", until {local_or_utc(count.until, zone_name(inputs.snapshot.calendar))}" if count.until else ""
     verdict = passed(f"change {name} is approved by {', '.join(count.people)}{until}", retry_at=count.until)

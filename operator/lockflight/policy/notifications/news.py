@@ -85,7 +85,7 @@ def _describe_record(
         case AuditAction.FINISHED, "ChangeRequest" if facts.get("phase") in ("Expired", "Canceled"):
             phase = str(facts["phase"]).lower()
             return News.DECIDED, f"change.{phase}", f"{subject.name} {_has(phase)}: {facts.get('title', '')}", ()
-        case action, _ if action in _DECIDED:
+        case action, _ if action in _DECIDED and "noDelegationFrom" not in facts:
             decision = _ratification(record, change) or _DECIDED[record.action]
             role = f" as {facts['role']}" if facts.get("role") else ""
             kind = f"{_TYPES.get(subject.kind, 'rule')}.{record.action.value[0].lower()}{record.action.value[1:]}"

@@ -13,10 +13,10 @@ from lockflight.api.environment_rules import RATIFICATION, REVIEW, Debt
 from lockflight.api.next_steps import DELIVERY_TEAM, REQUESTER, NextStep, StepAction
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
+from lockflight.api.routes import RouteKind
 from lockflight.policy.approvals.conditions import how_to_confirm, list_conditions
 from lockflight.policy.approvals.decisions import how_to_approve, how_to_review
-from lockflight.policy.approvals.required import barred_from_reviewing
-from lockflight.policy.changes.answers import standing_deferrals
+from lockflight.policy.approvals.required import barred_from_reviewing, editors_of, same_person
 from lockflight.policy.changes.asked import roles_asked, roles_for_next_start, roles_required
 from lockflight.policy.changes.back_out import review_waits_until
 from lockflight.policy.changes.decision_request import DecisionRequest
@@ -29,6 +29,8 @@ from lockflight.policy.changes.emergency import (
 from lockflight.policy.changes.leaving import cancel_step, instead_of_edit, make_way, normal_change_step
 from lockflight.policy.changes.lifecycle import asked_to_accept, asked_to_approve, asked_to_confirm
 from lockflight.policy.changes.outcome import actual_outcome
+from lockflight.policy.changes.pause_steps import answer_steps, inherited_hold_steps, unhold_step
+from lockflight.policy.changes.pauses import is_carried_out
 from lockflight.policy.changes.readiness import why_not_ready
 from lockflight.policy.changes.review import owes_security_impact, review_command_for
 from lockflight.policy.environments.running import TargetHistory
@@ -73,18 +75,10 @@ def steps_to_authorize(change: ChangeRequest, release: Release | None) -> Iterat
         yield under_way(f"the operator to record that change {name} is in use", change)
         return
     if change.spec.hold is not None and change.spec.cancel is None:
-        yield step(
-            StepAction.UNHOLD,
-            REQUESTER,
-            f"end the hold of change {name}, once its cause is settled",
-            change,
-            why=f"it is on hold: {change.spec.hold.reason}",
-            command=f"lockflight -n {change.metadata.namespace} change unhold {name}",
-            kubectl=patch_spec(change, {"hold": None}),
-        )
+        yield unhold_step(change, f"it is on hold: {change.spec.hold.reason}")
     yield from _steps_to_complete(change)
     if status.phase is not ChangePhase.REVIEW:
-        yield from _answers(change)
+        yield from _pauses(change)
     yield from _decisions(change, release)
     yield from _rollbacks_after_refusal(change, release)
     if change.spec.activity is not None and change.spec.schedule is not None and status.phase is ChangePhase.SCHEDULED:
@@ -220,20 +214,14 @@ def reschedule_step(change: ChangeRequest) -> NextStep:
     )
 
 
-def _answers(change: ChangeRequest) -> Iterator[NextStep]:
-    """A deferral only matters while the change lacks approvals."""
-    unanswered = [each for each in standing_deferrals(change) if not each.answers]
-    if unanswered and roles_asked(change.status):
-        name = change.metadata.name
-        yield step(
-            StepAction.SUBMIT,
-            REQUESTER,
-            f"answer the deferral of change {name}",
-            change,
-            why="; ".join(map(str, unanswered)),
-            command=f"lockflight -n {change.metadata.namespace} change answer {name} --comment ANSWER",
-            kubectl=change.status.how_to_submit,
-        )
+def _pauses(change: ChangeRequest) -> Iterator[NextStep]:
+    """An emergency or a rollback waits for no answer, so its deferral only matters while it lacks approvals."""
+    is_rollback = change.status.route is not None and change.status.route.kind is RouteKind.ROLLBACK
+    is_planned_work = not (is_emergency(change) or is_rollback or is_carried_out(change))
+    if is_planned_work:
+        yield from inherited_hold_steps(change)
+    if is_planned_work or roles_asked(change.status):
+        yield from answer_steps(change)
 
 
 def _decisions(change: ChangeRequest, release: Release | None) -> Iterator[NextStep]:

@@ -19,6 +19,7 @@ _FORMS: Final = (
     ("/bring-back/{stack}/{name}", "bring_back.show"),
     ("/edit/{stack}/{name}", "author.edit"),
     ("/answer/{stack}/{name}", "author.answer"),
+    ("/end-hold/{stack}/{name}", "author.end_hold"),
     ("/cancel/{stack}/{name}", "author.cancel"),
     ("/abort/{stack}/{name}", "pause.abort"),
     ("/canary/{stack}/{name}", "pause.continue_canary"),

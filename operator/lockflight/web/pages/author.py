@@ -1,4 +1,4 @@
-"""The forms for the authors of a change: edit it, answer a deferral, and cancel it."""
+"""The forms for the authors of a change: edit it, answer a deferral, end an inherited hold, and cancel it."""
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
@@ -19,7 +19,7 @@ from lockflight.operations.errors import ForbiddenError, NotFoundError
 from lockflight.operations.objects import get, list_all, parse
 from lockflight.operations.promotions import has_ended
 from lockflight.policy.approvals.required import lacks_submission
-from lockflight.policy.changes.answers import standing_deferrals
+from lockflight.policy.changes.answers import inherited_holds, standing_deferrals
 from lockflight.policy.changes.tickets import current_ticket
 from lockflight.policy.terms.rights import APPROVAL_ROLES
 from lockflight.web import actions, change_fields, forms
@@ -41,6 +41,11 @@ async def edit(visit: Visit) -> web.Response:
 async def answer(visit: Visit) -> web.Response:
     """``/answer/{stack}/{name}``."""
     return await forms.respond(visit, _answer_form)
+
+
+async def end_hold(visit: Visit) -> web.Response:
+    """``/end-hold/{stack}/{name}``."""
+    return await forms.respond(visit, _end_hold_form)
 
 
 async def cancel(visit: Visit) -> web.Response:
@@ -116,7 +121,10 @@ def _effects_of_edit(change: ChangeRequest, voided: Sequence[str]) -> Iterator[L
     if change.status.change_system is not None:
         yield Line(f"The edited change needs its own approval in {change.status.change_system.name}.")
     for deferral in standing_deferrals(change):
-        yield Line(f"The deferral of {deferral.by} stays until they decide.", detail=deferral.entry.comment or "")
+        yield Line(
+            f"The deferral of {deferral.by} stays until it is answered or they decide.",
+            detail=deferral.entry.comment or "",
+        )
     for statement in change.status.missing_statements or ():
         if statement.field.startswith("spec."):
             yield Line("It still needs this from you:", detail=statement.message)
@@ -202,6 +210,7 @@ async def _answer_form(visit: Visit, values: Values) -> Form:
         write(app, actions.placeholders(fields))
         happens = [
             Line("The approvers are asked again.", detail="They see your answer next to the question."),
+            Line("The deferral no longer keeps the change from starting."),
             Line("No approval is lost, because the change stays as it is.", detail="You cannot approve it afterward."),
         ]
         if lacks_submission(change):
@@ -222,6 +231,34 @@ async def _answer_form(visit: Visit, values: Values) -> Form:
         )
 
     return await _form(visit, values, "Answer the deferral of", changes.why_not_answerable, complete)
+
+
+async def _end_hold_form(visit: Visit, values: Values) -> Form:
+    def complete(app: PageSession, change: ChangeRequest, form: Form) -> Action:
+        holds = [each for each in inherited_holds(change) if not each.open_in]
+
+        def write(app: PageSession, values: Values) -> str:
+            changes.end_inherited_holds(app, change)
+            return _result(visit, change, "hold-ended")
+
+        write(app, actions.placeholders([]))
+        happens = [
+            Line("The hold no longer keeps the change from starting."),
+            Line("No approval is lost, because the change stays as it is.", detail="You cannot approve it afterward."),
+        ]
+        return Action(
+            replace(
+                form,
+                button="End the hold",
+                warnings=[Line(f"Change {each.change} was put on hold:", detail=each.text or "") for each in holds],
+                happens=happens,
+                basis=[change.metadata.uid, [each.number for each in holds]],
+                command=app.command(f"change unhold {change.metadata.name}"),
+            ),
+            write,
+        )
+
+    return await _form(visit, values, "End the inherited hold of", changes.why_no_hold_to_end, complete)
 
 
 async def _cancel_form(visit: Visit, values: Values) -> Form:

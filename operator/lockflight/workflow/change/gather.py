@@ -38,6 +38,7 @@ from lockflight.policy.changes.bulk import next_free_slot, schedule_conflicts
 from lockflight.policy.changes.change import observed_approvals
 from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.override import change_is_exempt, freezes_to_override, target_in
+from lockflight.policy.changes.pauses import with_inherited_pauses
 from lockflight.policy.changes.repairs import requested_repair, with_problems_for
 from lockflight.policy.changes.risk import used_environments
 from lockflight.policy.changes.standard import check_pattern as judge_standard_change
@@ -147,7 +148,7 @@ async def with_plans(  # noqa: PLR0913
     events = defaultdict[str, list[AdverseEvent]](list)
     for each in (each for each in releases if each.status.digest):
         events[each.metadata.namespace] += await adverse_events(deps, each, change)
-    change = with_voiding_events(change, events)
+    change = with_inherited_pauses(with_voiding_events(change, events), events, promotions)
     failures = known_failures(change, releases, promotions)
     change = change.with_fields(status=change.status.with_fields(known_failures=failures or None))
     plans, problems = plans_of(change, release, assessed, effective_environments, kept_environments)

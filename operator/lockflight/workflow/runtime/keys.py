@@ -177,7 +177,8 @@ def _entries_for_notifications(change: ChangeRequest) -> Iterable[tuple[Index, s
     status = change.status
     if status.phase is ChangePhase.SCHEDULED:
         yield Index.CHANGES_APPROVED, ""
-    concerns_somebody = status.missing_approvals or status.uncounted_approvals or status.missing_statements
+    is_asked = status.missing_approvals or status.unmet_conditions
+    concerns_somebody = is_asked or status.uncounted_approvals or status.missing_statements
     if status.phase in _UNDECIDED or concerns_somebody or awaiting_acceptance(change) or open_debts(change):
         yield Index.CHANGES_TO_DECIDE, ""
 

@@ -156,6 +156,7 @@ def conditional(*later, **status):
     return with_status(change(approvals=(CONDITIONAL, *later)), **{"observed": observed, **status})
 
 
+DEFERRAL = approval("alice", decision="Withdrawn").with_fields(deferred=True)
 UNMET = (ApprovalCondition(index=0, role="cab", by="alice", text="a backup"),)
 
 
@@ -168,20 +169,22 @@ UNMET = (ApprovalCondition(index=0, role="cab", by="alice", text="a backup"),)
         (with_tickets(change(), ticket()), []),
         (change(hold=STOP), [("HELD", False)]),
         (change(hold=STOP, phase=ChangePhase.REJECTED), [("HELD", False)]),
-        (change(hold=STOP, phase=ChangePhase.CLOSED), [("HELD", True)]),
+        (change(hold=STOP, phase=ChangePhase.CLOSED), [("HELD", False)]),
         (change(hold=STOP, action="Remove"), []),
         (change(generation=2), [("HELD", True)]),
         (conditional(), [("CONDITION", False)]),
         (conditional(approval("quinn", "qa")), [("CONDITION", False)]),
-        (conditional(ANSWER, approval("quinn", "qa")), [("CONDITION", True)]),
+        (conditional(ANSWER, approval_conditions=UNMET), [("CONDITION", False)]),
+        (conditional(ANSWER, approval_conditions=(UNMET[0].with_fields(confirmed_by="bob"),)), [("CONDITION", True)]),
         (conditional(ANSWER, unmet_conditions=UNMET), [("CONDITION", False)]),
-        (conditional(ANSWER, unmet_conditions=(UNMET[0].with_fields(index=5),)), [("CONDITION", True)]),
+        (change(approvals=(DEFERRAL,)), [("DEFERRED", False)]),
+        (change(approvals=(DEFERRAL, approval("alice"))), [("DEFERRED", True)]),
         *((conditional(ANSWER, phase=phase), []) for phase in (None, ChangePhase.CANCELED, ChangePhase.REVIEW)),
         (conditional(ANSWER, plan_digest=None), []),
         (conditional(ANSWER, observed=()), []),
     ],
 )
-def test_adverse_events_of_a_change_are_its_rejection_its_hold_and_its_conditions(made, shown):
+def test_adverse_events_of_a_change_are_its_rejection_and_its_pauses(made, shown):
     events = list(adverse.events_in_objects(release(), [made], [], [], TIERS))
     assert [(each.event.type.name, each.lifted) for each in events] == shown
     assert all(each.in_production and each.environments == ("production",) for each in events)

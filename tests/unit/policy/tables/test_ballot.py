@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from lockflight.api.approval_conditions import ApprovalCondition
 from lockflight.api.changerequest import Approval
 from lockflight.api.common import Reason
 from lockflight.api.delegation import Delegation
@@ -230,6 +231,7 @@ def test_the_next_expiry_is_the_earliest():
 
 
 CONFIRMS = says(BOB, confirms=(0,))
+BACKUP = ApprovalCondition(index=0, role="cab", by=ANN, text="a backup"), 1
 
 
 @pytest.mark.parametrize(
@@ -246,35 +248,27 @@ CONFIRMS = says(BOB, confirms=(0,))
         ((CONFIRMS, says(CAT, "Withdrawn")), [BOB]),
         ((CONFIRMS, says(BOB)), [BOB]),
         ((says(ANN, confirms=(0,)),), [ANN]),
-        # Its author takes it back.
-        ((says(ANN),), []),
-        ((says(ANN, "Withdrawn"),), []),
-        ((says(ANN, plan_digest=OTHER_PLAN),), []),
-        ((says(ANN_ELSEWHERE, "Withdrawn"),), []),
-        ((FOR_ANN,), []),
-        ((says(CAT, on_behalf_of=ANN),), [None]),
-        ((says(CAT, "Withdrawn", on_behalf_of=ANN),), [None]),
-        ((says(ANN, "Withdrawn", deferred=True),), [None]),
-        ((says(ANN).with_fields(ticket="lf-1"),), [None]),
+        ((says(ANN),), [None]),
+        ((says(ANN, "Withdrawn"),), [None]),
     ],
 )
-def test_a_condition_stands_until_it_is_confirmed_in_its_role_or_taken_back(later, confirmed_by):
-    count = cast(says(ANN), *later, conditions={0: "a backup"}, authority=DEPUTY).count(EVERYBODY, NOW)
+def test_a_condition_stands_until_it_is_confirmed_in_its_role(later, confirmed_by):
+    count = cast(says(ANN), *later, conditions=[BACKUP], authority=DEPUTY).count(EVERYBODY, NOW)
     assert [each.confirmed_by for each in count.conditions] == confirmed_by
     assert not (count.complete and None in confirmed_by)
 
 
-def test_a_further_condition_keeps_the_first_and_a_deputy_may_take_back_their_own():
-    assert len(cast(says(ANN), says(ANN), conditions={0: "a", 1: "b"}).count(EVERYBODY, NOW).unmet) == 2
-    own = cast(FOR_ANN, says(DAN, "Withdrawn", on_behalf_of=ANN), conditions={0: "a"})
-    assert own.count(EVERYBODY, NOW).conditions == ()
+def test_an_inherited_condition_is_unmet_but_leaves_the_approvals_complete():
+    inherited = BACKUP[0].with_fields(index=100, change="old"), 0
+    count = cast(says(ANN), conditions=[inherited]).count(EVERYBODY, NOW)
+    assert (count.complete, len(count.unmet)) == (True, 1)
 
 
 def test_a_confirmation_ends_when_it_expires_but_not_when_its_author_is_counted_elsewhere():
-    old = cast(says(ANN), CONFIRMS, conditions={0: "a"}, valid_for=hours(2), first_seen={0: ago(1), 1: ago(3)})
+    old = cast(says(ANN), CONFIRMS, conditions=[BACKUP], valid_for=hours(2), first_seen={0: ago(1), 1: ago(3)})
     count = old.count(EVERYBODY, NOW)
     assert (count.lacks_only_conditions, count.lacking, count.next_expiry) == (True, (), NOW + hours(1))
-    too_few = cast(says(ANN), cab=2, conditions={0: "a"}).count(EVERYBODY, NOW)
+    too_few = cast(says(ANN), cab=2, conditions=[BACKUP]).count(EVERYBODY, NOW)
     assert (too_few.lacks_only_conditions, too_few.missing_counts()) == (False, needs(cab=1))
 
 
@@ -348,10 +342,6 @@ def test_a_seal_covers_only_what_was_checked(in_force, not_releasing_in, is_seal
 def test_a_seal_names_the_version_before(generation, replaces):
     made = seal(cast(generation=generation, sealed=(0,)), (1,), IN_FORCE.with_fields(replaces=1), None)
     assert (made.replaces, made.approvals, made.plan_digest) == (replaces, (0, 1), PLAN)
-
-
-def test_only_what_follows_a_condition_takes_it_back():
-    assert len(cast(says(ANN), says(ANN), conditions={1: "a backup"}).count(EVERYBODY, NOW).unmet) == 1
 
 
 def test_an_edit_is_counted_apart_from_the_version_in_force():

@@ -1,0 +1,229 @@
+"""Holds, conditions, and deferrals say "not yet". Such a pause belongs to the release, and ends only by name.
+
+A change shows its pauses as adverse events, which the audit trail keeps when the change is canceled or deleted. Every
+other change for that release and environment inherits them in its status. People end them there as they would end the
+change's own, and that lifts the event for all changes. Only the hold of a change that is still open has to be ended in
+that change, because it can be set there again and again.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from datetime import datetime
+from typing import Final
+
+from lockflight.api.changerequest import ChangePhase, ChangeRequest
+from lockflight.api.common import ChangeType
+from lockflight.api.history import EventType, HistoryEvent
+from lockflight.api.pauses import FIRST_INHERITED, MAX_INHERITED, InheritedPause
+from lockflight.api.promotion import Action, Promotion
+from lockflight.api.release import Release
+from lockflight.api.release_record import AdverseEvent
+from lockflight.policy.approvals.conditions import enforced_conditions
+from lockflight.policy.changes.answers import all_deferrals, answers_to
+from lockflight.policy.changes.past import event_in_change, stamped
+from lockflight.policy.terms.companions import has_ended
+
+PAUSES: Final = (EventType.HELD, EventType.CONDITION, EventType.DEFERRED)
+
+_AsAdverse = Callable[[ChangeRequest, HistoryEvent, int | None], AdverseEvent]
+
+
+# What a change shows
+
+
+def pause_events(change: ChangeRequest, release: Release, adverse: _AsAdverse) -> Iterator[AdverseEvent]:
+    """Its own pauses, lifted or not, and its word on the inherited ones. Canceling a change lifts nothing.
+
+    ``adverse`` makes the adverse event of one of them, which its index tells from the others.
+    """
+    for event, index, state in (*_own_hold(change), *_own_conditions(change), *_own_deferrals(change)):
+        yield adverse(change, event, index).with_fields(at=_ended_at(change), **state)
+    latest = {each.id: each for each in change.status.inherited_pauses or () if not each.lapsed}
+    for each in latest.values():
+        if each.stack == release.metadata.namespace:
+            person, event = _ended_by(change, each), event_in_change(change, each.type)
+            word = {"lifted": person is not None, "lifted_by": person, "lifted_in": change.metadata.uid}
+            yield adverse(change, event, None).with_fields(id=each.id, **word)
+
+
+_Shown = Iterator[tuple[HistoryEvent, int | None, dict[str, object]]]
+
+
+def _own_hold(change: ChangeRequest) -> _Shown:
+    hold, meta, event = change.spec.hold, change.metadata, event_in_change(change, EventType.HELD)
+    if hold is not None:
+        is_moot = change.status.phase is ChangePhase.CLOSED and is_carried_out(change)
+        state = {"lifted": is_moot, "open_in": None if _is_over(change) else meta.namespace}
+        yield event.with_fields(comment=hold.reason), None, dict(state)
+    elif meta.generation > 1:
+        yield event, None, {"lifted": True, "lifted_by": stamped(meta.last_editor)}
+
+
+def _own_conditions(change: ChangeRequest) -> _Shown:
+    status = change.status
+    ended_by = {each.index: each.ended_by for each in status.approval_conditions or ()}
+    unmet = {each.index for each in status.unmet_conditions or ()}
+    for index, text in enforced_conditions(change).items():
+        entry, person = status.approvals[index], ended_by.get(index)
+        # Before version 0.6.0, the status did not say whether a later entry has ended it. Then the audit trail does.
+        if index in ended_by or index in unmet or all(e.role != entry.role for e in status.approvals[index + 1 :]):
+            said = {"role": entry.role, "comment": text, "by": entry.on_behalf_of or entry.by, "deputy": entry.deputy}
+            event = event_in_change(change, EventType.CONDITION).with_fields(**said)
+            yield event, index, {"lifted": person is not None, "lifted_by": person}
+
+
+def _own_deferrals(change: ChangeRequest) -> _Shown:
+    """One that comes after the deployment, such as that of a ratification, has nothing left to stop."""
+    for each in (each for each in all_deferrals(change) if each.change is None):
+        said = {"role": each.entry.role, "comment": each.entry.comment, "by": each.by, "deputy": each.entry.deputy}
+        state = {"lifted": each.ended_by is not None or is_carried_out(change), "lifted_by": each.ended_by}
+        yield event_in_change(change, EventType.DEFERRED).with_fields(**said), each.index, dict(state)
+
+
+def _ended_by(change: ChangeRequest, pause: InheritedPause) -> str | None:
+    """Who has ended an inherited pause in this change."""
+    if pause.type is EventType.HELD:
+        return next((each.by for each in answers_to(change, pause.number)), None)
+    conditions = (each.ended_by for each in change.status.approval_conditions or () if each.index == pause.number)
+    deferrals = (each.ended_by for each in all_deferrals(change) if each.index == pause.number)
+    return next(conditions if pause.type is EventType.CONDITION else deferrals, None)
+
+
+def _ended_at(change: ChangeRequest) -> datetime | None:
+    """The latest time at which its pauses can have been set, if an earlier version has not recorded that."""
+    has_ended = change.status.phase is not None and change.status.phase.ended
+    return max((each.last_transition_time for each in change.status.conditions if has_ended), default=None)
+
+
+def _is_over(change: ChangeRequest) -> bool:
+    phase = change.status.phase
+    return change.spec.cancel is not None or (phase is not None and (phase.ended or phase is ChangePhase.REVIEW))
+
+
+def is_carried_out(change: ChangeRequest) -> bool:
+    """Whether its deployment has succeeded in all its environments, and for a bulk change in all its stacks."""
+    stacks = [f"{each.stack}/" for each in change.spec.releases or ()] or [""]
+    finished = {use.environment for use in change.status.used_by if use.finished}
+    return all(f"{stack}{name}" in finished for stack in stacks for name in _environments(change))
+
+
+def _environments(change: ChangeRequest) -> list[str]:
+    """While a bulk change is planned, each has its stack before it."""
+    return list(dict.fromkeys(name.rpartition("/")[2] for name in change.spec.environments))
+
+
+# What all changes of a release show together
+
+
+def with_ends_elsewhere(recorded: Mapping[str, AdverseEvent], shown: Iterable[AdverseEvent]) -> list[AdverseEvent]:
+    """The ``shown`` events, each pause once: lifted if its own change says so, or one that has inherited it.
+
+    An end that is on record stays when the change is deleted in which somebody has ended it.
+    """
+    shown = list(shown)
+    words = [each for each in shown if each.lifted_in is not None]
+    events = [each for each in shown if each.lifted_in is None]
+    without_source = {each.id for each in words if each.id in recorded} - {each.id for each in events}
+
+    def end_of(key: str) -> AdverseEvent | None:
+        known, own = recorded.get(key), [each for each in words if each.id == key]
+        if known is not None and known.lifted_in and all(each.lifted_in != known.lifted_in for each in own):
+            return known
+        return next((each for each in own if each.lifted), None)
+
+    remembered = (recorded[key] for key in sorted(without_source))
+    events += (e.with_fields(lifted=False, lifted_by=None, lifted_in=None) if e.lifted_in else e for e in remembered)
+    return [
+        each.with_fields(lifted=True, lifted_by=end.lifted_by, lifted_in=end.lifted_in)
+        if not (each.lifted or each.open_in) and (end := end_of(each.id))
+        else each
+        for each in events
+    ]
+
+
+def with_open_holds(events: Mapping[str, AdverseEvent], shown: Iterable[AdverseEvent]) -> dict[str, AdverseEvent]:
+    """``events`` by ID. The hold of an open change is about its release, even if that has other content by now."""
+    held = (each for each in shown if each.open_in)
+    current = {each.id: {name: getattr(each, name) for name in ("open_in", "release_digest", "build")} for each in held}
+    return {key: each.with_fields(**current[key]) if key in current else each for key, each in events.items()}
+
+
+# What a change inherits
+
+
+def with_inherited_pauses(
+    change: ChangeRequest, events: Mapping[str, Sequence[AdverseEvent]], promotions: Iterable[Promotion]
+) -> ChangeRequest:
+    """The change with the pauses of other changes in its status.
+
+    ``events`` are all that stand, by stack, and ``promotions`` those of its releases.
+    """
+    if change.spec.type is ChangeType.EMERGENCY or _is_over(change) or is_carried_out(change):
+        return change
+    if any(_rolls_back_under(each, change) for each in promotions):
+        events = dict.fromkeys(events, ())
+    standing = {each.id for stack in events for each in events[stack]}
+    # What somebody has ended here stays, because a confirmation can stop counting.
+    confirmed = {number for entry in change.status.approvals for number in entry.confirms or ()}
+
+    def is_gone(pause: InheritedPause) -> bool:
+        is_ended_here = pause.number in confirmed or _ended_by(change, pause) is not None
+        return pause.stack in events and pause.id not in standing and not is_ended_here
+
+    known = (p.with_fields(lapsed=True) if is_gone(p) else p for p in change.status.inherited_pauses or ())
+    return _with_pauses(change, _joined(change, list(known), events)[:MAX_INHERITED])
+
+
+def _rolls_back_under(promotion: Promotion, change: ChangeRequest) -> bool:
+    """A change does not say that it is for a rollback. The promotion that waits for it does."""
+    spec, ref = promotion.spec, promotion.spec.change_request_ref
+    is_under = ref.name == change.metadata.name if ref else spec.environment_ref.name in change.spec.environments
+    return spec.action is Action.ROLLBACK and is_under and not has_ended(promotion)
+
+
+def as_it_stops(change: ChangeRequest, stack: str, environment: str, events: Sequence[AdverseEvent]) -> ChangeRequest:
+    """The change with the inherited pauses that stop planned work there, also those that its status lacks so far."""
+    pauses = _joined(change, change.status.inherited_pauses or (), {stack: events})
+    return _with_pauses(change, [each for each in pauses if each.stack == stack and environment in each.environments])
+
+
+def without_inherited_pauses(change: ChangeRequest) -> ChangeRequest:
+    """The change as an emergency or a rollback sees it."""
+    return _with_pauses(change, ())
+
+
+def _with_pauses(change: ChangeRequest, pauses: Sequence[InheritedPause]) -> ChangeRequest:
+    return change.with_fields(status=change.status.with_fields(inherited_pauses=tuple(pauses) or None))
+
+
+def _joined(
+    change: ChangeRequest, known: Sequence[InheritedPause], events: Mapping[str, Sequence[AdverseEvent]]
+) -> list[InheritedPause]:
+    """``known`` with the events that concern the change. One that returns gets a new number, and needs a new end."""
+    pauses = {each.number: each for each in known}
+    for stack, adverse in ((name, each) for name in events for each in events[name]):
+        event = adverse.event
+        environments = tuple(name for name in _environments(change) if name in adverse.environments)
+        if event.type not in PAUSES or adverse.source_uid == change.metadata.uid or change.spec.removes:
+            continue
+        last = next((each for each in reversed(pauses.values()) if each.id == adverse.id), None)
+        is_held_anew = last is not None and adverse.open_in is not None and _ended_by(change, last) is not None
+        if last is not None and not last.lapsed and not is_held_anew:
+            pauses[last.number] = last.with_fields(environments=environments, open_in=adverse.open_in)
+        elif environments:
+            number = FIRST_INHERITED + len(pauses)
+            pauses[number] = InheritedPause.model_validate(
+                {
+                    "number": number,
+                    "id": adverse.id,
+                    "type": event.type,
+                    "stack": stack,
+                    "environments": environments,
+                    "change": event.change or "?",
+                    "role": event.role,
+                    "by": event.by,
+                    "text": event.comment,
+                    "earlierApprovals": len(change.status.approvals),
+                    "openIn": adverse.open_in,
+                }
+            )
+    return list(pauses.values())
