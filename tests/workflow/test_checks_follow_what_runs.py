@@ -1,4 +1,4 @@
-"""Verifications and watch periods only count for the release that ran, and changes close on that."""
+"""Verifications, sign-offs, and watch periods only count for the release that ran, and changes close on that."""
 
 import copy
 from datetime import timedelta
@@ -9,6 +9,7 @@ from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.live.compare import compare_targets
 from tests.fakes import FakeHelm
 from tests.workflow.measured import ERRORS, WATCH, MeasuredWorld, verified
+from tests.workflow.terminal import run_as, type_in
 from tests.workflow.world import INTEGRATION, PRODUCTION, SMOKE
 
 APP = "payments-app"
@@ -103,6 +104,82 @@ async def test_a_release_that_is_replaced_while_others_test_it_is_not_verified(w
     await world.minutes(1)
     assert await world.phase(promotion) == "Failed"
     assert "somebody has replaced the release" in await world.succeeded_message(promotion)
+
+
+# Sign-offs
+
+
+async def awaiting_sign_off(world, count=1):
+    return await world.upgrade("integration", {"exit": {"signOffs": [{"role": "qa", "count": count}]}})
+
+
+async def sign_off(world, promotion, person="quinn"):
+    result = await run_as(world, person, ["sign-off", promotion, "--role", "qa"], "payments")
+    await world.settle()
+    return result
+
+
+async def upgrade_with_another_image(world):
+    world.helm.upgrade_by_hand("payments-integration", APP, image="registry.example/b:1")
+
+
+async def restart(world):
+    annotations = {"kubectl.kubernetes.io/restartedAt": "2027-02-17T10:00:00Z"}
+    with_kubectl(world, lambda spec: spec["template"].setdefault("metadata", {}).update(annotations=annotations))
+
+
+async def inject_sidecar(world):
+    sidecar = {"name": "istio-proxy", "image": "registry.example/proxy:1"}
+    with_kubectl(world, lambda spec: spec["template"]["spec"]["containers"].insert(0, sidecar))
+
+
+@pytest.mark.parametrize("count", [1, 2])
+@pytest.mark.parametrize("by_hand", [upgrade_with_another_image, rollout_undo, uninstall])
+async def test_a_sign_off_of_something_else_does_not_count_and_promoting_again_repairs_that(world, by_hand, count):
+    promotion = await awaiting_sign_off(world, count)
+    await by_hand(world)
+    result = await sign_off(world, promotion)
+    assert (result.exit_code, "no sign-off counts, because somebody has replaced" in result.output) == (1, True)
+    status = await world.status("Promotion", promotion)
+    assert (status["phase"], [each["index"] for each in status["uncountedSignOffs"]]) == ("Superseded", [0])
+    assert "passed" not in await world.status("Release", "payments-1.1.0")
+
+    world.helm.mutate = lambda obj: obj
+    await type_in(world, result.output.partition("again, run ")[2].split(), "jo")
+    await world.settle()
+    for person in ("quinn", "quentin")[:count]:
+        assert (await sign_off(world, f"{promotion}-2", person)).exit_code == 0
+    assert (await world.status("Release", "payments-1.1.0"))["passed"] == "integration"
+
+
+@pytest.mark.parametrize("by_hand", [scale, restart, inject_sidecar, apply_again])
+async def test_a_sign_off_counts_after_a_change_that_leaves_the_release_in_place(world, by_hand):
+    promotion = await awaiting_sign_off(world)
+    await by_hand(world)
+    assert (await sign_off(world, promotion)).exit_code == 0
+    assert await world.phase(promotion) == "Succeeded"
+
+
+async def test_a_rejection_counts_whatever_runs(world):
+    promotion = await awaiting_sign_off(world)
+    await upgrade_with_another_image(world)
+    await world.sign_off(promotion, "quinn", "qa", "Rejected")
+    await world.settle()
+    assert await world.phase(promotion) == "Rejected"
+
+
+async def test_a_sign_off_waits_for_its_cluster(world):
+    promotion = await awaiting_sign_off(world)
+
+    def unreachable(_):
+        raise UnreachableError("connection refused")
+
+    reach, world.helm.reach = world.helm.reach, unreachable
+    await sign_off(world, promotion)
+    assert "once it is known that the release still runs" in (await world.status("Promotion", promotion))["waitsFor"]
+    world.helm.reach = reach
+    await world.minutes(1)
+    assert await world.phase(promotion) == "Succeeded"
 
 
 # Watch periods

@@ -454,7 +454,9 @@ class Approval(Decision):
         None, description="On a change: the indexes of the person's own conditions in this role that no longer apply."
     )
     accepts_loss_of: Annotated[tuple[FixName, ...], Field(max_length=32)] | None = Field(
-        None, description="With Approved, on a change: the fixes in status.undoes that production may lose."
+        None,
+        description="With Approved, on a change: the fixes in status.undoes that production may lose, and the rejected "
+        "sign-offs that are accepted, as rejection-in-PROMOTION.",
     )
 
     @property

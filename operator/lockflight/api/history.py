@@ -63,7 +63,9 @@ class HistoryEvent(Schema):
     automatic: bool | None = Field(None, description="true: the operator rolled back after a failed watch period.")
     emergency: bool | None = Field(None, description="true: the rollback or removal had an emergency change.")
     train: ObjectName | None = Field(None, description="For a hold: the release train that it is for.")
-    ended: bool | None = Field(None, description="true: the hold has ended, or the condition was taken back.")
+    ended: bool | None = Field(
+        None, description="true: the hold has ended, or the condition or the rejection was taken back."
+    )
     predecessor: bool | None = Field(
         None, description="true: it happened to an earlier release, whose changes the release of this change contains."
     )

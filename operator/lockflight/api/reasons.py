@@ -147,6 +147,7 @@ UPSTREAM_RETIRED = "UpstreamRetired"
 UPSTREAM_NOT_PASSED = "UpstreamNotPassed"
 UPSTREAM_RESULT_WITHDRAWN = "UpstreamResultWithdrawn"
 UPSTREAM_SIGN_OFF_REJECTED = "UpstreamSignOffRejected"
+REJECTION_STANDS = "RejectionStands"
 NEVER_VERIFIED_IN_ENVIRONMENT = "NeverVerifiedInEnvironment"
 
 SOAKING = "Soaking"
@@ -345,6 +346,7 @@ QUERIES_ACCEPTED = "QueriesAccepted"
 AWAITING_VERIFICATION = "AwaitingVerification"
 AWAITING_SIGN_OFF = "AwaitingSignOff"
 SIGN_OFF_REJECTED = "SignOffRejected"
+REPLACED_BY_HAND = "ReplacedByHand"
 
 # Reasons of promotions that end before they start
 ABORTED = "Aborted"

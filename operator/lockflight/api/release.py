@@ -48,6 +48,7 @@ from lockflight.api.health import Interruptions
 from lockflight.api.neighbors import Beside as Beside  # Released versions defined both here.
 from lockflight.api.neighbors import Neighbors as Neighbors
 from lockflight.api.next_steps import NEXT_STEPS, NextSteps
+from lockflight.api.rejections import SignOffRejections
 from lockflight.api.removals import MAX_DELETE_DATA, DataObjectName
 from lockflight.api.replacing import MAX_REPLACED, NEVER_REPLACED, KindAndName
 from lockflight.api.restored import Restorable
@@ -761,6 +762,9 @@ class ReleaseStatus(Schema):
             json_schema_extra=keyed("name"),
         ),
     ] = ()
+    rejections: SignOffRejections | None = Field(
+        None, description="The rejected sign-offs of this build, and who has ended them. They outlast all objects."
+    )
     passed: Annotated[str, Field(max_length=2048)] | None = Field(
         None, description="Environments that the release has passed."
     )

@@ -7,6 +7,7 @@ from pydantic import ConfigDict, Field
 from lockflight.api.common import ChangeType, Digest, ObjectName, Schema, Tier, Time, Uid
 from lockflight.api.failures import Build
 from lockflight.api.history import HistoryEvent
+from lockflight.api.rejections import SignOffRejection
 from lockflight.api.release import ReleaseType
 
 UNKNOWN: Final = "?"
@@ -75,6 +76,8 @@ class AdverseEvent(Schema):
     revision: int = 0
     """How often it was lifted or has returned."""
     build: Build | None = None
+    rejections: tuple[SignOffRejection, ...] | None = None
+    """For a rejected sign-off, once a second person has rejected it or a rejection has ended: all of them."""
 
 
 class UsedVersion(Schema):

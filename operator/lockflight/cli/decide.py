@@ -44,6 +44,7 @@ from lockflight.cli.options import (
     promotion_argument,
     yes_option,
 )
+from lockflight.cli.sign_off_result import check_that_it_counts
 from lockflight.insight.decisions import Choice, comment_with_condition
 from lockflight.insight.views.rule import describe_settings, describe_versions
 from lockflight.insight.views.train_move import pending_moves
@@ -52,6 +53,7 @@ from lockflight.operations.delegations import overlapping_delegations
 from lockflight.operations.errors import InputError
 from lockflight.operations.matters import APPROVALS, APPROVED, REJECTED, SIGN_OFFS, VERBS, Matter
 from lockflight.operations.reading import readable_objects, readable_release, zone_of_stack
+from lockflight.operations.rejections import rejections_to_accept, roles_to_take_back
 from lockflight.operations.under_way import note_too_late_for_change
 from lockflight.operations.vote_effects import warnings_for
 from lockflight.policy.approvals.conditions import list_conditions
@@ -59,6 +61,7 @@ from lockflight.policy.changes.answers import open_deferrals
 from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.environments.health_text import health_of_promotion
 from lockflight.policy.environments.upstream import declared_upstream
+from lockflight.policy.terms.rejections import accept_options, describe_accepted
 from lockflight.policy.terms.undone_text import accept_command, awaiting_acceptance
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -118,9 +121,9 @@ condition_option = click.option(
 _accept_loss_option = click.option(
     "--accept-loss",
     "accepts_loss_of",
-    metavar="FIX",
+    metavar="NAME",
     multiple=True,
-    help="Accept that production loses this fix or rollback, which the change names. Can be repeated.",
+    help="Accept this lost fix, undone rollback, or rejected sign-off. Can be repeated.",
 )
 _take_back_option = click.option(
     "--take-back",
@@ -260,9 +263,9 @@ def decide_on_changes(
 def _decide_on_change(app: App, subject: Subject, decision: Decision, options: DecisionOptions) -> Manifest | None:
     if decision == APPROVED and subject.matter is not None and subject.matter.is_ratification:
         return decide(app, subject, decision, options, question=f"Ratify {subject.name}", result="ratified")
-    if fixes := ", ".join(options.accepts_loss_of):
-        question = f"Accept the loss of {fixes}, and approve {subject.name}"
-        result = f"approved despite the loss of {fixes}"
+    if options.accepts_loss_of:
+        accepted = describe_accepted(options.accepts_loss_of)
+        question, result = f"Accept {accepted}, and approve {subject.name}", f"approved despite {accepted}"
         return decide(app, subject, decision, options, question=question, result=result)
     question, result = f"{VERBS[decision].capitalize()} {subject.name}", decision.lower()
     if numbers := ", ".join(map(str, options.takes_back)):
@@ -277,6 +280,9 @@ def _decide_on_change(app: App, subject: Subject, decision: Decision, options: D
         output.note(
             f"! this does not accept the loss of a fix, for which it still waits: {accept_command(change, waiting)}"
         )
+    if change is not None and subject.matter is not None and (rejections := rejections_to_accept(subject.matter)):
+        command = app.command(f"approve {subject.name} {accept_options(rejections)}")
+        output.note(f"! {rejections[0]}, and this approval does not end that: to accept it, run {command}")
     return written
 
 
@@ -489,7 +495,10 @@ def _show_moves(app: App, calendar: ReleaseCalendar) -> None:
     help="Reject it: the release keeps running here, but cannot be promoted further.",
 )
 @click.option(
-    "--withdraw", "revoke", is_flag=True, help="Withdraw your own sign-off, even after the promotion has succeeded."
+    "--withdraw",
+    "revoke",
+    is_flag=True,
+    help="Take back your own sign-off or rejection, even after the promotion has ended.",
 )
 @comment_option
 @yes_option
@@ -499,7 +508,7 @@ def sign_off(app: App, /, *, promotion: str, refuse: bool, revoke: bool, **given
     """Sign off on what a promotion deployed, or reject it.
 
     Shows what runs and the result of its verification, and asks. If too few sign-offs are left after --withdraw,
-    the release cannot be promoted further.
+    the release cannot be promoted further. Fails if somebody has replaced the release by hand.
     """
     if refuse and revoke:
         msg = "give either --reject or --withdraw, not both"
@@ -509,10 +518,15 @@ def sign_off(app: App, /, *, promotion: str, refuse: bool, revoke: bool, **given
     result = "signed off" if decision == "Approved" else None
     decider = Decider(app)
     matter = decider.read(PROMOTION, promotion, SIGN_OFFS)
-    subject = _subject(decider, matter, partial(_show_promotion, app, cast("Promotion", matter.subject)))
+    signed = cast("Promotion", matter.subject)
+    if revoke and roles_to_take_back(matter, decider.name):
+        verb, result = "Permit a new test, and take back your rejection of", "rejection taken back"
+    subject = _subject(decider, matter, partial(_show_promotion, app, signed))
     written = decide(app, subject, decision, DecisionOptions(**given), question=f"{verb} {promotion}", result=result)
     if app.as_data and written is not None:
         output.show_data(app, written)
+    if written is not None and decision == APPROVED:
+        check_that_it_counts(app, signed)
 
 
 def _show_promotion(app: App, promotion: Promotion) -> None:

@@ -49,10 +49,12 @@ from lockflight.operations.matters import (
 )
 from lockflight.operations.objects import get, list_all, parse
 from lockflight.operations.permissions import may
+from lockflight.operations.rejections import check_withdrawal, roles_to_take_back, without_rejections
 from lockflight.operations.session import Session
 from lockflight.policy.approvals.ballot import appoints, is_in_force
 from lockflight.policy.approvals.required import same_person, why_barred
 from lockflight.policy.changes.answers import standing_deferrals
+from lockflight.policy.changes.asked import roles_to_accept_rejections
 from lockflight.policy.changes.review import owes_security_impact
 from lockflight.policy.terms.persons import BUILT_IN, persons_of
 from lockflight.policy.terms.persons import Kind as NameKind
@@ -207,6 +209,8 @@ class Decider:
             raise CliError(closed + self._where_to_look(matter))
         if vote.choice == APPROVED:
             self._check_independence(matter, vote.on_behalf_of)
+        elif vote.choice == WITHDRAWN:
+            check_withdrawal(matter, self.name, vote.role)
         if (vote.condition or vote.confirms) and not isinstance(matter.subject, ChangeRequest):
             msg = "only the approval of a change can have a condition"
             raise CliError(msg)
@@ -322,6 +326,8 @@ class Decider:
         Raises CliError if the person has never decided in that role, and another of the user's entries stands. Without
         such an entry, a withdrawal that names its role is only warned, because released scripts defer in that way.
         """
+        if rejected := [role for role in roles_to_take_back(matter, self.name) if vote.role in ("", role)]:
+            return rejected
         same, person = (matter.persons or BUILT_IN).same, vote.on_behalf_of or self.name
         if vote.takes_back:
             return [vote.role]
@@ -433,9 +439,11 @@ def _role_to_take_back(matter: Matter, vote: Vote, person: str) -> str:
     return role
 
 
-def _roles_to_accept(matter: Matter, fixes: Sequence[str]) -> list[str]:
-    """The roles that can accept the loss of these fixes. Raises CliError unless the change waits for all of them."""
+def _roles_to_accept(matter: Matter, names: Sequence[str]) -> list[str]:
+    """The roles that can accept these lost fixes and rejections. Raises CliError unless all of them wait for that."""
     change = change_of(matter)
+    if not (fixes := without_rejections(matter, names)):
+        return roles_to_accept_rejections(change)
     waiting = awaiting_acceptance(change)
     for name in (name for name in fixes if all(each.fix != name for each in waiting)):
         undone = next((each for each in change.status.undoes or () if each.fix == name), None)

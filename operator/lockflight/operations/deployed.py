@@ -100,8 +100,13 @@ def why_deploy_again(
 
 
 def _has_lost_sign_off(promotion: Promotion, release: Release) -> bool:
-    """Whether the sign-off that ended this promotion was taken back. That of an earlier one does not matter."""
-    own = (promotion.spec.environment_ref.name, promotion.status.finished_at)
+    """Whether the sign-off that ended this promotion was taken back, or somebody has rejected the release since.
+
+    That of an earlier one does not matter.
+    """
+    own = environment, signed_off_at = promotion.spec.environment_ref.name, promotion.status.finished_at
+    if any(each.environment == environment and each.voids(signed_off_at) for each in release.status.rejections or ()):
+        return True
     return any(each.withdrawn and (each.name, each.signed_off_at) == own for each in release.status.environments)
 
 

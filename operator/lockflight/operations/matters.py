@@ -245,7 +245,10 @@ def _why_no_review(change: ChangeRequest) -> str | None:
 
 def _why_no_sign_off(promotion: Promotion, choice: str) -> str | None:
     phase = promotion.status.phase or Phase.WAITING
-    takes_back = phase is Phase.SUCCEEDED and choice in (REJECTED, WITHDRAWN)
+    was_rejected = any(each.decision == REJECTED for each in promotion.status.sign_offs)
+    takes_back = (phase is Phase.SUCCEEDED and choice in (REJECTED, WITHDRAWN)) or (
+        was_rejected and choice == WITHDRAWN
+    )
     if phase.final and not takes_back:
         cause = "it has ended"
     elif promotion.status.plan is None:

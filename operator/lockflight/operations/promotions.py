@@ -82,6 +82,7 @@ def ensure_promotion(  # noqa: PLR0913
         foresight = Foresight(app, release_name, environment_name, action, removal)
         named = foresight.check(change)
         foresight.note_displaced_tests()
+        foresight.note_rejections()
         name = free_name(release_name, environment_name, action, {p.metadata.name for p in peers})
         try:
             created = create(app, Promotion, name, spec | _change_reference(named))

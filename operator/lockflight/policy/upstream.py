@@ -109,9 +109,9 @@ def _has_to_pass_again(passage: Passage) -> bool:
 
 def may_have_withdrawn_results(release: Release) -> bool:
     """A quick check whether ``withdrawn_results`` could return anything."""
-    return any(map(_has_to_pass_again, release.status.environments)) or any(
-        entry.result in _REVOKED_RESULTS for entry in release.status.evidence
-    )
+    status = release.status
+    has_revoked_evidence = any(entry.result in _REVOKED_RESULTS for entry in status.evidence)
+    return has_revoked_evidence or bool(status.rejections) or any(map(_has_to_pass_again, status.environments))
 
 
 def withdrawn_results(
@@ -304,7 +304,7 @@ def check_passage(inputs: GateInput, upstream: str) -> Verdict:
     withdrawn_by = _sign_off_withdrawn_since(inputs, upstream, environment, row)
     if withdrawn_by is not None:
         message = f"the sign-off of {release} in {upstream} was withdrawn: {withdrawn_by}"
-        return _to_pass_again(inputs, upstream, message)
+        return to_pass_again(inputs, upstream, message)
     return _check_nothing_withdrawn(inputs, upstream)
 
 
@@ -316,15 +316,18 @@ def _check_nothing_withdrawn(inputs: GateInput, upstream: str) -> Verdict:
     if withdrawn is not None:
         name, message = withdrawn
         if _has_to_pass_again(rows[name]):
-            return _to_pass_again(inputs, name, message)
+            return to_pass_again(inputs, name, message)
         step = "add the evidence again, or promote another version"
         return waiting(reasons.UPSTREAM_RESULT_WITHDRAWN, f"{message}; {step}")
     return passed()
 
 
 def _rejection(inputs: GateInput, row: Passage) -> Verdict | None:
-    """A rejected sign-off lasts until a later one is given, also if its promotion is deleted or repeated."""
+    """A rejected test is not passed until a later one is signed off, also if its promotion is deleted or repeated."""
     message = f"the sign-off of {inputs.release.metadata.name} in {row.name} was rejected"
+    ends = [each.end for each in inputs.release.status.rejections or () if each.environment == row.name]
+    if _is_rejected(row) and ends and all(ends):
+        return to_pass_again(inputs, row.name, f"{message}, and the end of that rejection only permits a new test")
     for promotion in inputs.snapshot.upstream_promotions:
         if promotion.metadata.uid == row.promotion_uid and promotion.status.phase is Phase.REJECTED:
             return denied(reasons.UPSTREAM_SIGN_OFF_REJECTED, f"{message} (promotion {promotion.metadata.name})")
@@ -336,7 +339,8 @@ def _rejection(inputs: GateInput, row: Passage) -> Verdict | None:
     return verdict.because_of(StepObject(kind="Environment", namespace=inputs.snapshot.stack, name=row.name))
 
 
-def _to_pass_again(inputs: GateInput, upstream: str, problem: str) -> Verdict:
+def to_pass_again(inputs: GateInput, upstream: str, problem: str) -> Verdict:
+    """The verdict for a release whose result in ``upstream`` no longer counts."""
     stack = inputs.snapshot.stack
     command = promote_command(stack, inputs.release.metadata.name, upstream)
     message = f"{problem}; promote another version, or have this one pass {upstream} again: {command}"

@@ -50,7 +50,7 @@ _COMPONENT_OUTLINE: Final = ("name", "helmRelease", "revision", "state")
 _RELEASE_DETAILS: Final = ("components", "environments", "evidence", "rollbackPlan")
 _RELEASE_OUTLINE: Final = (
     "observedGeneration", "conditions", "nextSteps", "digest", "trains", "route", "obstacles", "earlierHold", "pruned",
-    "bulkChanges",
+    "bulkChanges", "rejections",
 )  # fmt: skip
 _FINAL_PHASES: Final = frozenset(phase.value for phase in Phase if phase.final)
 _ENDED_PHASES: Final = frozenset(phase.value for phase in ChangePhase if phase.ended)

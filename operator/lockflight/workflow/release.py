@@ -79,6 +79,7 @@ from lockflight.workflow.audit.release_record import (
 from lockflight.workflow.change.assess import Assessment, assess
 from lockflight.workflow.change.data_obstacles import data_obstacles
 from lockflight.workflow.change.losses import warn_of_losses, with_losses
+from lockflight.workflow.change.rejections import keep_rejections
 from lockflight.workflow.change.route import with_route
 from lockflight.workflow.gather import rule_objects
 from lockflight.workflow.gather.artifacts import look_up_ahead
@@ -295,6 +296,7 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     times = (retry_at, route_ends_at, leaves_at, due_by, next_check, await draft_changes(deps, written))
     # Last, because they may need the archive, for which nothing else waits.
     await seal_release(deps, written, effective_environments.values())
+    await keep_rejections(deps, _latest(deps, written))
     return min((t for t in times if t is not None), default=None)
 
 

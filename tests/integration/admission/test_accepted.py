@@ -105,6 +105,15 @@ def test_a_tester_can_sign_off_with_one_kubectl_command(cluster: ClusterLike, wo
     assert (signed["by"], signed["planDigest"], signed["generation"]) == ("quinn", digest("second"), 1)
 
 
+def test_a_tester_can_take_a_rejection_back_after_the_promotion_has_ended(cluster: ClusterLike, world: World) -> None:
+    promotion = world.planned("promotions")
+    world.append_entries("quinn", promotion, {"role": "qa", "decision": "Rejected"})
+    world.send("operator", "PATCH", f"{promotion.path}/status", {"status": {"phase": "Rejected"}}, MERGE_PATCH)
+    append_by_kubectl(cluster, "quinn", "lfpromo", promotion.name, "signOffs", role="qa", decision="Withdrawn")
+
+    assert [(each["by"], each["decision"]) for each in world.entries(promotion)][-1] == ("quinn", "Withdrawn")
+
+
 def test_only_others_sign_off_what_follows_a_testers_change(world: World) -> None:
     following = ({"change": "chg-1", "raisedBy": [by]} for by in ("quinn", "jo"))
     own, other = (world.planned("promotions", who="operator", follows=each) for each in following)

@@ -143,3 +143,37 @@ async def test_the_page_of_a_rule_warns_of_an_unknown_name(api: KubeApi, opened:
     )
     browser = await opened("alice")
     assert "Warning: did you mean uat?" in await text(browser, path_of("FreezeWindow"))
+
+
+def reject(api: KubeApi) -> dict[str, Any]:
+    """carol has rejected 2.4.1 in uat. Returns the status of that promotion."""
+    status = api.get("Promotion", "payments", "payments-2.4.1-uat")["status"]
+    said = {"role": "business", "by": "carol", "comment": "Rounded wrongly"}
+    entry = said | {"decision": "Rejected", "generation": 1, "planDigest": status["plan"]["digest"]}
+    status |= {"phase": "Rejected", "signOffs": [entry]}
+    place = {"release": "payments-2.4.1", "environment": "uat", "promotion": "payments-2.4.1-uat"}
+    api.get("Release", "payments", "payments-2.4.1")["status"]["rejections"] = [said | place]
+    return status
+
+
+async def test_only_its_author_is_offered_to_take_a_rejection_back(api: KubeApi, opened: Open) -> None:
+    plan = reject(api)["plan"]["digest"]
+    of_another = await text(await opened("vera"), SIGN_OFF)
+    assert ("carol rejected this version" in of_another, "Take back" in of_another) == (True, False)
+    browser = await opened("carol")
+    assert "Take back my rejection" in await text(browser, SIGN_OFF)
+    assert "Take back my rejection" not in await decide(browser, SIGN_OFF, "business", "Withdrawn", plan, 1)
+    last = api.get("Promotion", "payments", "payments-2.4.1-uat")["status"]["signOffs"][-1]
+    assert (last["by"], last["decision"]) == ("carol", "Withdrawn")
+
+
+async def test_an_approver_accepts_a_rejection_on_the_page_of_the_change(api: KubeApi, opened: Open) -> None:
+    reject(api)
+    change, name = api.get("ChangeRequest", "payments", "chg-1042"), "rejection-in-payments-2.4.1-uat"
+    change["status"]["requiredApprovals"] = [{"role": "cab", "count": 2}]
+    assert "Accept the rejection" not in await text(await opened("carol"), CHANGE)
+    browser = await opened("alice")
+    assert f'name="acceptsLossOf" value="{name}"' in await (await browser.get(BASE + CHANGE)).text()
+    shown = change["status"]["planDigest"], change["metadata"]["generation"]
+    await decide(browser, CHANGE, "cab", "Approved", *shown, acceptsLossOf=name)
+    assert api.get("ChangeRequest", "payments", "chg-1042")["status"]["approvals"][-1]["acceptsLossOf"] == [name]

@@ -89,9 +89,10 @@ async def test_a_rejection_in_a_repeated_system_test_stops_a_candidate_that_has_
     await company.run("quinn", f"sign-off {again} --role qa --reject --comment Defect")
     await approve(company, "chg-2", "carl", "cora", "chris")
     await company.until("2027-02-23")
-    assert await company.gate("payments-1.1.0-production", "Order") == "UpstreamResultWithdrawn"
-    first, *_ = (await company.status("Promotion", "payments-1.1.0-production"))["nextSteps"]
-    await company.run("jo", first["command"])
+    assert await company.gate("payments-1.1.0-production", "Order") == "RejectionStands"
+    for person in ("quinn", "jo"):
+        first, *_ = (await company.status("Promotion", "payments-1.1.0-production"))["nextSteps"]
+        await company.run(person, first["command"])
     await company.run("quinn", "sign-off payments-1.1.0-system-test-2 --role qa")
     assert await runs(company, "production") == "1.1.0"
 

@@ -33,6 +33,7 @@ from lockflight.policy.record_comparison import (
     unrecorded_deployments,
 )
 from lockflight.policy.scans.summary import describe_record, describe_reliance
+from lockflight.policy.terms.rejections import describe_accepted
 
 POPULATION_HEADERS: Final = (
     "At", "Kind", "Environment", "Application", "What", "Change", "By", "Approved by", "Outcome", "Record",
@@ -531,8 +532,9 @@ def _what_was_decided(record: AuditRecord) -> str:
         case AuditAction.ADVERSE_EVENT:
             adverse = facts.get("adverseEvent", {})
             event, places = adverse.get("event", {}), _cell(adverse.get("environments"))
-            lifted = f", lifted by {adverse['liftedBy']}" if adverse.get("liftedBy") else ", lifted"
-            return f"{facts.get('release')} in {places}: {event.get('type')}{lifted * bool(adverse.get('lifted'))}"
+            lifted = f"lifted by {adverse['liftedBy']}" if adverse.get("liftedBy") else "lifted"
+            states = [lifted] * bool(adverse.get("lifted")) + list(map(_rejection, adverse.get("rejections", ())))
+            return ", ".join([f"{facts.get('release')} in {places}: {event.get('type')}", *states])
         case AuditAction.RELEASE_REJECTED:
             return f"{facts.get('release')} in {facts.get('environment')}: change {facts.get('changeName')}"
         case AuditAction.REVIEWED:
@@ -547,7 +549,7 @@ def _terms_of_entry(facts: Mapping[str, Any]) -> Iterator[str]:
     if "role" in facts:
         yield f"as {facts['role']}"
     if facts.get("acceptsLossOf"):
-        yield f"accepts the loss of {_cell(facts['acceptsLossOf'])}"
+        yield f"accepts {describe_accepted(facts['acceptsLossOf'])}"
     if "confirms" in facts:
         yield f"confirms the condition of approval {', '.join(map(str, facts['confirms']))}"
     if "takesBack" in facts:
@@ -641,6 +643,14 @@ def _is(record: AuditRecord, kind: str, namespace: str, name: str) -> bool:
 def _spec(record: AuditRecord) -> dict[str, Any]:
     spec: dict[str, Any] = record.spec.facts.get("spec") or {}
     return spec
+
+
+def _rejection(rejection: Mapping[str, Any]) -> str:
+    """Who has rejected a sign-off, and who has ended that."""
+    by, end = rejection.get("by"), rejection.get("end")
+    if end is None:
+        return f"by {by}"
+    return f"by {by} (accepted by {end.get('by')} in {end['change']})" if "change" in end else f"by {by} (taken back)"
 
 
 def _cell(value: object) -> str:

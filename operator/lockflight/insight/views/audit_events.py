@@ -21,6 +21,7 @@ from lockflight.policy.audit.deliveries import is_uninstall_rollback
 from lockflight.policy.changes.ratifications import VOID_WITHDRAWAL, describe_decision
 from lockflight.policy.changes.removal_words import removal_noun
 from lockflight.policy.source.messages import describe_range
+from lockflight.policy.terms.rejections import describe_accepted
 
 _DECISIONS: Final = {
     AuditAction.SUBMITTED: ("Submitted", Tone.QUIET),
@@ -92,7 +93,7 @@ def _decision(record: AuditRecord, ratifications: Ratifications) -> tuple[str, T
     elif "takesBack" in facts:
         word = f"{word}, and a condition taken back,"
     elif losses := facts.get("acceptsLossOf"):
-        word = f"Approved, and the loss of {', '.join(losses)} accepted,"
+        word = f"Approved, and {describe_accepted(losses)} accepted,"
     elif "confirms" in facts:
         word = "Approved, and a condition confirmed,"
     elif facts.get("list") == "signOffs" and spec.action is not AuditAction.SIGNED_OFF:

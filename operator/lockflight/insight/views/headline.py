@@ -242,6 +242,7 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.UPSTREAM_IS_LOCAL: "Upstream is local",
         reasons.UPSTREAM_RETIRED: "Upstream is retired",
         reasons.UPSTREAM_SIGN_OFF_REJECTED: "Rejected upstream",
+        reasons.REJECTION_STANDS: "Sign-off rejected",
         reasons.NEVER_VERIFIED_IN_ENVIRONMENT: "Never verified here",
         reasons.BRANCH_NOT_ALLOWED: "Wrong branch",
         reasons.BRANCH_ONLY_FOR_FIXES: "Not confirmed as a fix",
@@ -572,5 +573,7 @@ def _ended(promotion: Promotion, fate: Fate | None) -> Headline:
             return Headline("Test failed" if tested else "Failed", Tone.BAD)
         case Phase.REJECTED | Phase.EXPIRED:
             return refusal_headline(_reason(promotion), status.phase)
+        case Phase.SUPERSEDED if _reason(promotion) == reasons.REPLACED_BY_HAND:
+            return Headline("Replaced by hand", Tone.BAD)
         case _:
             return Headline("Aborted" if status.phase is Phase.ABORTED else "Superseded", Tone.QUIET)

@@ -17,6 +17,7 @@ from lockflight.policy.changes.answers import answers_to
 from lockflight.policy.changes.ratifications import RATIFIED, decision_words
 from lockflight.policy.changes.stages import MISSING, PENDING, SIGN_OFF_MISSING, SIGN_OFF_VOID, SIGNED_OFF
 from lockflight.policy.changes.tickets import relayed_from
+from lockflight.policy.terms.rejections import describe_accepted
 
 _LOCKFLIGHT: Final = "Lockflight"
 _OUTSTANDING: Final = (PENDING, MISSING, SIGN_OFF_MISSING)
@@ -195,7 +196,7 @@ def _terms(change: ChangeRequest, index: int, word: str, overridden: str | None)
         if each.taken_back_by and each.index in (entry.takes_back or ()):
             yield f'taking back the condition "{each.text}"'
     if entry.accepts_loss_of:
-        yield f"accepting the loss of {', '.join(entry.accepts_loss_of)}"
+        yield f"accepting {describe_accepted(entry.accepts_loss_of)}"
     counted = {each for use in status.used_by for each in use.approvals or ()}
     if overridden is not None:
         yield f"{'before the start, and also ' * (word == RATIFIED)}permitting the exception from freeze {overridden}"

@@ -10,10 +10,11 @@ from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePhase, ChangeRequest, ChangeRequestStatus
-from lockflight.api.common import RoleCount, find
+from lockflight.api.common import ChangeType, RoleCount, find
 from lockflight.api.environment_rules import RATIFICATION
 from lockflight.api.governance import RuleStatus
 from lockflight.api.standardchange import StandardChangeStatus
+from lockflight.policy.terms.companions import is_open
 
 
 def roles_asked(status: ChangeRequestStatus | RuleStatus | StandardChangeStatus) -> tuple[RoleCount, ...]:
@@ -49,6 +50,15 @@ def roles_required(status: ChangeRequestStatus) -> tuple[RoleCount, ...]:
         return status.required_approvals
     summary = _OLDER_SUMMARY.findall(status.approvals_summary or "")
     return tuple(RoleCount(role=role, count=int(count)) for _, count, role in summary)
+
+
+def roles_to_accept_rejections(change: ChangeRequest) -> list[str]:
+    """Those who approve it, if it is an open, normal change that deploys one release. They can accept a rejected
+    sign-off of that release."""
+    spec = change.spec
+    deploys_one = spec.release and not spec.removes and not spec.releases
+    is_normal = spec.type is ChangeType.NORMAL and is_open(change)
+    return [need.role for need in roles_required(change.status)] if deploys_one and is_normal else []
 
 
 _OLDER_SUMMARY: Final = re.compile(r"(\d+)/(\d+) ([-a-z0-9]+)")

@@ -341,9 +341,16 @@ def _sign_offs(promotion: Promotion, release: Release | None) -> Iterator[Histor
     standing = standing_sign_offs(promotion)
     for index, entry in enumerate(status.sign_offs):
         if entry.decision != "Approved" or (is_same_content and index in standing):
+            before = [
+                each.choice for each in status.sign_offs[:index] if (each.by, each.role) == (entry.by, entry.role)
+            ]
             has_ended_it = entry.decision == "Rejected" and status.phase is Phase.REJECTED
             yield _in_promotion(promotion, _SIGN_OFFS[entry.choice]).with_fields(
-                at=status.finished_at if has_ended_it else None, by=entry.by, role=entry.role, comment=entry.comment
+                at=status.finished_at if has_ended_it else None,
+                by=entry.by,
+                role=entry.role,
+                comment=entry.comment,
+                ended=(entry.choice == "Withdrawn" and before[-1:] == ["Rejected"]) or None,
             )
 
 

@@ -71,6 +71,8 @@ class Concern:
             return fate.describe(zone, now)
         if event.type is EventType.CONDITION:
             return f"Condition of {event.who or 'an unknown user'}"
+        if event.type is EventType.SIGN_OFF_WITHDRAWN and event.ended:
+            return f"Rejection taken back by {event.who}"
         title = _TITLES[event.type].format(train=event.train, release=event.release)
         if event.outcome in _OUTCOMES:
             title += f" {_OUTCOMES[event.outcome]}"

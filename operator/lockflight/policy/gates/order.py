@@ -12,6 +12,7 @@ from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.starting_point import refuse_adoption
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.environments.way_back import way_back
+from lockflight.policy.gates.rejections import with_rejections
 from lockflight.policy.gates.way_ahead import with_step_upstream
 from lockflight.policy.plans.adoption import adopted_elsewhere, verified_or_adopted
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
@@ -33,7 +34,9 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         if any(TargetHistory.of(inputs.snapshot).verified_passages(inputs.release)):
             return passed(f"{name} was {verified_or_adopted(inputs.release)} in {environment} before")
         return denied(reasons.NEVER_VERIFIED_IN_ENVIRONMENT, _never_verified(inputs))
-    return _check_adoption(inputs) if inputs.release.spec.adopts else _check_upstream(inputs, now)
+    if inputs.release.spec.adopts:
+        return _check_adoption(inputs)
+    return with_rejections(_check_upstream(inputs, now), inputs)
 
 
 def _check_adoption(inputs: GateInput) -> Verdict:

@@ -99,7 +99,9 @@ def _missing(inputs: GateInput, path: UpstreamPath, now: datetime, visited: set[
     if path.any_of_them and any(each.open for each in verdicts.values()):
         return
     for name, verdict in verdicts.items():
-        if verdict.reason == reasons.UPSTREAM_NOT_PASSED and name not in visited:
+        was_rejected = any(each.environment == name for each in inputs.release.status.rejections or ())
+        may_be_tested_again = was_rejected and verdict.reason == reasons.UPSTREAM_RESULT_WITHDRAWN
+        if (verdict.reason == reasons.UPSTREAM_NOT_PASSED or may_be_tested_again) and name not in visited:
             visited.add(name)
             there = _seen_from(inputs, name)
             yield from _missing(there, expected_path(there, now), now, visited)

@@ -158,11 +158,12 @@ def _follows_from_change_control(closed: NamedVerdict) -> bool:
 
 
 def sign_offs(promotion: Promotion, effective: EffectiveEnvironment, release: Release, rights: Rights) -> SignOffs:
-    """Return whether enough people have signed off the deployment. A single rejection is final."""
+    """Return whether enough people have signed off the deployment. A single rejection ends the promotion."""
     count = decisions.sign_offs(promotion, effective, release).count(rights)
     if count.rejected_by:
         message = (
-            f"sign-off rejected by {count.rejected_by}: the release was left deployed, but cannot be promoted further"
+            f"sign-off rejected by {count.rejected_by}: the release was left deployed, but cannot be promoted further "
+            "unless the rejection is taken back or accepted, and it is tested again"
         )
         return SignOffs(complete=False, rejected=True, message=message)
     if not count.needs:

@@ -5,10 +5,13 @@ import shlex
 from collections.abc import Mapping
 
 from lockflight.api.kinds import BY_NAME, Living
+from lockflight.api.next_steps import StepObject
+from lockflight.policy.terms.steps import name_of
 
 
-def append_command(obj: Living, entries: str, value: Mapping[str, object]) -> str:
+def append_command(obj: Living | StepObject, entries: str, value: Mapping[str, object]) -> str:
     """``entries`` is the list in the status of ``obj``."""
     patch = json.dumps([{"op": "add", "path": f"/status/{entries}/-", "value": value}], separators=(",", ":"))
-    name, namespace, short = obj.metadata.name, obj.metadata.namespace, BY_NAME[obj.kind].short
+    target = name_of(obj)
+    name, namespace, short = target.name, target.namespace, BY_NAME[obj.kind].short
     return f"kubectl patch {short} {name} -n {namespace} --subresource=status --type=json -p {shlex.quote(patch)}"

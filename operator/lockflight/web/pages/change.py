@@ -30,15 +30,18 @@ from lockflight.operations.matters import (
     offered_outcomes,
     review_warning,
 )
+from lockflight.operations.rejections import rejections_to_accept
 from lockflight.policy.account.course import review_acts
 from lockflight.policy.account.request import SKIPPED
 from lockflight.policy.account.statements import HISTORY, Part, by_label
 from lockflight.policy.changes.answers import rejecting_entry
+from lockflight.policy.changes.asked import roles_to_accept_rejections
 from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.lifecycle import asked_to_accept, asked_to_approve, asked_to_confirm
 from lockflight.policy.changes.review import owes_security_impact, review_command_for
 from lockflight.policy.terms.debts import open_debts
+from lockflight.policy.terms.rights import APPROVE
 from lockflight.policy.terms.undone_text import awaiting_acceptance
 from lockflight.web import decisions, offers, waiting
 from lockflight.web.absence import not_in_cluster
@@ -99,6 +102,8 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         confirming=await decisions.panel(visit, stack, asked_to_confirm(change, material.release), matter),
         accepting=await decisions.panel(visit, stack, asked_to_accept(change, material.release), matter),
         losses=awaiting_acceptance(change),
+        rejections=rejections_to_accept(matter),
+        overruling=await decisions.panel(visit, stack, _may_accept_rejections(change, matter), matter),
         own=decisions.own_decision(visit, change),
         withdrawal=withdrawal,
         withdrawal_warnings=await decisions.withdrawal_warnings(visit, matter, withdrawal),
@@ -125,6 +130,12 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         if is_in_review and not owes_ratification(change)
         else f"lockflight -n {stack} approve {name} --role ROLE",
     )
+
+
+def _may_accept_rejections(change: ChangeRequest, matter: Matter) -> list[DecisionRequest]:
+    """Whoever has approved may do that, too."""
+    roles = roles_to_accept_rejections(change) if rejections_to_accept(matter) else ()
+    return [DecisionRequest(role, APPROVE, 1, matter.barred, frozenset()) for role in roles]
 
 
 def _is_being_rejected(change: ChangeRequest) -> bool:

@@ -10,14 +10,16 @@ from typing import Final
 
 from aiohttp import web
 
-from lockflight.api.common import parse_duration
+from lockflight.api import reasons
+from lockflight.api.common import find, parse_duration
 from lockflight.api.environment import Environment, Require
 from lockflight.api.health import HealthState
 from lockflight.api.kinds import PROMOTION
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.insight.views.headline import not_yet
-from lockflight.operations.matters import SIGN_OFFS
+from lockflight.operations.matters import SIGN_OFFS, WITHDRAWN, why_closed
+from lockflight.operations.rejections import roles_to_take_back
 from lockflight.policy.approvals.evidence import evidence_failed_by
 from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.changes.automatic import higher_version_promoted
@@ -28,6 +30,7 @@ from lockflight.policy.changes.route_status import describe_route, route_warning
 from lockflight.policy.environments.settings import hold_in_force
 from lockflight.policy.environments.upstream import upstream_environments
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.rejections import standing_rejections
 from lockflight.web import decisions
 from lockflight.web.decisions import Unsent
 from lockflight.web.readable import ReadableObjects
@@ -59,7 +62,8 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
     not_counted = uncounted.get(max(own, default=-1))
     own_entries = [] if not_counted else list(own.values())
     panel = await decisions.panel(visit, stack, requests, matter)
-    steps = objects.steps_of(promotion, visit.now)
+    steps, here = objects.steps_of(promotion, visit.now), promotion.spec.environment_ref.name
+    result = find(promotion.status.conditions, reasons.SUCCEEDED)
     return visit.page(
         "sign_off.html",
         status=status,
@@ -85,6 +89,9 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         withdrawal=await decisions.withdrawal(visit, matter)
         if promotion.status.phase is Phase.AWAITING_SIGN_OFF
         else None,
+        rejections=[each for each in standing_rejections(release) if each.environment == here],
+        take_back=roles_to_take_back(matter, visit.person.name) if why_closed(matter, WITHDRAWN) is None else (),
+        was_replaced=result is not None and result.reason == reasons.REPLACED_BY_HAND,
         answer=own_entries[-1] if own_entries else None,
         refused=refused,
         unsent=unsent or Unsent(),

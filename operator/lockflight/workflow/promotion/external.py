@@ -12,6 +12,8 @@ from itertools import chain
 from typing import Final
 
 from lockflight.api import reasons
+from lockflight.api.address import cluster_of
+from lockflight.api.ballots import UncountedDecision, UncountedReason
 from lockflight.api.common import condition, merge
 from lockflight.api.promotion import (
     Action,
@@ -41,14 +43,17 @@ from lockflight.policy.calendar.times import local_or_utc
 from lockflight.policy.calendar.windows import zone_name
 from lockflight.policy.promotion.decision import Finish, sign_offs
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.terms.commands import promote_command
 from lockflight.policy.terms.plan import PlannedStep
 from lockflight.policy.terms.progress import authorized_step, start_order
+from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
 from lockflight.workflow.gather import gatherer
 from lockflight.workflow.gather.coverage import with_covered_releases
 from lockflight.workflow.gather.rule_objects import ask_rights, calendar_of
 from lockflight.workflow.helm.run import Failure, PlannedRun, Run, stopped_before
+from lockflight.workflow.live.replaced import find_replacement
 from lockflight.workflow.promotion.phases import end_promotion, enter_phase, permission_revoked, progress_conditions
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
@@ -298,19 +303,68 @@ async def reconcile_sign_off(deps: Deps, promotion: Promotion) -> datetime | Non
     """Reconcile a promotion in phase AwaitingSignOff. Decisions are made from fresh reads. Raises PortError."""
     await trail.seal_promotion(deps, promotion)
     cached_snapshot = with_covered_releases(deps, await gatherer.snapshot_without_helm(deps, promotion))
-    if _sign_off_outcome(cached_snapshot) is None:
+    if _sign_off_outcome(cached_snapshot) is None and not _has_new_sign_off(cached_snapshot):
         await _keep_awaiting_sign_off(deps, cached_snapshot)
         return None
     snapshot = with_covered_releases(deps, await gatherer.fresh_snapshot_without_helm(deps, promotion))
     if snapshot.promotion.status.phase is not Phase.AWAITING_SIGN_OFF:
         return deps.clock.now()
     ended = _sign_off_outcome(snapshot)
+    status = snapshot.promotion.status.with_fields(missing_sign_offs=None, how_to_sign_off=None)
+    if (ended is None or ended.phase is Phase.SUCCEEDED) and _has_new_sign_off(snapshot):
+        try:
+            replacement = await _find_replacement(deps, snapshot)
+        except PortError as error:
+            message = f"the sign-off counts once it is known that the release still runs: {error}"
+            await _show_awaiting_sign_off(deps, snapshot.promotion, snapshot.promotion.status, message)
+            return deps.clock.now() + RECHECK_INTERVAL
+        if replacement is not None:
+            ended, status = _without_sign_offs(snapshot.promotion, status, replacement)
     if ended is None:
         await _keep_awaiting_sign_off(deps, snapshot)
     else:
-        status = snapshot.promotion.status.with_fields(missing_sign_offs=None, how_to_sign_off=None)
         await end_promotion(deps, snapshot.promotion, ended.phase, ended.reason, ended.message, status=status)
     return None
+
+
+def _has_new_sign_off(s: Snapshot) -> bool:
+    """Whether a sign-off counts that the status does not reflect yet."""
+    if s.release is None or s.effective is None:
+        return False
+    count = sign_off_ballot(s.promotion, s.effective, s.release).count(s.rights)
+    return bool(count.counted) and count.missing_counts() != s.promotion.status.missing_sign_offs
+
+
+async def _find_replacement(deps: Deps, s: Snapshot) -> str | None:
+    """What shows that people may have tested something else, in any cluster. Raises PortError."""
+    status = s.promotion.status
+    if s.environment is None or s.effective is None or status.plan is None:
+        return None
+    clusters = [wave.cluster for wave in status.waves] or [cluster_of(status.plan.namespace)]
+    return await find_replacement(deps, s.promotion, s.environment, s.effective, clusters)
+
+
+def _without_sign_offs(promotion: Promotion, status: PromotionStatus, cause: str) -> tuple[Finish, PromotionStatus]:
+    """How a promotion ends whose release was replaced by hand, and its status, in which no sign-off counts.
+
+    It has not failed: nothing speaks against the release, so no approval is voided.
+    """
+    spec = promotion.spec
+    again = promote_command(promotion.metadata.namespace, spec.release_ref.name, spec.environment_ref.name)
+    uncounted = tuple(
+        UncountedDecision(
+            index=index,
+            role=entry.role,
+            reason=UncountedReason.INVALID,
+            message=f"{entry.by} may have tested something else, because somebody has replaced the release by hand",
+        )
+        for index, entry in enumerate(status.sign_offs)
+        if entry.decision == "Approved"
+    )
+    message = f"no sign-off counts, because {truncate(cause, _MAX_LENGTH)}; to have it tested again, run {again}"
+    return Finish(Phase.SUPERSEDED, reasons.REPLACED_BY_HAND, message), status.with_fields(
+        uncounted_sign_offs=uncounted
+    )
 
 
 def _sign_off_outcome(s: Snapshot) -> Finish | None:
@@ -327,8 +381,7 @@ def _sign_off_outcome(s: Snapshot) -> Finish | None:
 
 
 async def _keep_awaiting_sign_off(deps: Deps, s: Snapshot) -> None:
-    promotion, generation, now = s.promotion, s.promotion.metadata.generation, deps.clock.now()
-    status = promotion.status
+    promotion, status = s.promotion, s.promotion.status
     if s.release is None:
         message = f"release {promotion.spec.release_ref.name} was deleted: its sign-offs cannot be counted"
     elif s.effective is None:
@@ -342,6 +395,11 @@ async def _keep_awaiting_sign_off(deps: Deps, s: Snapshot) -> None:
             uncounted_sign_offs=count.uncounted,
             how_to_sign_off=how_to_sign_off(promotion, missing[0].role) if missing else None,
         )
+    await _show_awaiting_sign_off(deps, promotion, status, message)
+
+
+async def _show_awaiting_sign_off(deps: Deps, promotion: Promotion, status: PromotionStatus, message: str) -> None:
+    generation, now = promotion.metadata.generation, deps.clock.now()
     conditions = progress_conditions(
         promotion.status, None, reasons.AWAITING_SIGN_OFF, message, generation=generation, now=now
     )

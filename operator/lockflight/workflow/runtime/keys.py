@@ -412,6 +412,7 @@ def _release(release: Release) -> object:
         status.scan_reports,
         status.scans,
         status.environments,
+        status.rejections,
         status.trains,
         status.route,
         status.late_for,

@@ -1,0 +1,138 @@
+"""The part of gate Order for rejected sign-offs: no new test and no other signer outvotes one."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from lockflight.api import reasons
+from lockflight.api.changerequest import ChangePhase
+from lockflight.api.common import Tier
+from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction, StepObject
+from lockflight.api.promotion import Action
+from lockflight.api.rejections import SignOffRejection
+from lockflight.api.release import Release
+from lockflight.policy.changes.asked import roles_to_accept_rejections, why_approval_is_useless
+from lockflight.policy.environments.urgency import is_emergency
+from lockflight.policy.snapshot import PLANNED_UID, GateInput
+from lockflight.policy.terms.commands import create_release_command
+from lockflight.policy.terms.kubectl import append_command
+from lockflight.policy.terms.plan import Plan
+from lockflight.policy.terms.rejections import (
+    accept_options,
+    names_to_accept,
+    take_back_command,
+)
+from lockflight.policy.terms.steps import step
+from lockflight.policy.terms.verdicts import Verdict, waiting
+from lockflight.policy.upstream import find_passage, to_pass_again
+
+
+def with_rejections(upstream: Verdict, inputs: GateInput) -> Verdict:
+    """The verdict of gate Order for a deployment, given the one about the upstream environments alone."""
+    if (standing := standing_rejection(inputs)) is not None:
+        if upstream.reason == reasons.UPSTREAM_SIGN_OFF_REJECTED:
+            return replace(upstream, message=standing.message)
+        return standing
+    for each in _rejections_on_the_way(inputs) if upstream.open else ():
+        passage = find_passage(inputs.snapshot, each.environment)
+        signed_off_at = passage.signed_off_at if passage and each.environment != inputs.effective.name else None
+        if each.voids(signed_off_at):
+            return to_pass_again(inputs, each.environment, f"{each} after it had passed there")
+    return upstream
+
+
+def standing_rejection(inputs: GateInput) -> Verdict | None:
+    """A closed verdict if a rejection that nobody has ended stops this deployment."""
+    rejections = [each for each in _rejections_on_the_way(inputs) if each.end is None]
+    if not rejections:
+        return None
+    taking_back, accepting = list(_taking_back(inputs, rejections)), list(_accepting(inputs, rejections))
+    ways = ["go on with another version", *(f"{each.what}: {each.command}" for each in (*taking_back[:1], *accepting))]
+    if not taking_back and (author := next((each for each in rejections if each.by), None)):
+        ways.append(f"have {author.by} take the rejection back in its next promotion to {author.environment}")
+    if not accepting:
+        ways.append(f"have a normal change for it approved with {accept_options(rejections)}")
+    message = f"{'; '.join(dict.fromkeys(map(str, rejections)))}: {'; or '.join(ways)}"
+    steps = [*taking_back, *accepting] or [_another_version(inputs.release)]
+    return waiting(reasons.REJECTION_STANDS, message).opened_by(*steps)
+
+
+def _rejections_on_the_way(inputs: GateInput) -> list[SignOffRejection]:
+    """Those given here or upstream. Production is stopped by all, also by one in an environment that a route skips."""
+    s, here = inputs.snapshot, inputs.effective
+    if not inputs.release.status.rejections or s.promotion.spec.action is not Action.DEPLOY or _is_urgent(inputs):
+        return []
+    return [
+        each
+        for each in inputs.release.status.rejections
+        if here.spec.tier is Tier.PRODUCTION or each.environment == here.name or each.environment in s.upstream
+    ]
+
+
+def _is_urgent(inputs: GateInput) -> bool:
+    """Whether it is on the way of an emergency, for which a new test with anybody's sign-off is enough.
+
+    In production, only the promotion's own change counts, so that an emergency which is merely raised frees nothing.
+    """
+    s = inputs.snapshot
+    if inputs.effective.spec.tier is Tier.PRODUCTION:
+        return any(map(is_emergency, s.changes))
+    changes = (*s.changes, *s.route_changes)
+    return any(is_emergency(each) and each.status.phase is not ChangePhase.REVIEW for each in changes)
+
+
+def _taking_back(inputs: GateInput, rejections: Sequence[SignOffRejection]) -> Iterator[NextStep]:
+    """If its promotion was deleted, the author withdraws in this one. The API server asks for a plan for that."""
+    s = inputs.snapshot
+    for each in rejections:
+        is_here = each.environment == inputs.effective.name and isinstance(s.plan, Plan)
+        can_stand_in = is_here and s.promotion.metadata.uid != PLANNED_UID
+        if each.by is None or (each.promotion_deleted and not can_stand_in):
+            continue
+        name = s.promotion.metadata.name if each.promotion_deleted else each.promotion
+        promotion = StepObject(kind="Promotion", namespace=s.stack, name=name)
+        yield step(
+            StepAction.REPAIR,
+            each.role,
+            f"have {each.by} take the rejection back, if it no longer holds",
+            promotion,
+            why=_describe(each),
+            command=take_back_command(s.stack, name, each),
+            kubectl=append_command(promotion, "signOffs", {"role": each.role, "decision": "Withdrawn"}),
+        )
+
+
+def _accepting(inputs: GateInput, rejections: Sequence[SignOffRejection]) -> Iterator[NextStep]:
+    """Only if a change is ready for that approval."""
+    s = inputs.snapshot
+    for change in (*s.changes, *s.submitted_changes):
+        role = next(iter(roles_to_accept_rejections(change)), None)
+        is_own = change.spec.release == inputs.release.metadata.name and change.metadata.namespace == s.stack
+        is_ready = change.status.plan_digest is not None and why_approval_is_useless(change) is None
+        if role is None or not (is_own and is_ready):
+            continue
+        value = {
+            "role": role,
+            "decision": "Approved",
+            "acceptsLossOf": names_to_accept(rejections),
+            "planDigest": change.status.plan_digest,
+        }
+        yield step(
+            StepAction.ACCEPT_LOSS,
+            role,
+            f"have somebody with the role {role} accept the rejection, which permits a new test",
+            change,
+            why="; ".join(map(_describe, rejections)),
+            command=f"lockflight -n {s.stack} approve {change.metadata.name} {accept_options(rejections)}",
+            kubectl=append_command(change, "approvals", value),
+        )
+        return
+
+
+def _another_version(release: Release) -> NextStep:
+    command = create_release_command(release.metadata.namespace, release.spec.application)
+    what = f"go on with another version than {release.metadata.name}"
+    return step(StepAction.END, DELIVERY_TEAM, what, release, command=command)
+
+
+def _describe(rejection: SignOffRejection) -> str:
+    return f"{rejection}: {' '.join(rejection.comment.split())}" if rejection.comment else str(rejection)
