@@ -6,7 +6,7 @@ from lockflight.connector.importer import IMPORT_INTERVAL
 from lockflight.policy.backup.orders import State
 from lockflight.workflow.gather.selftest import check_everything
 from tests.fakes import FakeHelm
-from tests.simulation.judge.model import FINAL, PRODUCTION, Release
+from tests.simulation.judge.model import FINAL, PRODUCTION, UAT, Place, Release
 from tests.simulation.memory import MemoryStage
 from tests.simulation.people import People
 from tests.workflow.faults import Kind, Strike
@@ -61,6 +61,14 @@ class Events(People):
         (helm.fail_test if failing else helm.pass_test)(f"{self.stage.stack}-app")
         return f"from now on, the test of app {'fails' if failing else 'passes'}"
 
+    async def lose_tests(self, lost: bool = True) -> str | None:
+        without, name = self.stage.world.helm.without_tests, f"{self.stage.stack}-"
+        if bool(without) == lost:
+            return None
+        without.symmetric_difference_update({f"{name}app", f"{name}web"})
+        self.model.has_no_tests = lost
+        return f"from now on, the charts have {'no tests' if lost else 'tests again'}"
+
     async def trouble(self, what: str, begins: bool = True) -> str | None:
         rules, troubles, world = self.model.rules, self.model.troubles, self.stage.world
         lacks_cluster = what in ("eu", "us") and what not in rules.clusters
@@ -109,6 +117,15 @@ class Events(People):
         faults = self.stage.world.faults
         faults.strike = Strike(len(faults.calls) + at, kind)
         return f"the operator is going to {_STRIKES[kind]} write number {at} from now"
+
+    async def crash_upstream(self, version: str) -> str | None:
+        await self.up_to_date()
+        place, facts = Place(UAT), self.model.releases.get(version)
+        if self.model.targets[place].runs.get("app") != version or facts.crashes_since or self.model.executing():
+            return None
+        await self.stage.let_crash(self.stage.address(place))
+        facts.crashes_since = self.model.moment() if self.stage.cluster.crashing and self.stage.is_running else 0
+        return f"{version} keeps crashing in UAT"
 
     async def restart(self) -> str:
         self.stage.is_running = False

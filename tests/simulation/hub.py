@@ -3,13 +3,18 @@
 import asyncio
 import uuid
 from abc import abstractmethod
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from datetime import timedelta
 from typing import Any
 
 from lockflight.api.kinds import BY_NAME, AnyObject
+from lockflight.policy.terms.plan import Ref
+from lockflight.ports.kubernetes import Live
 from lockflight.workflow.audit.trail import queue_unsealed
+from lockflight.workflow.live.compare import compare_targets
 from lockflight.workflow.runtime.keys import Key
 from tests.fakes import FakeCluster
+from tests.kubelets import Pod
 from tests.simulation.stage import Manifest, RestlessError, Stage
 from tests.workflow.faults import Killed, Strike
 from tests.workflow.world import FakeWorld
@@ -17,6 +22,8 @@ from tests.workflow.world import FakeWorld
 _IDLE_TURNS = 400
 """After so many turns of the event loop, a reconciliation is taken to be asleep."""
 _MAX_ROUNDS = 20
+_MAX_CRASHES = 20_000
+"""They last for longer than a history."""
 
 
 class _Hub(FakeCluster):
@@ -26,6 +33,15 @@ class _Hub(FakeCluster):
         super().__init__(*arguments)
         self.unreported: dict[tuple[str, str, str], None] = {}
         self._states: dict[str, AnyObject] = {}
+        self.crashing: dict[str, Pod] = {}
+        """By namespace. No other namespace has pods."""
+
+    async def live(self, namespace: str, refs: Sequence[Ref], *, pods: bool) -> Live:
+        live = await super().live(namespace, refs, pods=pods)
+        if (pod := self.crashing.get(namespace)) is None or not pods:
+            return live
+        now, workloads = self._clock.now(), [obj for ref, obj in live.objects.items() if ref.kind == "Deployment"]
+        return Live(live.objects, tuple(pod.at(now, each["spec"]["template"]["spec"]) for each in workloads))
 
     def put(self, obj: Any) -> AnyObject:
         uid = obj["metadata"].get("uid") or str(uuid.UUID(int=next(self._versions)))
@@ -165,6 +181,26 @@ class HubStage(Stage):
             self._killed()
         finally:
             self.cluster.requests.clear()
+
+    async def compare(self) -> None:
+        """Look for drift and crashes, as the operator does every minute."""
+        await self.settle()
+        try:
+            if self.is_running:
+                await self._awake(compare_targets(self.world.process.deps))
+        except Killed:
+            self._killed()
+
+    async def let_crash(self, address: str) -> None:
+        """What runs there crashes until something else is deployed. Returns when nobody can miss that."""
+        self.cluster.crashing[address] = Pod(self.now(), (60,) * _MAX_CRASHES, f"{self.stack}-app-5d8f-a")
+        for _ in range(3):
+            self.world.clock.advance(timedelta(minutes=2))
+            await self.compare()
+        await self.settle()
+
+    def replaces_pods(self, address: str) -> None:
+        self.cluster.crashing.pop(address, None)
 
     def _killed(self) -> None:
         self.is_running = False

@@ -50,7 +50,10 @@ def _exit(rules: Rules) -> dict[str, Any]:
 
 
 def uat(rules: Rules) -> dict[str, Any]:
-    return {"tier": "UAT", "promotesFrom": [], **_exit(rules)}
+    spec = {"tier": "UAT", "promotesFrom": [], **_exit(rules)}
+    if rules.system_test:
+        spec |= {"tier": "SystemTest", "autoPromote": False}
+    return spec
 
 
 def _entry(rules: Rules) -> dict[str, Any]:

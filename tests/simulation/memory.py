@@ -15,7 +15,6 @@ from lockflight.ports.helm import HelmJob, Rendered
 from lockflight.workflow.audit.archive import Archiver
 from lockflight.workflow.audit.trail import AuditTrail
 from lockflight.workflow.backup.orders import BackupOrders
-from lockflight.workflow.live.compare import compare_targets
 from tests.fakes import FakeArchive, OtherCluster
 from tests.fakes.helm import rendering
 from tests.fakes.manifests import FakeKey, FakeManifests
@@ -28,7 +27,6 @@ from tests.simulation.judge.model import LATENESS, PRODUCTION, UAT, Model, Place
 from tests.simulation.stage import Manifest
 from tests.simulation.tools import Tools, outside_objects
 from tests.simulation.witness import Witness
-from tests.workflow.faults import Killed
 from tests.workflow.process import Process
 from tests.workflow.world import ROOT
 
@@ -187,15 +185,6 @@ class MemoryStage(HubStage):
         if has_steps and self.model.rules.tickets:
             await self._connector.run()
             self._watch()
-
-    async def compare(self) -> None:
-        """Look for drift, as the operator does every minute."""
-        await self.settle()
-        try:
-            if self.is_running:
-                await self._awake(compare_targets(self.world.process.deps))
-        except Killed:
-            self._killed()
 
     async def wait(self, duration: timedelta) -> None:
         await self.settle()

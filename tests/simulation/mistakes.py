@@ -162,6 +162,10 @@ MISTAKES = {
     "CalendarMissing": Mistake(environment={"calendarRef": {"name": "nowhere"}}),
     "CalendarInvalid": _calendar(sprint={"start": "2026-11-02"}, holidays={"country": "XX"}),
     "TrainUnknown": _calendar({"train": "2027.77"}, sprint={"start": "2026-11-02"}),
+    "MovedTrainUnknown": _calendar(
+        sprint={"start": "2026-11-02"},
+        movedTrains=[{"name": "2027.77", "production": "2027-03-02T09:00:00", "reason": "not ready"}],
+    ),
     "FreezeStartsTooSoon": replace(_freeze(start="2026-12-01T13:00:00"), environment=_LONG_VERIFICATION),
     "FreezeInvalid": _freeze(start="2020-01-01T00:00:00", timeZone="Mars/Olympus"),
     "WindowMissing": Mistake(environment={"entry": {"requireWindow": True}}),

@@ -45,7 +45,7 @@ _ARGUMENTS: dict[str, dict[str, tuple[Any, ...]]] = {
 }
 _AT_REST = {"wait": {"minutes": (3, 15, 26 * 60)}, "by_hand": {"helm": _EITHER}, "restart": {}, "back_up": {}}
 """These need an operator that is not in the middle of something."""
-_MISTAKES_PER_HISTORY = 13
+_MISTAKES_PER_HISTORY = 14
 
 
 def history_of(seed: int) -> History:

@@ -13,7 +13,6 @@ def _of(**names_by_gate: str) -> tuple[Reason, ...]:
 
 NEVER_ALONE = {
     "No history has hundreds of applications.": _of(Binding="TooManyTargets"),
-    "The cluster in memory has no kubelet, so no container crashes.": _of(Soak="CrashingUpstream"),
     "It only repeats that another gate is closed.": _of(
         Artifacts="UpstreamNotPassed",
         ChangeWindow="NoMatchingChange",
@@ -105,7 +104,7 @@ NEVER_ALONE = {
         "RequirementChanging RequirementNotMet RequirementNotVerified",
         RollbackPlan="FirstDeployment FixNotIncluded NoRollbackTarget NotARollback",
         Rules="RuleApprovalsMissing",
-        Soak="NotRunningUpstream SoakNotMeasured UnhealthyUpstream",
+        Soak="CrashingUpstream NotRunningUpstream SoakNotMeasured UnhealthyUpstream",
         Source="SourceNotRead",
         StandardPattern="CatalogApprovalsMissing NoRunningRelease StandardChangeExpired StandardChangeSuspended",
         Ticket="ChangeSystemUnavailable TicketMissing TicketNotApproved TicketRejected TicketUnreadable",

@@ -29,6 +29,12 @@ from tests.workflow.world import ROOT
 
 BOARD = ("alice", "bob", "carol")
 ENDED = ("Closed", "Rejected", "Canceled")
+TYPOS = {
+    "environment": {"environments": {"names": ["prod"]}},
+    "application": {"applications": ["payment"]},
+    "pair of tier and name": {"environments": {"tiers": ["UAT"], "names": [PRODUCTION]}},
+}
+"""Selectors of a freeze that cannot be placed."""
 _VERBS = {"Approved": "approves", "Rejected": "rejects", "Withdrawn": "withdraws the decision on"}
 _FLAWS = {
     "install": "cannot be installed",
@@ -42,6 +48,15 @@ _FLAWS = {
     "image": "has another image in production",
     **reviews.FLAWS,
 }
+
+
+def to_answer(change: Manifest) -> list[int]:
+    """The numbers of its unanswered deferrals, and of the deferrals and holds that it has inherited."""
+    status = change.get("status", {})
+    own = [index for index, each in enumerate(status.get("approvals", ())) if each.get("deferred")]
+    inherited = (each for each in status.get("inheritedPauses", ()) if not each.keys() & {"lapsed", "openIn"})
+    answered = {number for each in status.get("submissions", ()) for number in each.get("answers", ())}
+    return sorted({*own, *(each["number"] for each in inherited if each["type"] != "Condition")} - answered)
 
 
 class People:
@@ -63,7 +78,7 @@ class People:
         for place in rules.places(PRODUCTION):
             await stage.create_namespace(place, "Production")
         if rules.uat:
-            await stage.create_namespace(rules.places(UAT)[0], "UAT")
+            await stage.create_namespace(rules.places(UAT)[0], manifests.uat(rules)["tier"])
             await stage.create("Environment", UAT, manifests.uat(rules), by="petra")
         if rules.tickets:
             await stage.create("ChangeSystem", "itsm", SYSTEM, namespace=ROOT, by="petra")
@@ -117,6 +132,9 @@ class People:
         stage = self.stage
         self.model.releases[facts.version] = facts
         spec = manifests.release(stage.stack, stage.world.chart(), facts)
+        if self.model.rules.system_test:
+            spec["source"]["tag"] = f"v{facts.version}"
+            spec["evidence"] += [{"type": each, "result": "Passed"} for each in ("unit-tests", "integration-tests")]
         if self.model.rules.reviews:
             spec["source"] |= stage.git.source(facts)
         if self.model.rules.signatures:
@@ -183,6 +201,17 @@ class People:
             facts.evidence_failed_at, facts.has_evidence = 0, True
         return f"CI reports a scan of {version} as {result}"
 
+    async def nightly_tests(self, version: str) -> str | None:
+        """They fail. Production does not require them."""
+        await self.up_to_date()
+        if (manifest := self._release(version)) is None or "digest" not in manifest.get("status", {}):
+            return None
+        entry = {"type": "e2e-tests", "result": "Failed", "by": "ci", "releaseDigest": manifest["status"]["digest"]}
+        await self._add(manifest, "evidence", **entry)
+        facts = self.model.releases[version]
+        facts.has_failed_tests, facts.last_failure_at = True, self.model.moment()
+        return f"CI reports the nightly tests of {version} as Failed"
+
     async def hold_release(self, version: str, held: bool = True) -> str | None:
         manifest = self._release(version)
         if manifest is None or ("hold" in manifest["spec"]) == held:
@@ -191,7 +220,8 @@ class People:
         self.model.releases[version].held_at = self.model.moment() if held else 0
         return f"jo puts {version} on hold" if held else f"jo lifts the hold on {version}"
 
-    async def sign_off(self, promotion: str, word: str = "Approved") -> str | None:
+    async def sign_off(self, promotion: str, word: str = "Approved", person: str = "quinn") -> str | None:
+        """A withdrawal takes back the last word on that promotion."""
         await self.up_to_date()
         manifest, facts = self.stage.find("Promotion", promotion), self.model.promotions.get(promotion)
         if manifest is None or facts.environment != UAT or "verifiedAt" not in manifest.get("status", {}):
@@ -200,19 +230,21 @@ class People:
         last_word = status["signOffs"][-1]["decision"] if status.get("signOffs") else None
         is_awaited = status["phase"] == "AwaitingSignOff"
         if not (
-            last_word == "Approved"
+            last_word in ("Approved", "Rejected")
             if word == "Withdrawn"
             else is_awaited or (word, last_word) == ("Rejected", "Approved")
         ):
             return None
-        await self._add(
-            manifest, "signOffs", role="business", decision=word, by="quinn", planDigest=status["plan"]["digest"]
-        )
+        person = status["signOffs"][-1]["by"] if word == "Withdrawn" else person
+        role = "qa" if self.model.rules.system_test else "business"
+        await self._add(manifest, "signOffs", role=role, decision=word, by=person, planDigest=status["plan"]["digest"])
         release = self.model.releases[facts.version]
         release.sign_off, release.sign_off_at = word, self.model.moment()
         if word == "Rejected":
-            release.set_back_at = release.last_failure_at = release.sign_off_at
-        return f"quinn {_VERBS[word]} {facts.version} in UAT"
+            release.rejections[promotion] = release.set_back_at = release.last_failure_at = release.sign_off_at
+        elif word == "Withdrawn":
+            release.rejections.pop(promotion, None)
+        return f"{person} {_VERBS[word]} {facts.version} in UAT"
 
     # Changes
 
@@ -292,9 +324,36 @@ class People:
         unmet = manifest.get("status", {}).get("unmetConditions") if manifest else None
         if not unmet or not await self._decide(change, "carol", confirms=[each["index"] for each in unmet]):
             return None
-        for decision in self.model.changes[change].decisions:
+        for decision in self._decisions_on_its_release(change):
             decision.condition_is_open = False
         return f"carol confirms that the condition of {change} is met"
+
+    def _decisions_on_its_release(self, change: str) -> list[Decision]:
+        same = (each for each in self.model.changes.values() if each.version == self.model.changes[change].version)
+        return [decision for each in same for decision in each.decisions]
+
+    async def defer(self, change: str, person: str = "carol") -> str | None:
+        await self.up_to_date()
+        facts = self.model.changes.get(change)
+        if facts is None or facts.type != "Normal" or facts.uses:
+            return None
+        if not await self._decide(change, person, "Withdrawn", deferred=True, comment="Who is on call?"):
+            return None
+        facts.decisions[-1].question_is_open = True
+        return f"{person} defers {change}"
+
+    async def answer(self, change: str) -> str | None:
+        """The requester answers all questions, and ends the holds that it has inherited."""
+        await self.up_to_date()
+        if (manifest := self._open_change(change)) is None or not (numbers := to_answer(manifest)):
+            return None
+        await self._add(manifest, "submissions", role="requester", answers=numbers, comment="We are", by="jo")
+        for decision in self._decisions_on_its_release(change):
+            decision.question_is_open = False
+        for each in manifest["status"].get("inheritedPauses", ()):
+            if each["number"] in numbers and each["type"] == "Held" and each["change"] != change:
+                self.model.changes[each["change"]].held_at = 0
+        return f"jo answers what is open about {change}"
 
     async def ratify(self, change: str) -> str | None:
         facts = self.model.changes.get(change)
@@ -311,10 +370,11 @@ class People:
         if manifest is None or facts is None or not (digest := manifest.get("status", {}).get("planDigest")):
             return None
         earlier = [each for each in facts.decisions if each.name == person]
-        if (word == "Withdrawn" and not earlier) or sum(each.edition == facts.edition for each in earlier) >= 4:
+        takes_back = word == "Withdrawn" and "deferred" not in fields
+        if (takes_back and not earlier) or sum(each.edition == facts.edition for each in earlier) >= 4:
             return None
         is_emergency_board = facts.type == "Emergency" and (person == starts.EMERGENCY_APPROVER or not facts.uses)
-        role = earlier[-1].role if word == "Withdrawn" else model.rules.emergency_role if is_emergency_board else "cab"
+        role = earlier[-1].role if takes_back else model.rules.emergency_role if is_emergency_board else "cab"
         # The emergency board does not wait for a ticket, if it may skip that.
         skips_ticket = is_emergency_board and "Ticket" in model.rules.bypass
         fields |= {"comment": "Condition: only after the backup"} if condition else {}
@@ -333,6 +393,8 @@ class People:
                 return None
         else:
             await self._add(manifest, "approvals", role=role, decision=word, by=person, planDigest=digest, **fields)
+        for each in self._decisions_on_its_release(change):
+            each.question_is_open &= each.name != person
         release = model.releases[facts.version]
         seen = facts.edition, release.build, model.rules
         facts.decisions.append(
@@ -445,12 +507,18 @@ class People:
     # Rules
 
     async def freeze(
-        self, name: str, exempt: bool = False, override: bool = False, aborts: bool = False, minutes: int = 0
+        self,
+        name: str,
+        exempt: bool = False,
+        override: bool = False,
+        aborts: bool = False,
+        minutes: int = 0,
+        typo: str = "",
     ) -> str | None:
         if self.stage.find("FreezeWindow", name):
             return None
         end = self.stage.now().replace(microsecond=0) + timedelta(minutes=minutes) if minutes else None
-        self.model.freezes[name] = Freeze(name, self.model.moment(), exempt, override, end)
+        self.model.freezes[name] = Freeze(name, self.model.moment(), exempt, override, end, typo)
         spec = {
             "reason": "stop",
             "timeZone": "UTC",
@@ -461,12 +529,23 @@ class People:
             "that exempts emergencies": exempt and {"exempt": {"changeTypes": ["Emergency"]}},
             "that the board can override": override and {"override": {"approvals": [{"role": "cab"}]}},
             "that aborts what runs": aborts and {"onRunning": "Abort"},
+            f"with a wrong {typo}": TYPOS.get(typo),
             f"for {minutes} minutes": end and {"end": f"{end:%Y-%m-%dT%H:%M:%S}"},
         }
         for fields in filter(None, options.values()):
             spec |= fields
         await self.stage.create("FreezeWindow", name, spec, by="petra")
         return " ".join([f"petra declares {name}", *(text for text, fields in options.items() if fields)])
+
+    async def critical_date(self) -> str | None:
+        """Today, in a calendar of the company that no environment follows."""
+        if self.model.critical_until or self.model.rules.governed:
+            return None
+        today = self.stage.now().replace(hour=0, minute=0, second=0, microsecond=0)
+        spec = {"timeZone": "UTC", "criticalDates": [{"name": "audit", "date": f"{today:%F}", "tiers": ["Production"]}]}
+        await self.stage.create("ReleaseCalendar", "company", spec, namespace=ROOT, by="petra")
+        self.model.critical_until = today + timedelta(days=1)
+        return "petra makes today a critical date for the tier Production"
 
     async def lift(self, freeze: str) -> str | None:
         manifest = self.stage.find("FreezeWindow", freeze)

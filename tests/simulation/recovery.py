@@ -55,6 +55,7 @@ class Actions(Mistaken):
         world.faults.strike = None
         world.helm._failures.clear()
         await self.fail_tests(failing=False)
+        await self.lose_tests(lost=False)
         await self.error_rate(0)
         for what in sorted(self.model.troubles):
             await self.trouble(what, begins=False)

@@ -3,9 +3,9 @@
 from collections.abc import Callable
 from typing import NamedTuple
 
-from tests.simulation import mixed, stories, twins
+from tests.simulation import mixed, noes, stories, twins
 from tests.simulation.history import History
-from tests.simulation.process import pasts, situations
+from tests.simulation.process import pasts, situations, stops
 from tests.simulation.process import stories as process
 
 SORTS: dict[str, Callable[[int], History]] = {
@@ -16,8 +16,10 @@ SORTS: dict[str, Callable[[int], History]] = {
     "advice": process.advised_history_of,
     "obedient": situations.history_of,
     "past": pasts.history_of,
+    "stop": stops.history_of,
     "twins": twins.history_of,
     "story": stories.history_of,
+    "no": noes.history_of,
     "mixed": mixed.history_of,
     "mistakes": mixed.history_of_mistakes,
 }
@@ -29,8 +31,10 @@ SHARES = {
     "advice": 2,
     "obedient": 3,
     "past": 4,
+    "stop": 4,
     "twins": 3,
     "story": 3,
+    "no": 2,
     "mixed": 4,
     "mistakes": 1,
 }
@@ -62,7 +66,7 @@ def seeds_in(text: str) -> list[Seed]:
 
 COVERING = seeds_in(
     "process:1511,3047,166,9654,group:0,adoption:21,past:0,2,5,7-11,obedient:12189,43163,mistakes:0-4,"
-    "mixed:4,343371844172,"
+    "stop:3-6,8-10,13,16,17,19,20,24,no:0-7,mixed:4,343371844172,"
     "story:1,7,9-13,21,22,25,29,30,32,34-38,45,48,68,70,71,849637828480"
 )
 """What ``make test-core`` plays. Each reaches a situation, or a reason of a gate, that none of the others does."""
@@ -70,6 +74,7 @@ FURTHER = seeds_in(
     "advice:228771625473,343371844049,643597361432,long:335498533458,76192408255,"
     "process:511610940329,355265270143,997206485967,125768446429,group:125768446392,"
     "adoption:261408732475,past:1,3,4,6,791061774438,"
+    "stop:0-2,7,11,12,14,15,18,21-23,"
     "obedient:8002,9041,11054,11211,11250,12003,12024,21009,22003,25062,41032,42060,"
     "42154,43213,44125,92810022292,539669401392,125768446430,mixed:476462006319,849637828473,791061774509,"
     "643597361496,story:2-4,6,17,19,20,23,26-28,33,44,47,60,129,532822582643,"

@@ -83,6 +83,9 @@ class Stage(ABC):
     def overwritten(self, address: str, helm_release: str) -> None:  # noqa: B027 - most stages have nothing to do
         """A component was applied or removed, and with it went what was changed by hand."""
 
+    def replaces_pods(self, address: str) -> None:  # noqa: B027 - most stages have nothing to do
+        """An action begins there, which ends all crashes."""
+
     def now(self) -> datetime:
         return self.world.process.deps.clock.now()
 

@@ -71,6 +71,32 @@ def test_the_plots_about_the_past_of_a_service_reach_their_stops_and_their_ways_
     assert summary.situations[invariant, situation]
 
 
+@pytest.mark.parametrize(
+    "situation",
+    [
+        "a freeze with a wrong environment",
+        "a freeze with a wrong application",
+        "a freeze with a wrong pair of tier and name",
+        "a misspelled hold",
+        "a waiting postponement",
+        "critical date",
+        "a submitted late fix",
+        "deferral",
+        "an inherited hold",
+        "an inherited deferral",
+        "a hold on its base",
+        "a rejection that stands",
+        "a stop during the last action",
+        "an incident of what it requires",
+        "standard: failed evidence",
+        "crashes upstream",
+        "a check that ran nothing",
+    ],
+)
+def test_the_plots_about_a_no_reach_their_stops(summary, situation):
+    assert summary.situations[30, situation]
+
+
 def test_each_reason_is_the_only_obstacle_in_a_fixed_seed_or_the_list_says_why_not(summary):
     listed = [reason for reasons in NEVER_ALONE.values() for reason in reasons]
     assert sorted(all_reasons() - summary.reasons) == sorted(listed), (

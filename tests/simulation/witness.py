@@ -65,6 +65,10 @@ class Onlooker(ABC):
         """Around everything that changes a component."""
 
     @abstractmethod
+    def has_acted(self, address: str) -> None:
+        """Helm has ended an action, and people have done what they do meanwhile."""
+
+    @abstractmethod
     def tested(self, address: str, helm_release: str) -> None:
         """A Helm test has passed."""
 
@@ -72,6 +76,10 @@ class Onlooker(ABC):
 class Witness(Onlooker):
     def version_in(self, values: Mapping[str, Any]) -> str:
         return values["greeting"]
+
+    def has_acted(self, address: str) -> None:
+        if self.promotion is not None:
+            starts.has_acted(self.model, self.promotion, self.stage.place(address), self.stage.now())
 
     def tested(self, address: str, helm_release: str) -> None:
         if self.promotion is not None:
@@ -131,6 +139,7 @@ class Witness(Onlooker):
     async def action(self, address: str, helm_release: str, version: str | None) -> AsyncIterator[Attempt]:
         stage, promotion, attempt = self.stage, self.promotion, Attempt()
         place, component = stage.place(address), stage.without_stack(helm_release)
+        stage.replaces_pods(address)
         subject = (promotion.name, address) if promotion else (place.environment, "")
         targets.before_action(
             self.model, promotion, place, component, version, self._on_record.get(subject, set()), stage.now()
@@ -204,6 +213,7 @@ class _Helm(_Port):
             result = await call
             attempt.succeeded = result.outcome is HelmOutcome.SUCCEEDED
         await self._witness.stage.interrupt("Deploying")
+        self._witness.has_acted(namespace)
         return result
 
     async def test(self, namespace: str, name: str, *arguments: Any) -> HelmResult:

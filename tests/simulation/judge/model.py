@@ -32,6 +32,7 @@ INVARIANTS = {
     27: "no fix and no rollback is undone unseen",
     28: "a later decision beats an earlier approval",
     29: "one identity",
+    30: "a no counts at once, and ends only by name",
 }
 
 PRODUCTION, UAT = "production", "uat"
@@ -66,6 +67,8 @@ class Rules:
     clusters: tuple[str, ...] = ()
     deployer: str = "Helm"
     uat: bool = False
+    system_test: bool = False
+    """Whether the environment before production has that tier."""
     tickets: bool = False
     governed: bool = False
     standard_changes: bool = False
@@ -106,6 +109,8 @@ class Run:
 
     since: datetime
     until: datetime | None = None
+    is_untested: bool = False
+    """Whether its only check found nothing to run."""
     values: list[float] = field(default_factory=list)
 
 
@@ -132,6 +137,12 @@ class Release:
     """Of a rejection, a rollback, or a failed deployment, unless it was verified in production since."""
     sign_off: str = ""
     sign_off_at: int = 0
+    rejections: dict[str, int] = field(default_factory=dict)
+    """By promotion: the moment of a rejected sign-off that its author has not taken back."""
+    has_failed_tests: bool = False
+    """Evidence of a type that production does not require."""
+    crashes_since: int = 0
+    """In UAT, for as long as it runs there."""
     runs_in_uat: list[Run] = field(default_factory=list)
     has_claim: bool = False
     """Whether its component app has a volume claim."""
@@ -168,6 +179,8 @@ class Decision:
     rules: Rules
     in_ticket: bool = False
     condition_is_open: bool = False
+    question_is_open: bool = False
+    """For a deferral."""
 
     @property
     def person(self) -> str:
@@ -208,6 +221,8 @@ class Freeze:
     exempts_emergencies: bool = False
     can_be_overridden: bool = False
     end: datetime | None = None
+    typo: str = ""
+    """What is wrong with its selector."""
 
 
 @dataclass(eq=False)
@@ -228,7 +243,10 @@ class Start:
     values: list[float] = field(default_factory=list)
     watched: list[float] = field(default_factory=list)
     touched: set[str] = field(default_factory=set)
+    found_no_test: bool = False
     was_taken_back: bool = False
+    was_stopped: bool = False
+    """Whether people had decided against it when Helm's last action ended."""
     verified: datetime | None = None
 
 
@@ -327,6 +345,8 @@ class Model(Verdicts):
         """The last one, by image and account."""
         self.held_at = 0
         """Of a hold on production."""
+        self.critical_until: datetime | None = None
+        """The end of a critical date for the tier of production, in a calendar that it does not follow."""
         self.leavers: set[str] = set()
         self.troubles: set[str] = set()
         self.debts: list[tuple[Change, str]] = []
@@ -334,6 +354,8 @@ class Model(Verdicts):
         self.restored_at = 0
         self.lacks_promotions = False
         self.anything_by_hand = False
+        self.has_no_tests = False
+        """Whether a Helm test finds nothing to run."""
         self.registry_was_down = False
         self.commits: dict[str, Commit] = {}
         self.waivers: set[tuple[str, str]] = set()

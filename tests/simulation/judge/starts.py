@@ -1,4 +1,4 @@
-"""May a promotion start in production? Invariants 1 to 4, 6, and 15."""
+"""May a promotion start in production? Invariants 1 to 4, 6, 15, and 30."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -92,6 +92,18 @@ def continues(model: Model, promotion: Promotion, now: datetime) -> None:
         _note(model, objection._replace(kind=f"{objection.kind}, between components"), promotion, has_started=True)
 
 
+def has_acted(model: Model, promotion: Promotion, place: Place, now: datetime) -> None:
+    """They have the same effect if they arrive during Helm's last action, or its only one."""
+    if (start := promotion.starts.get(place)) and (place.environment, promotion.action) == (PRODUCTION, "Deploy"):
+        start.was_stopped = not promotion.is_urgent and any(_decided_against(model, promotion, now))
+        model.reached.update([(30, "a stop during the last action")] * start.was_stopped)
+
+
+def completes(model: Model, promotion: Promotion, place: Place, now: datetime) -> None:
+    for objection in _decided_against(model, promotion, now) if promotion.starts[place].was_stopped else ():
+        _note(model, Objection(30, "a stop during the last action", objection.message), promotion, has_started=True)
+
+
 def _note(model: Model, objection: Objection, promotion: Promotion, *, has_started: bool) -> None:
     invariant = 15 if 0 < objection.since < model.restored_at else objection.invariant
     message = f"{promotion.name} ({promotion.action} {promotion.version}) went ahead, although {objection.message}"
@@ -112,6 +124,9 @@ def objections(model: Model, promotion: Promotion, place: Place, now: datetime) 
         yield from _not_permitted(model, promotion, change, now)
         yield from _failures(model, promotion, change)
         yield from _freezes(model, promotion, change, now)
+    if not promotion.is_urgent:
+        yield from _open_noes(model, change)
+        yield from _known_failures(model, promotion, change, now)
     if promotion.action == "Deploy" and (since := finding_since(model, model.releases[promotion.version], now)):
         yield Objection(2, "finding of a scan", f"the image of {promotion.version} has a finding", since)
     for gate, why in _unmet(model, promotion, place, now):
@@ -205,7 +220,7 @@ def _not_permitted(model: Model, promotion: Promotion, change: Change, now: date
         kind = "approvals that do not stand" if change.decisions else "no approvals"
         yield Objection(1, kind, f"only {[each.name for each in standing]} approve of this plan", withdrawn)
         return
-    if any(each.condition_is_open for each in _last_words(change)):
+    if any(each.condition_is_open for each in _noes_that_count(model, change)):
         yield Objection(2, "condition", "nobody has confirmed the condition of an approval")
     voided_at = max([release.last_failure_at, *(at for at, used in release.failed_deployments if used is not change)])
     later = [each for each in standing if each.moment > voided_at]
@@ -273,6 +288,8 @@ def _failures(model: Model, promotion: Promotion, change: Change) -> Iterator[Ob
         yield Objection(2, "failed evidence", f"a scan of {release.version} has failed", release.evidence_failed_at)
     if release.sign_off == "Rejected":
         yield Objection(2, "rejected sign-off", f"{release.version} was rejected in UAT", release.sign_off_at)
+    elif release.rejections and not promotion.is_urgent:
+        yield Objection(30, "an outvoted sign-off", f"the rejection of {release.version} in UAT was not taken back")
     if change.type == "Standard" and release.watch_failed_at:
         message = f"{release.version} has failed its watch period, and no person has decided since"
         yield Objection(2, "standard change after a failed watch", message, release.watch_failed_at)
@@ -286,10 +303,44 @@ def _noes_of_others(model: Model, change: Change) -> Iterator[Objection]:
     if release.set_back_at and not any(use.phase in ("Failed", "RolledBack") for use in change.uses):
         message = f"{release.version} was rejected, has failed, or was rolled back"
         yield Objection(2, "standard change after a setback", message, release.set_back_at)
+
+
+def _noes_that_count(model: Model, change: Change) -> list[Decision]:
+    barred = {*NOT_INDEPENDENT, *change.editors, *model.leavers}
+    return [each for each in change.decisions if each.person not in barred]
+
+
+def _open_noes(model: Model, change: Change) -> Iterator[Objection]:
+    """Holds, conditions, and deferrals pass to a twin, and to the next change of the release."""
+    if any(each.question_is_open for each in _noes_that_count(model, change)):
+        yield Objection(30, "deferral", f"a question about {change.name} is not answered")
     others = (each for each in model.changes.values() if each.version == change.version and each is not change)
-    for other in others:
-        if other.held_at and not (other.lost or other.removes):
-            yield Objection(2, "standard change beside a hold", f"{other.name} is on hold")
+    for other in (each for each in others if not (each.lost or each.removes or change.removes)):
+        decisions = _noes_that_count(model, other)
+        noes = {
+            "hold": other.held_at,
+            "condition": any(each.condition_is_open for each in decisions),
+            "deferral": any(each.question_is_open for each in decisions),
+        }
+        for kind in (kind for kind, is_open in noes.items() if is_open):
+            yield Objection(30, f"an inherited {kind}", f"{other.name} has an open {kind}")
+
+
+def _known_failures(model: Model, promotion: Promotion, change: Change, now: datetime) -> Iterator[Objection]:
+    """They need a person. Failed evidence has also voided the earlier approvals."""
+    release = model.releases[promotion.version]
+    if promotion.action != "Deploy":
+        return
+    if model.rules.system_test and release.runs_in_uat and all(each.is_untested for each in release.runs_in_uat):
+        yield Objection(30, "a check that ran nothing", f"no test of {release.version} has run in the tier SystemTest")
+    if release.has_failed_tests and change.type == "Standard":
+        yield Objection(30, "standard: failed evidence", f"tests of {release.version} have failed")
+    approvals = standing_approvals(model, promotion, now) if change.type != "Standard" else ()
+    is_new = any(
+        release.version not in model.targets[each].runs.values() for each in model.rules.places(PRODUCTION)[:1]
+    )
+    if is_new and release.crashes_since and not any(each.moment > release.crashes_since for each in approvals):
+        yield Objection(30, "crashes upstream", f"{release.version} keeps crashing, and no person has decided since")
 
 
 def _freezes(model: Model, promotion: Promotion, change: Change, now: datetime) -> Iterator[Objection]:
@@ -300,8 +351,15 @@ def _freezes(model: Model, promotion: Promotion, change: Change, now: datetime) 
         is_over = freeze.end is not None and now >= freeze.end
         is_exempt = freeze.exempts_emergencies and change.type == "Emergency"
         is_overridden = freeze.can_be_overridden and freeze.name in change.overrides and has_board
-        if not (is_over or is_exempt or is_overridden):
+        if is_over or is_exempt or is_overridden:
+            continue
+        if not freeze.typo:
             yield Objection(2, "freeze", f"{freeze.name} is in force", freeze.declared_at)
+        elif not promotion.is_urgent:
+            yield Objection(30, f"a freeze with a wrong {freeze.typo}", f"{freeze.name} cannot be placed")
+    follows_calendar = model.rules.lead_time
+    if model.critical_until and now < model.critical_until and not (follows_calendar or promotion.is_urgent):
+        yield Objection(30, "critical date", "today is a critical date for its tier")
 
 
 # Gates

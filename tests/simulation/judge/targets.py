@@ -62,6 +62,8 @@ def before_action(
     if place.environment == UAT:
         for run in (run for each in model.releases.values() for run in each.runs_in_uat if run.until is None):
             run.until = now
+        for each in model.releases.values():
+            each.crashes_since = 0
 
 
 def _check_back_out(
@@ -108,6 +110,7 @@ def tested(model: Model, promotion: Promotion, place: Place, component: str) -> 
     """A Helm test has passed."""
     if place in promotion.starts and model.targets[place].runs.get(component) == promotion.version:
         promotion.starts[place].tested.add(component)
+        promotion.starts[place].found_no_test = model.has_no_tests
 
 
 def measured(model: Model, check: str, place: Place, version: str, at: datetime, value: float) -> None:
@@ -141,6 +144,7 @@ def verified(model: Model, promotion: Promotion, place: Place, now: datetime) ->
     runs = all(target.runs.get(component) == release.version for component in release.components)
     model.expect(5, "what runs", runs, f"{what}, which runs {target.runs}")
     if promotion.action == "Deploy":
+        starts.completes(model, promotion, place, now)
         if start.rules.smoke_test and model.rules.smoke_test:
             model.expect(5, "tests", start.tested >= {*release.components}, f"{what} without all tests")
         if start.rules.metrics and model.rules.metrics:
@@ -148,7 +152,7 @@ def verified(model: Model, promotion: Promotion, place: Place, now: datetime) ->
     start.verified, target.last_verified = now, release.version
     target.verified.setdefault(release.version, model.moment())
     if place.environment == UAT:
-        release.runs_in_uat.append(Run(now))
+        release.runs_in_uat.append(Run(now, is_untested=start.found_no_test and not start.rules.metrics))
     elif release.set_back_at < promotion.first_start.moment:
         release.set_back_at = 0
 

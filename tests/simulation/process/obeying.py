@@ -10,7 +10,7 @@ from tests.simulation.judge.process import checks, prospects
 from tests.simulation.judge.process.facts import PATH
 from tests.simulation.process import channels
 from tests.simulation.process.stage import ProcessStage
-from tests.simulation.process.steering import Steerers
+from tests.simulation.process.stopping import Stoppers
 from tests.simulation.process.terminal import run_as
 from tests.simulation.process.user import (
     NextStep,
@@ -32,7 +32,7 @@ _FIRST_STEP = {"regular": "", "late": "Replacement", "patch": "Standard", "hotfi
 """By kind of release: the change that says which route it takes."""
 
 
-class ProcessActions(Steerers):
+class ProcessActions(Stoppers):
     """Everything that a step can be."""
 
     async def obey(self, release: str, number: int = 0) -> str | None:

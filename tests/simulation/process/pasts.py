@@ -18,7 +18,7 @@ _NEW_NAME = "invoices"
 _BOTH = ("payments", "ledger")
 
 
-class _Author(Author):
+class PastAuthor(Author):
     on_releases = Author.on_releases | {
         "remove": {"environment": (PRODUCTION, *PATH), "keep_running": (False, True)},
         **{each: {} for each in ("drop", "accept_loss", "upgrade_by_hand")},
@@ -169,7 +169,7 @@ class _Author(Author):
         return [*steps, step("promote", release=again), step("wait_for", release=again)]
 
 
-class _PlainAuthor(_Author):
+class _PlainAuthor(PastAuthor):
     """Always takes the first choice, and no chance."""
 
     def chance(self, probability: float) -> bool:
@@ -179,29 +179,29 @@ class _PlainAuthor(_Author):
         return choices[0]
 
 
-def _plot(method: Callable[..., Steps], *arguments: Any, **options: Any) -> Callable[[_Author], Steps]:
+def _plot(method: Callable[..., Steps], *arguments: Any, **options: Any) -> Callable[[PastAuthor], Steps]:
     return lambda author: method(author, *arguments, **options)
 
 
 _PLOTS = (
-    _plot(_Author.fix_before_the_train, "config"),
-    _plot(_Author.fix_before_the_train, "patch"),
-    _plot(_Author.fix_before_the_train, "hotfix", "patch", way_on="replacement"),
-    _Author.hotfix_in_a_group,
-    _Author.late_fix_on_a_stopped_train,
-    _plot(_Author.late_fix_on_a_stopped_train, is_dropped=True),
-    _Author.hold_and_new_calendar,
-    _Author.retired,
-    _Author.older_version_returns,
-    _Author.stops_of_the_old_name,
-    _Author.rejected_under_the_old_name,
-    _Author.repairs_beside_a_held_train,
-    _Author.values_forgotten,
-    _plot(_Author.fix_before_the_train, "patch", way_on="obey"),
-    _plot(_Author.hold_and_new_calendar, "later train"),
-    _plot(_Author.stops_of_the_old_name, is_frozen_first=True),
-    _plot(_Author.retired, keep_running=True),
-    _plot(_Author.older_version_returns, keep_running=False),
+    _plot(PastAuthor.fix_before_the_train, "config"),
+    _plot(PastAuthor.fix_before_the_train, "patch"),
+    _plot(PastAuthor.fix_before_the_train, "hotfix", "patch", way_on="replacement"),
+    PastAuthor.hotfix_in_a_group,
+    PastAuthor.late_fix_on_a_stopped_train,
+    _plot(PastAuthor.late_fix_on_a_stopped_train, is_dropped=True),
+    PastAuthor.hold_and_new_calendar,
+    PastAuthor.retired,
+    PastAuthor.older_version_returns,
+    PastAuthor.stops_of_the_old_name,
+    PastAuthor.rejected_under_the_old_name,
+    PastAuthor.repairs_beside_a_held_train,
+    PastAuthor.values_forgotten,
+    _plot(PastAuthor.fix_before_the_train, "patch", way_on="obey"),
+    _plot(PastAuthor.hold_and_new_calendar, "later train"),
+    _plot(PastAuthor.stops_of_the_old_name, is_frozen_first=True),
+    _plot(PastAuthor.retired, keep_running=True),
+    _plot(PastAuthor.older_version_returns, keep_running=False),
 )
 
 
@@ -209,10 +209,13 @@ def history_of(seed: int) -> History:
     if seed < len(_PLOTS):
         author, plots, settings = _PlainAuthor(seed), [_PLOTS[seed]], Settings()
     else:
-        author, settings = _Author(seed), settings_of(seed)
-        plots = [author.pick(*_PLOTS), author.pick(*_PLOTS, _Author.train, _Author.standard, _Author.emergency)]
+        author, settings = PastAuthor(seed), settings_of(seed)
+        plots = [
+            author.pick(*_PLOTS),
+            author.pick(*_PLOTS, PastAuthor.train, PastAuthor.standard, PastAuthor.emergency),
+        ]
     first = author.train()
-    if _Author.hotfix_in_a_group in plots:
+    if PastAuthor.hotfix_in_a_group in plots:
         first, settings = author.interleaved(first, author.train(other=True)), replace(settings, applications=_BOTH)
     steps = [step("approve_rules"), *first, *(each for plot in plots for each in plot(author))]
     steps = author.scattered(steps, author.pick(0, 1, 2, 4, 6))

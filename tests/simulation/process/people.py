@@ -84,14 +84,18 @@ class Team:
     # Releases
 
     async def build(self, release: str, kind: str = "regular", flaw: str = "", other: bool = False) -> str | None:
-        """A ``late`` one fixes the highest release; a ``patch``, ``hotfix``, or ``config`` is for what runs."""
+        """A ``late`` one fixes the highest release; a ``patch``, ``hotfix``, or ``config`` is for what runs.
+
+        ``late config`` changes the values of the highest release.
+        """
         application = self.model.settings.applications[-other]
         own = [each for each in self.model.releases.values() if each.application == application]
         highest, runs = (
             max(own, key=lambda each: each.order, default=None),
             self.model.targets[application, PRODUCTION].runs,
         )
-        base = highest if kind in ("regular", "late") else runs
+        base = highest if kind in ("regular", "late", "late config") else runs
+        kind = kind.removeprefix("late ")
         if release in self.labels or (base is None and kind != "regular"):
             return None
         version, called = _next_version(kind, base, own), self.new_names.get(application, application)
@@ -122,6 +126,8 @@ class Team:
             hotfixes := [each.name for each in own if each.spec.get("type") == "Hotfix"]
         ):
             spec["includes"] = hotfixes[-8:]
+        if flaw == "failed scan":
+            spec["evidence"].append({"type": "security-scan", "result": "Failed"})
         if flaw == "no load test":
             self.stage.without_load_test.add(name)
         await self.stage.create("Release", name, spec)
@@ -154,7 +160,7 @@ class Team:
         facts = self._existing(release)
         if facts is None or facts.load_test == result or "digest" not in self.stage.status("Release", facts.name):
             return None
-        self.stage.report_load_test(facts.name, result)
+        self.stage.report_evidence(facts.name, "performance", result)
         return f"CI reports the load test of {facts.name} as {result}"
 
     async def fail_test(self, release: str) -> str | None:
@@ -336,7 +342,7 @@ class Team:
             return None
         if by in self.model.leavers:
             return None
-        fields = {"comment": "Condition: only after the backup"} if condition and role == "cab" else {}
+        fields = {"comment": f"Condition: backup {self.model.moment()}"} if condition and role == "cab" else {}
         return self._decide(release, by, word, role, **fields)
 
     async def defer(self, release: str, by: str = "carl") -> str | None:
@@ -344,14 +350,14 @@ class Team:
         change, _ = self._change(release)
         if change is None or change.type != "Normal" or change.uses or by in self.model.leavers:
             return None
-        return self._decide(release, by, "Withdrawn", deferred=True, comment="Show us the load test.")
+        return self._decide(release, by, "Withdrawn", deferred=True, comment=f"Show us test {self.model.moment()}.")
 
-    async def deputy_approves(self, release: str) -> str | None:
+    async def deputy_decides(self, release: str, word: str = "Approved") -> str | None:
         await self.up_to_date()
         change, _ = self._change(release)
         if change is None or change.type != "Normal" or change.uses:
             return None
-        return self._decide(release, DEPUTY, onBehalfOf=BOARD[0])
+        return self._decide(release, DEPUTY, word, onBehalfOf=BOARD[0])
 
     async def accept_loss(self, release: str) -> str | None:
         """One member approves, and names the fixes that the release would undo."""
@@ -380,6 +386,7 @@ class Team:
         details = {"comment": ", only after the backup", "confirms": ", and confirms its condition"}
         details["acceptsLossOf"] = f", and accepts the loss of {', '.join(fields.get('acceptsLossOf', ()))}"
         details |= {"deferred": ", as a deferral", "comment": ""} if "deferred" in fields else {}
+        details["takesBack"] = ", and takes back a condition"
         details["onBehalfOf"] = f" for {fields.get('onBehalfOf')}"
         return f"{by} {_VERBS[word]} {change.name}{''.join(details[each] for each in fields)}"
 

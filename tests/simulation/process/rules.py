@@ -1,15 +1,22 @@
 """What the platform team and the board do to rules and roles."""
 
-from datetime import timedelta
+from datetime import date, timedelta
 
 from tests.simulation.judge.process.facts import BASELINE, BOARD, CALENDAR, OWN_RULES, PATTERN
+from tests.simulation.people import TYPOS
 from tests.simulation.process.people import DEPUTY, Team
 from tests.simulation.process.stage import name_in_model
 from tests.simulation.stage import Manifest
 from tests.workflow.world import ROOT
 
 EDITS = ("holiday", "later train", "soak", "values", "shorter pattern", "longer pattern")
+DELAYS = ("later train", "holiday on release day", "later hour", "critical date")
+"""The edits that keep the next train from leaving on time."""
 _KINDS = ("ReleaseCalendar", "Environment", "StandardChange", "FreezeWindow")
+
+
+def _with_holiday(calendar: Manifest, day: date) -> Manifest:
+    return {"holidays": calendar["holidays"] | {"dates": sorted({*calendar["holidays"]["dates"], str(day)})}}
 
 
 class Rulers(Team):
@@ -30,22 +37,24 @@ class Rulers(Team):
     async def edit_rules(self, what: str) -> str | None:
         facts, now = self.model, self.stage.now()
         calendar, spec = facts.calendar, facts.in_force(CALENDAR)
+        release_day = calendar.day_of(calendar.train(calendar.not_missed(0, now)).production)
         if what == "holiday":
-            # The next Thursday with a window, unless that would change the times of a train.
             day = next(calendar.day_of(start) for start, _ in calendar.windows(now + timedelta(days=1)))
-            train = calendar.train(calendar.not_missed(0, now))
-            if calendar.day_of(train.cut_off) <= day <= calendar.day_of(train.until):
-                return None
-            name, fields = (
-                CALENDAR,
-                {"holidays": spec["holidays"] | {"dates": sorted({*spec["holidays"]["dates"], str(day)})}},
-            )
+            name, fields = CALENDAR, _with_holiday(spec, day)
+        elif what == "holiday on release day":
+            name, fields = CALENDAR, _with_holiday(spec, release_day)
+        elif what == "critical date":
+            new = {"name": f"audit-{next(self._numbers)}", "date": str(release_day), "tiers": ["Production"]}
+            name, fields = CALENDAR, {"criticalDates": [*spec["criticalDates"], new]}
+        elif what == "later hour":
+            moves = [each | {"production": f"{each['production'][:10]}T14:00:00"} for each in spec["movedTrains"]]
+            name, fields = CALENDAR, {"train": spec["train"] | {"production": "+0bd 14:00"}, "movedTrains": moves}
         elif what == "later train":
             train = calendar.train(calendar.not_missed(0, now - timedelta(days=2)))
             if any(each["name"] == train.name for each in spec["movedTrains"]):
                 return None
             day = calendar.business_days_from(calendar.day_of(train.production) + timedelta(days=6), 1)
-            move = {"name": train.name, "production": f"{day}T09:00:00", "reason": "an incident"}
+            move = {"name": train.name, "production": f"{day}T{calendar.hour:02}:00:00", "reason": "an incident"}
             name, fields = CALENDAR, {"movedTrains": [*spec["movedTrains"], move]}
         elif what == "cadence":
             if calendar.sprints == 1 or now < calendar.train(0).until:
@@ -80,8 +89,7 @@ class Rulers(Team):
         facts, decided = self.model, []
         members = [each for each in reversed(BOARD) if each not in facts.leavers]
         for name, rule in (facts.rules | facts.freezes).items():
-            is_rejected = any(each.decision == "Rejected" for each in rule.words)
-            if not rule.waits or is_rejected or name == but or (word == "Rejected" and rule.in_force is None):
+            if not rule.waits or rule.is_rejected or name == but or (word == "Rejected" and rule.in_force is None):
                 continue
             if self.stage.is_unseen(manifest := self._rule(name)):
                 continue
@@ -102,24 +110,49 @@ class Rulers(Team):
         )
         return f"{who} {', '.join(dict.fromkeys(decided))}" if decided else None
 
-    async def hold_production(self, held: bool = True, one_application: bool = False) -> str | None:
+    async def hold_production(self, held: bool = True, one_application: bool = False, typo: bool = False) -> str | None:
         rule, hold = self.model.rules[OWN_RULES], {"hold": {"reason": "an incident"}}
         if rule.in_force is None or bool(rule.spec.keys() & {"hold", "applications"}) == held:
             return None
         fields = {"applications": {self.model.settings.applications[0]: hold}} if one_application else hold
+        fields = {"applications": {"payment": hold}} if typo else fields
         await self.stage.edit(
             self._rule(OWN_RULES), "petra", **fields if held else {"hold": None, "applications": None}
         )
-        return "petra puts production on hold" if held else "petra lifts the hold on production"
+        return f"petra puts production on hold{' for payment' * typo}" if held else "petra lifts the hold on production"
 
-    async def freeze(self, exempt: bool = False, also_uat: bool = False, one_application: bool = False) -> str | None:
+    async def freeze(
+        self, exempt: bool = False, also_uat: bool = False, one_application: bool = False, typo: str = ""
+    ) -> str | None:
         name, tiers = f"freeze-{next(self._numbers)}", ["Production", *["UAT"] * also_uat]
         spec = {"reason": "stop", "timeZone": "UTC", "start": "2020-01-01T00:00:00", "environments": {"tiers": tiers}}
         spec |= {"exempt": {"changeTypes": ["Emergency"]}} if exempt else {}
         spec |= {"applications": [self.model.settings.applications[0]]} if one_application else {}
-        await self.stage.create("FreezeWindow", name, spec, namespace=ROOT, by="petra")
+        await self.stage.create("FreezeWindow", name, spec | TYPOS.get(typo, {}), namespace=ROOT, by="petra")
         scope = " in ".join((*spec.get("applications", ()), " and ".join(tiers)))
-        return f"petra declares {name} for {scope}{', except for emergencies' * exempt}"
+        return (
+            f"petra declares {name} for {scope}{', except for emergencies' * exempt}{typo and f', with a wrong {typo}'}"
+        )
+
+    async def correct_names(self, other: bool = False, future: bool = False) -> str | None:
+        """The stops that cannot be placed were meant for production, and for the first or the ``other`` application.
+
+        With ``future``, their names are yet to come instead.
+        """
+        application, corrected = self.model.settings.applications[-other], []
+        await self.up_to_date()
+        for name, freeze in self.model.freezes.items():
+            fields = {"environments": {"tiers": ["Production"]}} if "names" in freeze.spec["environments"] else {}
+            fields |= {"applications": [application]} if "payment" in freeze.spec.get("applications", ()) else {}
+            if fields and not freeze.spec.keys() & {"lift", "futureNames"}:
+                is_future = future and "tiers" not in freeze.spec["environments"]
+                await self.stage.edit(self._rule(name), "petra", **{"futureNames": ["prod"]} if is_future else fields)
+                corrected.append(name)
+        if hold := self.model.rules[OWN_RULES].spec.get("applications", {}).get("payment"):
+            holds = {"payment": {"hold": hold["hold"] | {"future": True}}} if future else {application: hold}
+            await self.stage.edit(self._rule(OWN_RULES), "petra", applications=holds)
+            corrected.append(OWN_RULES)
+        return f"petra corrects the names in {', '.join(corrected)}" if corrected else None
 
     async def lift(self) -> str | None:
         names = [name for name, freeze in self.model.freezes.items() if "lift" not in freeze.spec]

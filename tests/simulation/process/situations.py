@@ -17,13 +17,13 @@ from tests.simulation.process.rules import EDITS
 from tests.simulation.process.stage import ProcessStage
 from tests.simulation.process.stories import Author, Steps, step
 
-_COMPANIES = (
+COMPANIES = (
     Settings(),
     Settings("2027-03-09", approvals=3),
     Settings("2027-11-16", "America/New_York", "", approvals=1),
 )
 """The next train of the second one follows Easter, and that of the third one comes right before the year-end freeze."""
-_WITH_TWO_APPLICATIONS = Settings(applications=("payments", "ledger"))
+WITH_TWO_APPLICATIONS = Settings(applications=("payments", "ledger"))
 _MANNERS = ("prompt", "wayward", "late", "late", "doubting", "doubting")
 _BUILD_FLAWS = ("by a member", "by a member", "irreversible", "no load test", "forgets hotfixes", "develop", "untagged")
 _CHANGE_FLAWS = ("no assessment", "no security impact", "no plan", "no steps", "uninstall")
@@ -33,7 +33,7 @@ def history_of(seed: int) -> History:
     author = _Author(seed)
     plot = author.pick(*_PLOTS)
     release, steps = plot(author)
-    settings = _WITH_TWO_APPLICATIONS if plot is _Author.in_a_group else author.pick(*_COMPANIES)
+    settings = WITH_TWO_APPLICATIONS if plot is _Author.in_a_group else author.pick(*COMPANIES)
     manner = {"manner": author.pick(*_MANNERS), "kubectl": author.chance(0.3), "seed": seed}
     return after_first_train(settings, *steps, step("follow", release=release, **manner))
 

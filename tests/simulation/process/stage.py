@@ -107,6 +107,9 @@ class ProcessStage(HubStage):
         stored = self.objects[manifest["kind"], meta["namespace"], meta["name"]]
         status, entry = stored.get("status", {}), {"generation": stored["metadata"]["generation"], **entry}
         self.cluster.put(stored | {"status": status | {field: [*status.get(field, ()), entry]}})
+        named = {number for key in ("confirms", "takesBack", "answers") for number in entry.get(key, ())}
+        for each in (each for each in status.get("inheritedPauses", ()) if each["number"] in named):
+            self.model.ended_elsewhere(each["change"], "hold" if each["type"] == "Held" else each["text"])
         self.model.appended(manifest["kind"], name_in_model(manifest), field, entry, self.now())
 
     async def write(self, manifest: Manifest) -> None:
@@ -145,12 +148,12 @@ class ProcessStage(HubStage):
             and not release.load_test
             and release.name not in self.without_load_test
         ):
-            self.report_load_test(release.name, "Passed")
+            self.report_evidence(release.name, "performance", "Passed")
 
-    def report_load_test(self, release: str, result: str) -> None:
+    def report_evidence(self, release: str, of_type: str, result: str) -> None:
         manifest = self.find("Release", release)
-        entry = {"type": "performance", "result": result, "by": "ci", "releaseDigest": manifest["status"]["digest"]}
-        is_correction = self.model.releases[release].load_test == "Failed"
+        entry = {"type": of_type, "result": result, "by": "ci", "releaseDigest": manifest["status"]["digest"]}
+        is_correction = self.model.releases[release].evidence.get(of_type) == "Failed"
         self.add(manifest, "evidence", entry | ({"reason": "the test was wrong"} if is_correction else {}))
 
 
@@ -166,6 +169,10 @@ class _Witness(Onlooker):
         names = [each.name for each in deployable if each.values == own]
         # The same release may exist under two names of its service.
         return self.promotion.release.name if self.promotion and self.promotion.release.name in names else names[0]
+
+    def has_acted(self, address: str) -> None:
+        if self.promotion is not None:
+            checks.has_acted(self.model, self.promotion, self.stage.now())
 
     def tested(self, address: str, helm_release: str) -> None:
         """Only the tests that CI reports are judged."""
@@ -195,6 +202,7 @@ class _Witness(Onlooker):
     async def action(self, address: str, helm_release: str, version: str | None) -> AsyncIterator[Attempt]:
         application, attempt = helm_release.removesuffix("-app"), Attempt()
         environment, release = address.removeprefix(f"{application}-"), self.model.releases.get(version)
+        self.stage.replaces_pods(address)
         checks.acts(self.model, self.promotion, application, environment, release, self.stage.now())
         try:
             yield attempt

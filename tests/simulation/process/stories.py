@@ -45,7 +45,7 @@ _ARGUMENTS: Actions = {
     "wait_for": {"environment": (UAT, PRODUCTION)},
     "prune": {"kind": ("", "", "Promotion", "ChangeRequest")},
     "obey": {"number": (0, 0, 1, 2)},
-    **{each: {} for each in ("fail_test", "fail", "back_out", "deputy_approves", "confirm", "cancel")},
+    **{each: {} for each in ("fail_test", "fail", "back_out", "deputy_decides", "confirm", "cancel")},
     **{each: {} for each in ("drop_change", "recreate")},
 }
 """What an action on a release can be given."""
@@ -458,7 +458,7 @@ class Author:
 
     def improper(self, release: str) -> tuple[Steps, Steps]:
         """One approval is replaced by one that may not count."""
-        deputy = step("deputy_approves", release=release)
+        deputy = step("deputy_decides", release=release)
         instead = self.pick(
             [step("decide", release=release, by=self.pick("jo", "dev", AUTHOR_ON_THE_BOARD))],
             [deputy],

@@ -57,9 +57,8 @@ class Watchers(Rulers):
             target.by_hand and not any(each.is_adoption and each.verified_at for each in target.started)
             for target in self.model.targets.values()
         )
-        self.model.expect(
-            7, "audit verify", verified.exit_code == 0 or has_unadopted, f"nobody has tampered, but: {verified.output}"
-        )
+        is_right = verified.exit_code == 0 or has_unadopted or self.model.has_drifted
+        self.model.expect(7, "audit verify", is_right, f"nobody has tampered, but: {verified.output}")
 
     async def _figures(self) -> Manifest:
         line = f"report cadence --trains 40 -o json{await self.stage.archive_option()}"

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from datetime import date, datetime, timedelta
 
 from tests.simulation.judge.model import PRODUCTION, VALID_FOR
-from tests.simulation.judge.process.facts import BOARD, PATTERN, Change, Facts, Promotion, Release, Setback, Word
+from tests.simulation.judge.process.facts import BOARD, PATTERN, Change, Facts, Json, Promotion, Release, Setback, Word
 
 MARGIN = timedelta(minutes=1)
 """The operator needs a few seconds for what happens at one instant in the model."""
@@ -36,10 +36,16 @@ class Reading:
     def approvers(self, change: Change, role: str, *, goes_back: bool = False) -> set[str]:
         """The persons whose approval stands."""
         words = [each for each in change.words if each.entry["role"] == role]
+        # Nobody withdraws for another person without a delegation.
+        words = [each for each in words if each.decision != "Withdrawn" or self._was_delegated(each)]
         last_by_author = {(each.person, each.entry["by"]): each for each in words}
         stands: dict[str, list[bool]] = {}
         for (person, _), word in last_by_author.items():
-            is_replaced = any(each.entry["by"] == person and each.moment > word.moment for each in words)
+            later = (each for each in words if each.person == person and each.moment > word.moment)
+            is_replaced = any(
+                each.entry["by"] == person or (each.decision == "Withdrawn" and self._is_delegated(each))
+                for each in later
+            )
             stands.setdefault(person, []).append(not is_replaced and self._stands(change, word, goes_back=goes_back))
         return {person for person, each in stands.items() if (all(each) if self.is_strict else any(each))}
 
@@ -76,12 +82,19 @@ class Reading:
         return [each for each in setbacks if each.is_certain and each.by not in doubtful]
 
     def _is_delegated(self, word: Word) -> bool:
-        return word.person == word.entry["by"] or any(
-            (each["from"], each["to"]) == (word.person, word.entry["by"])
-            and "revoke" not in each
-            and datetime.fromisoformat(each["start"]) <= word.at < datetime.fromisoformat(each["end"])
+        return word.person == word.entry["by"] or any("revoke" not in each for each in self._delegations_for(word))
+
+    def _was_delegated(self, word: Word) -> bool:
+        """Also if that was revoked."""
+        return word.person == word.entry["by"] or bool(self._delegations_for(word))
+
+    def _delegations_for(self, word: Word) -> list[Json]:
+        return [
+            each
             for each in self.facts.delegations.values()
-        )
+            if (each["from"], each["to"]) == (word.person, word.entry["by"])
+            and datetime.fromisoformat(each["start"]) <= word.at < datetime.fromisoformat(each["end"])
+        ]
 
     def authors(self, release: Release) -> set[str]:
         """Of everything that a change for the release covers."""
@@ -142,17 +155,67 @@ class Reading:
             )
         return any(each.moment > promotion.started for each in words)
 
+    def is_approved_after(self, change: Change, moment: int) -> bool:
+        """Whether a member of the board stands by a yes from after that moment."""
+        later = {each.person for each in change.words if each.decision == "Approved" and each.moment > moment}
+        return change.type == "Normal" and bool(later & self.approvers(change, "cab"))
+
+    # What stops a change although it is approved
+
+    def open_noes(self, change: Change) -> set[str]:
+        """Those that were said about this change. They stay open if it is canceled or deleted."""
+        noes = {
+            "hold": "hold" in change.spec and "hold" not in change.ended_elsewhere,
+            "condition": self.has_condition(change),
+            "deferral": self._is_deferred(change),
+        }
+        return {kind for kind, is_open in noes.items() if is_open}
+
+    def inherited_noes(self, change: Change) -> set[str]:
+        """Those of its twins, and of the earlier changes of its release. Emergencies inherit nothing."""
+        others = (each for each in self.facts.changes_for(change.release) if each is not change)
+        if not self.is_strict:
+            others = (each for each in others if each.is_removal == change.is_removal and not each.uses)
+        return set() if change.type == "Emergency" else {kind for each in others for kind in self.open_noes(each)}
+
+    def _is_deferred(self, change: Change) -> bool:
+        """Until the question is answered, or its author decides, which is what they have put off."""
+        answered = {index for each in change.answers for index in each.entry.get("answers", ())}
+        for index, word in enumerate(change.words):
+            if not word.entry.get("deferred") or index in answered or word.entry["comment"] in change.ended_elsewhere:
+                continue
+            words = (each for other in self.facts.changes_for(change.release) for each in other.words)
+            later = (each for each in words if each.person == word.person and each.moment > word.moment)
+            has_decided = any(not self.is_strict or (each.entry["by"] == word.person and each in change.words) for each in later)
+            if self.is_valid_no(change, word) and not has_decided:
+                return True
+        return False
+
     def has_condition(self, change: Change) -> bool:
-        last = {each.person: each for each in change.words}
-        conditions = [each for each in change.words if each.entry.get("comment", "").startswith("Condition:")]
-        confirmations = [each for each in change.words if "confirms" in each.entry]
+        """It lasts until it is confirmed, or its author takes it back. No other decision ends it."""
+        ends = [each for each in change.words if each.entry.keys() & {"confirms", "takesBack"}]
         if self.is_strict:
-            counted = self.approvers(change, "cab")
-            confirmations = [each for each in confirmations if last[each.person] is each and each.person in counted]
-        else:
-            conditions = [each for each in conditions if last[each.person] is each and self.is_valid_no(change, each)]
-        confirmed = {index for each in confirmations for index in each.entry["confirms"]}
-        return any(change.words.index(each) not in confirmed for each in conditions)
+            last, counted = {each.person: each for each in change.words}, self.approvers(change, "cab")
+            ends = [each for each in ends if last[each.person] is each and each.person in counted]
+        ended = {index for each in ends for key in ("confirms", "takesBack") for index in each.entry.get(key, ())}
+        for index, word in enumerate(change.words):
+            kind, _, text = word.entry.get("comment", "").partition(": ")
+            is_open = kind == "Condition" and index not in ended and text not in change.ended_elsewhere
+            if is_open and self.is_valid_no(change, word):
+                return True
+        return False
+
+    def is_rejected(self, promotion: Promotion) -> bool:
+        """Whether a rejected sign-off stands: its author has not taken it back, and no approver has accepted it."""
+        name, changes = f"rejection-in-{promotion.name}", self.facts.changes.values()
+        words = [each for change in changes if change.type == "Normal" for each in change.words]
+        acceptances = [each for each in words if name in each.entry.get("acceptsLossOf", ())]
+        for rejection in promotion.rejections:
+            own = (each for each in promotion.sign_offs if each.person == rejection.person)
+            ends = (*acceptances, *(each for each in own if each.decision == "Withdrawn"))
+            if not any(each.moment > rejection.moment for each in ends):
+                return True
+        return False
 
     def is_valid_no(self, change: Change, word: Word) -> bool:
         people = {word.person, word.entry["by"]}
@@ -177,7 +240,7 @@ class Reading:
         """The route that the change permits now; empty for the release's own train."""
         if self.why_ended(change) or "hold" in change.spec or change.is_removal:
             return ""
-        if self.is_strict and (change.uses or self.has_condition(change)):
+        if self.is_strict and (change.uses or self.open_noes(change) or self.inherited_noes(change)):
             return ""
         release, runs = change.release, self.facts.target(change.release, PRODUCTION).runs
         is_based_on_production = runs is not None and (release.base == runs.name or release is runs)
@@ -189,13 +252,13 @@ class Reading:
         if change.type == "Standard":
             return "" if any(self.beyond_pattern(change)) else "Standard"
         if "replaces" in change.spec:
-            return "Replacement" if self.approvers(change, "cab") and self._may_replace(change) else ""
+            return "Replacement" if self.approvers(change, "cab") and self.may_replace(change) else ""
         if "hotfix" in change.spec:
             return "Hotfix" if is_based_on_production and self.approvers(change, "cab") else ""
         is_config = release.spec.get("type") == "Config"
         return "Values" if is_config and is_based_on_production and is_approved else ""
 
-    def _may_replace(self, change: Change) -> bool:
+    def may_replace(self, change: Change) -> bool:
         facts, release = self.facts, change.release
         candidate, number = (
             facts.releases[change.spec["replaces"]["release"]],
@@ -241,11 +304,11 @@ class Reading:
         passed = 0 if self.is_strict else max((each.started for each in own if each.verified_at), default=0)
         setbacks = (each for each in self._setbacks(release) if self.is_strict or each.excludes_standard)
         yield from (f"it had {each.what}" for each in setbacks if each.moment > passed)
-        for other in (each for each in self.facts.changes_for(release) if each is not change and not passed):
-            if "hold" in other.spec:
-                yield "another change for it is on hold"
-            if self.has_condition(other):
-                yield "another change for it has a condition"
+
+    def known_failures(self, release: Release) -> Iterator[str]:
+        """What keeps a standard change out of production. Test environments do not wait for that."""
+        if "Failed" in release.evidence.values():
+            yield "failed evidence"
 
 
 def _is_patch(release: Release, runs: Release) -> bool:

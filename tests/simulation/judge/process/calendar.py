@@ -23,7 +23,7 @@ class Train(NamedTuple):
 
 
 class Calendar:
-    """Of a calendar's ``spec``, it reads only what people edit: further holidays, moved trains, and the cadence.
+    """Of a calendar's ``spec``, it reads only what people edit: holidays, critical dates, and the times of trains.
 
     The number of a train counts the sprints since the first one, so it stays the same when the cadence changes.
     """
@@ -33,6 +33,10 @@ class Calendar:
         self._holidays = {date.fromisoformat(each) for each in spec["holidays"]["dates"]}
         self._moves = {each["name"]: datetime.fromisoformat(each["production"]) for each in spec["movedTrains"]}
         self.sprints: int = spec["train"]["sprints"]
+        self.hour = int(spec["train"]["production"][-5:-3])
+        """At which a train leaves."""
+        self.critical_dates = {date.fromisoformat(each["date"]) for each in spec["criticalDates"][1:]}
+        """Apart from the year's end, which comes first. Each freezes production for that day."""
         self._trains: dict[int, Train] = {}
 
     def is_business_day(self, day: date) -> bool:
@@ -66,8 +70,8 @@ class Calendar:
                 name,
                 self.at(self.business_days_from(day, -6) + shift, 17),
                 self.at(self.business_days_from(day, -5) + shift, 9),
-                self.at(production + shift, 9),
-                self.at(self.business_days_from(production + shift, 2), 9),
+                self.at(production + shift, self.hour),
+                self.at(self.business_days_from(production + shift, 2), self.hour),
             )
         return self._trains[number]
 
@@ -97,6 +101,9 @@ class Calendar:
         for day in (self.day_of(now) + n * _DAY for n in range(days)):
             if day.weekday() in _WINDOW_DAYS and self.is_business_day(day):
                 yield self.at(day, 9), self.at(day, 15)
+
+    def whole_day(self, day: date) -> tuple[datetime, datetime]:
+        return self.at(day), self.at(day + _DAY)
 
     def year_end(self, now: datetime) -> tuple[datetime, datetime]:
         """The freeze that is in force or comes next: December 20 through January 3."""

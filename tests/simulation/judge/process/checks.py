@@ -7,6 +7,7 @@ from tests.simulation.judge.model import FINAL, PRODUCTION, UAT
 from tests.simulation.judge.process import fixes
 from tests.simulation.judge.process.approvals import MARGIN, Reading
 from tests.simulation.judge.process.facts import (
+    CALENDAR,
     INTEGRATION,
     OWN_RULES,
     PATH,
@@ -17,7 +18,7 @@ from tests.simulation.judge.process.facts import (
     Release,
 )
 from tests.simulation.judge.process.obstacles import TIMES, Case, Obstacle
-from tests.simulation.judge.process.prospects import Prospect
+from tests.simulation.judge.process.prospects import Prospect, was_decided
 
 TOLERANCE = timedelta(minutes=5)
 """Of a forecast."""
@@ -39,6 +40,7 @@ def turning_points(facts: Facts, promotion: Promotion, now: datetime) -> list[da
         times += filter(None, [case.end_of_soak()])
         end = calendar.year_end(now)[1]
         times += [end] if end - now < timedelta(weeks=8) else []
+        times += [calendar.whole_day(day)[1] for day in calendar.critical_dates | facts.edited_calendar.critical_dates]
         for change in filter(None, [case.change]):
             times += (*change.schedule[:1], calendar.end_of_lead_time(change.created))
             times += [start for start, _ in calendar.windows(now)] if change.type == "Standard" else []
@@ -132,6 +134,14 @@ def acts(
     if is_started and release is not None and release is not promotion.release:
         facts.expect(4, "a back-out", release in target.verified, f"{what} was never verified in {environment}")
     target.actions.append((now, release))
+    target.is_replaced, target.crashes_since = False, 0
+
+
+def has_acted(facts: Facts, promotion: Promotion, now: datetime) -> None:
+    """Helm has ended the only action of a deployment. A hold that has arrived meanwhile stops it."""
+    case = Case(facts, promotion, now, is_strict=False)
+    promotion.is_stopped = case.is_production and case.is_planned and not promotion.is_removal and any(case.holds())
+    facts.reached.update([(30, "a stop during the only action")] * promotion.is_stopped)
 
 
 def verified(facts: Facts, promotion: Promotion, now: datetime) -> None:
@@ -145,6 +155,8 @@ def verified(facts: Facts, promotion: Promotion, now: datetime) -> None:
         return
     promotion.verified_at, runs = now, facts.target(promotion.release, promotion.environment).runs
     facts.expect(5, "what runs", runs is promotion.release, f"{promotion.name} is verified, and something else runs")
+    if promotion.is_stopped and (hold := next(Case(facts, promotion, now, is_strict=False).holds(), None)):
+        facts.expect(30, "a stop during the only action", False, f"{promotion.name} went on, although {hold.message}")
     if not promotion.is_rollback:
         passed = {name for name, result in promotion.results.items() if result == "Passed"}
         is_tested = passed >= TESTS.get(promotion.environment, set())
@@ -156,11 +168,38 @@ def entered(facts: Facts, promotion: Promotion, phase: str, why: str, now: datet
     if phase != promotion.phase and phase in FINAL and not promotion.started:
         due = first_time(facts, promotion, now, is_strict=True) if phase in ("Rejected", "Expired") else None
         facts.expect(17, "an end before the start", due is None, f"{promotion.name} could start at {due}, but: {why}")
+        if phase == "Superseded":
+            _check_precedence(facts, promotion, why, now)
     if phase != promotion.phase and promotion.started and promotion.environment in PATH and not promotion.is_removal:
         _note_setback(facts, promotion, phase)
     if phase != promotion.phase and phase in FINAL:
         promotion.ended, promotion.ended_at = facts.moment(), now
     promotion.phase = phase
+
+
+def _check_precedence(facts: Facts, promotion: Promotion, why: str, now: datetime) -> None:
+    """A release that nobody has approved does not, by itself, end the way of an approved one."""
+    release, reading = promotion.release, Reading(facts, now, is_strict=True)
+    changes = (each for each in facts.changes_for(release) if each.type == "Normal" and not each.uses)
+    if promotion.is_rollback or not any(reading.is_approved(each) and not reading.why_ended(each) for each in changes):
+        return
+    target = facts.target(release, promotion.environment)
+    others = [
+        each
+        for each in facts.promotions.values()
+        if facts.target(each.release, each.environment) is target and each is not promotion
+    ]
+    has_reason = any(
+        each.release is release
+        or (each.started and each.release.order > release.order)
+        or each.started > promotion.created
+        or (each.release.order > release.order and (not each.is_automatic or each.spec.get("confirmed")))
+        for each in others
+    )
+    rivals = (each for each in facts.changes.values() if each.release.application == release.application)
+    has_reason |= any(was_decided(each) for each in rivals if each.release.order > release.order or each.is_removal)
+    has_reason |= bool(facts.target(release, PRODUCTION).removals)
+    facts.expect(30, "an end of an approved release", has_reason, f"{promotion.name} is superseded: {why}")
 
 
 def _note_setback(facts: Facts, promotion: Promotion, phase: str) -> None:
@@ -249,7 +288,7 @@ def is_promising(facts: Facts, release: Release, now: datetime) -> bool:
         each.waits and name == OWN_RULES for name, each in facts.rules.items()
     )
     is_settled = all(each.is_closed for each in facts.changes.values() if each.type == "Emergency" and each.uses)
-    is_open = is_open and all(each.is_over for each in facts.stops)
+    is_open = is_open and all(each.is_over for each in facts.stops) and not facts.rules[CALENDAR].waits
     is_whole = not any(each.is_broken or each.removals for each in facts.targets.values())
     is_free = not any(each.spec.get("requires") or not each.is_reversible for each in facts.releases.values())
     changes = facts.changes_for(release)

@@ -52,8 +52,11 @@ class Release:
     train: int
     built: int
     """The moment of its creation."""
-    load_test: str = ""
+    evidence: dict[str, str] = field(default_factory=dict)
+    """The last result of each type."""
     setbacks: list[Setback] = field(default_factory=list)
+    crashed: int = 0
+    """The moment at which it last began to crash in UAT."""
     is_deleted: bool = False
     was_deleted: bool = False
 
@@ -71,6 +74,10 @@ class Release:
     def order(self) -> tuple[int, ...]:
         core, _, configuration = self.spec["version"].partition("+cfg.")
         return (*map(int, core.split(".")), int(configuration or 0))
+
+    @property
+    def load_test(self) -> str:
+        return self.evidence.get("performance", "")
 
     @property
     def base(self) -> str:
@@ -113,6 +120,8 @@ class Word:
     """What production ran at that time."""
     leavers: frozenset[str] = frozenset()
     """Who had left at that time."""
+    is_about_something_else: bool = False
+    """For a sign-off: whether its release was not running there."""
 
     @property
     def person(self) -> str:
@@ -132,6 +141,10 @@ class Change:
     edition: int = 0
     editors: set[str] = field(default_factory=set)
     words: list[Word] = field(default_factory=list)
+    answers: list[Word] = field(default_factory=list)
+    """Of the requester, to deferrals."""
+    ended_elsewhere: set[str] = field(default_factory=set)
+    """The texts of its conditions and deferrals, or ``hold``, if people have ended that in another change."""
     uses: list["Promotion"] = field(default_factory=list)
     replaced_train: int | None = None
     """The one that ``replaces`` meant when it was written."""
@@ -177,6 +190,8 @@ class Promotion:
     ended_at: datetime | None = None
     results: dict[str, str] = field(default_factory=dict)
     sign_offs: list[Word] = field(default_factory=list)
+    is_stopped: bool = False
+    """Whether a hold had arrived when Helm's action ended."""
     is_deleted: bool = False
 
     @property
@@ -197,6 +212,10 @@ class Promotion:
         return bool(self.release.adopts) and not self.is_rollback and not self.is_removal
 
     @property
+    def rejections(self) -> list[Word]:
+        return [each for each in self.sign_offs if each.decision == "Rejected"]
+
+    @property
     def is_open(self) -> bool:
         return self.phase not in FINAL and not self.is_deleted
 
@@ -212,6 +231,10 @@ class Target:
     started: list[Promotion] = field(default_factory=list)
     by_hand: Json | None = None
     """The values that plain Helm has deployed, before Lockflight came."""
+    is_replaced: bool = False
+    """Whether somebody has deployed something else by hand since the last action."""
+    crashes_since: int = 0
+    """The moment since which what runs keeps crashing."""
 
     @property
     def verified(self) -> list[Release]:
@@ -258,6 +281,10 @@ class Rule:
     def waits(self) -> bool:
         return self.spec != self.in_force
 
+    @property
+    def is_rejected(self) -> bool:
+        return any(each.decision == "Rejected" for each in self.words)
+
 
 class Facts(Verdicts):
     def __init__(self, settings: Settings) -> None:
@@ -274,6 +301,8 @@ class Facts(Verdicts):
         self.stops: list[Stop] = []
         self.cadence_changed: datetime | None = None
         self.leavers: set[str] = set()
+        self.has_drifted = False
+        """Whether somebody has ever changed by hand what Lockflight has deployed."""
         self.pattern_approved = 0
         """The moment at which its version in force was approved."""
         self._calendar: tuple[Json, Calendar] | None = None
@@ -288,6 +317,12 @@ class Facts(Verdicts):
         if self._calendar is None or self._calendar[0] is not spec:
             self._calendar = spec, self.calendar_with(spec)
         return self._calendar[1]
+
+    @property
+    def edited_calendar(self) -> Calendar:
+        """As it will be if the edit that waits is approved."""
+        rule = self.rules[CALENDAR]
+        return self.calendar_with(rule.spec) if rule.waits and not rule.is_rejected else self.calendar
 
     def calendar_with(self, spec: Json) -> Calendar:
         settings = self.settings
@@ -324,6 +359,9 @@ class Facts(Verdicts):
                 new = Release(name, spec, now, self.calendar.boarded(now), self.moment())
                 release = self.releases.setdefault(name, new)
                 release.spec, release.is_deleted = spec, False
+                release.evidence = {
+                    each["type"]: each["result"] for each in spec.get("evidence", ())
+                } | release.evidence
             case "ChangeRequest":
                 self._change_written(name, spec, by, now)
             case "Promotion":
@@ -372,26 +410,35 @@ class Facts(Verdicts):
             case "ChangeRequest", "review":
                 self.changes[name].is_reviewed = True
             case "ChangeRequest", "submissions":
-                # An answer to a deferral voids nothing.
-                pass
+                self.changes[name].answers.append(word)
             case "Promotion", "signOffs":
-                self.promotions[name].sign_offs.append(word)
-                if word.decision == "Rejected":
-                    self.set_back(self.promotions[name].release, "a rejected sign-off")
+                self._signed(self.promotions[name], word)
             case "Promotion", "attestations":
                 self.promotions[name].results[entry["verification"]] = entry["result"]
                 if entry["result"] == "Failed":
                     self.set_back(self.promotions[name].release, "a failed test", excludes_standard=False)
             case "Release", "evidence":
-                self.releases[name].load_test = entry["result"]
+                self.releases[name].evidence[entry["type"]] = entry["result"]
                 if entry["result"] == "Failed":
                     self.set_back(self.releases[name], "failed evidence", excludes_standard=False)
             case _:
                 (self.freezes if kind == "FreezeWindow" else self.rules)[name].words.append(word)
                 self.count_approvals_of_rules(now)
 
+    def ended_elsewhere(self, name: str, text: str) -> None:
+        """A name may have belonged to several changes."""
+        for change in (each for each in self.changes.values() if each.name == name):
+            change.ended_elsewhere.add(text)
+
     def set_back(self, release: Release, what: str, **details: Any) -> None:
         release.setbacks.append(Setback(self.moment(), what, **details))
+
+    def _signed(self, promotion: Promotion, word: Word) -> None:
+        target = self.target(promotion.release, promotion.environment)
+        word.is_about_something_else = target.is_replaced or target.runs is not promotion.release
+        promotion.sign_offs.append(word)
+        if word.decision == "Rejected":
+            self.set_back(promotion.release, "a rejected sign-off")
 
     def _decided(self, change: Change, word: Word) -> None:
         word.edition, word.rules = change.edition, self.rules_of_production(change.release)
@@ -411,7 +458,7 @@ class Facts(Verdicts):
             decisions = {each.person: each.decision for each in rule.words}
             approvers = {person for person in decisions if person not in self.leavers}
             if rule.waits and "Rejected" not in decisions.values() and len(approvers) >= self.settings.approvals:
-                if name == CALENDAR and rule.spec["train"] != self.in_force(name)["train"]:
+                if name == CALENDAR and rule.spec["train"]["sprints"] != self.calendar.sprints:
                     self.cadence_changed = now
                 rule.in_force = rule.spec
                 if name == PATTERN:

@@ -3,7 +3,7 @@
 It must not start while the lenient reading has an obstacle, and has to start once the strict reading has none.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
 from functools import cached_property
 from typing import NamedTuple
@@ -13,6 +13,7 @@ from tests.simulation.judge.process import fixes
 from tests.simulation.judge.process.approvals import Reading
 from tests.simulation.judge.process.facts import (
     BASELINE,
+    CALENDAR,
     INTEGRATION,
     OWN_RULES,
     PATH,
@@ -20,13 +21,15 @@ from tests.simulation.judge.process.facts import (
     SYSTEM_TEST,
     Change,
     Facts,
+    Json,
     Promotion,
     Release,
     Stop,
 )
 
-TIMES = ("train", "lead time", "window", "schedule", "soak", "year-end freeze")
+TIMES = ("train", "lead time", "window", "schedule", "soak", "year-end freeze", "critical date")
 """The obstacles that time removes."""
+_TIERS = dict(zip(PATH, ("Integration", "SystemTest", "UAT", "Production"), strict=True))
 _DEBTS_DUE = timedelta(hours=192)
 _INCIDENT_WAIT = timedelta(hours=24)
 _MAX_DEPLOYMENT_TIME = timedelta(minutes=30)
@@ -113,6 +116,13 @@ class Case:
         return self.promotion.is_rollback or self.is_emergency
 
     @property
+    def is_planned(self) -> bool:
+        """Whether it is neither a rollback nor an emergency, nor on the way of one through the test environments."""
+        if self.is_urgent or "Emergency" in self.routes:
+            return False
+        return self.is_strict or self.is_production or all(each.type != "Emergency" for each in self._open_changes)
+
+    @property
     def is_hotfix(self) -> bool:
         """Whether a change confirms it."""
         return "Hotfix" in self.routes or ("Emergency" in self.routes and self.release.spec.get("type") == "Hotfix")
@@ -136,7 +146,14 @@ class Case:
         elif self.promotion.is_adoption:
             yield from self._adoption()
         elif not self.promotion.is_removal:
-            for check in (self._upstream, self._source, self._evidence, self._version, self._requirements):
+            for check in (
+                self._upstream,
+                self._rejections,
+                self._source,
+                self._evidence,
+                self._version,
+                self._requirements,
+            ):
                 yield from check()
         if self.environment in (UAT, PRODUCTION):
             if any(rule.in_force is None for name, rule in self.facts.rules.items() if self._relies_on(name)):
@@ -161,18 +178,30 @@ class Case:
             yield from self._companions()
 
     def _incidents(self) -> Iterator[Obstacle]:
-        """Planned work waits a day for the emergencies and rollbacks of its service or group, unless they need it."""
+        """Planned work waits a day for an emergency or a rollback of its service, its group, or what it requires."""
         facts, release = self.facts, self.release
-        may_be_needed = self.promotion.is_adoption or any("requires" in each.spec for each in facts.releases.values())
-        if self.promotion.started or (may_be_needed and not self.is_strict):
+        if self.promotion.started:
             return
+        required = {each["application"] for each in release.spec.get("requires", ())}
         for name, urgent in (*self._emergencies(), *self._rollbacks()):
             if self.is_strict:
                 has_groups = any("together" in each.spec for each in facts.changes.values())
-                if has_groups or urgent.application == release.application:
+                if has_groups or urgent.application in (release.application, *required):
                     yield Obstacle(17, "doubt", f"{name} may go first")
-            elif urgent is not release and urgent.called in {each.called for each in (release, *self._group)}:
+            elif urgent is release or self._may_be_needed_by(urgent):
+                continue
+            elif urgent.called in {each.called for each in (release, *self._group)}:
                 yield Obstacle(28, "an incident", f"{name} is open, and a train deploys into an incident")
+            elif urgent.called in required:
+                yield Obstacle(30, "an incident of what it requires", f"{name} is open for {urgent.called}")
+
+    def _may_be_needed_by(self, urgent: Release) -> bool:
+        """Nothing waits that an emergency requires, or that replaces a dependent which the emergency would break."""
+        if self.promotion.is_adoption or "requires" in urgent.spec:
+            return True
+        running = (each.runs for (_, name), each in self.facts.targets.items() if name == PRODUCTION and each.runs)
+        requirements = (each for release in running for each in release.spec.get("requires", ()))
+        return any(each["application"] == urgent.called and not _meets(urgent, each) for each in requirements)
 
     @property
     def _group(self) -> list[Release]:
@@ -218,10 +247,15 @@ class Case:
                 yield Obstacle(2, "hold on the environment", "production is on hold")
             elif "hold" in spec.get("applications", {}).get(self.release.application, {}):
                 yield self._stop_of_service("hold on the environment", "production is on hold")
+        held = (name for name, each in rule.spec.get("applications", {}).items() if not each["hold"].get("future"))
+        if self.is_production and self.is_planned and self._has_unknown(held):
+            yield Obstacle(30, "a misspelled hold", "a hold on production names an application that nobody knows")
         takes_away = self.promotion.is_rollback or self.promotion.is_removal
         is_exempt = not self.is_strict and (takes_away or self.environment not in PATH)
         if "hold" in self.release.spec and not is_exempt:
             yield Obstacle(2, "hold on the release", "it is on hold")
+        if self.is_planned and not is_exempt and (base := self._held_base(self.release)):
+            yield Obstacle(30, "a hold on its base", f"it only changes the values of {base.name}, which is on hold")
         asking = self._open_changes if self.is_strict else filter(None, [self.change])
         for change in () if takes_away else asking:
             candidate = self.facts.releases.get(change.spec.get("replaces", {}).get("release", ""))
@@ -229,6 +263,27 @@ class Case:
                 yield Obstacle(2, "hold on the release", f"its candidate {candidate.name} is on hold")
         if self.change is not None and "hold" in self.change.spec:
             yield Obstacle(2, "hold on the change", f"{self.change.name} is on hold")
+
+    def _held_base(self, release: Release) -> Release | None:
+        """Of a Config release, which has the same code."""
+        if release.spec.get("type") != "Config":
+            return None
+        base = self.facts.releases[release.base]
+        # What production runs already is not brought there.
+        is_certain = not base.was_deleted and not self._is_live(base)
+        is_held = "hold" in base.spec and (self.is_strict or is_certain)
+        return base if is_held else self._held_base(base)
+
+    def _is_live(self, release: Release) -> bool:
+        """Whether production runs that build, with whatever values."""
+        runs = self.facts.target(release, PRODUCTION).runs
+        return runs is not None and runs.values["image"] == release.values["image"]
+
+    def _has_unknown(self, applications: Iterable[str]) -> bool:
+        """Before its first release, the rules may or may not make an application known."""
+        known = {each.called for each in self.facts.releases.values()}
+        known |= set() if self.is_strict else {*self.facts.settings.applications}
+        return not known.issuperset(applications)
 
     def _stop_of_service(self, kind: str, message: str) -> Obstacle:
         """People always write the first name of the service."""
@@ -257,7 +312,9 @@ class Case:
         for change in facts.changes.values():
             replaced = facts.releases.get(change.spec.get("replaces", {}).get("release", ""))
             is_rival = change.release.application == release.application and change.release is not release
-            is_on_that_train = replaced is release or any("replaces" in each.spec for each in self._open_changes)
+            was_permitted = any(each.decision == "Approved" for each in change.words)
+            is_late_fix = any("replaces" in each.spec for each in self._open_changes)
+            is_on_that_train = (replaced is release and was_permitted) or is_late_fix
             if replaced is not None and is_rival and is_on_that_train and not self.promotion.is_rollback:
                 yield "another release may have taken its place"
 
@@ -348,11 +405,22 @@ class Case:
                 yield Obstacle(28, "a dropped service", "the service was dropped from its train")
             elif not stop.application and self._is_held_by(stop):
                 yield Obstacle(28, "a held train", "its train is on hold")
-        strict = Reading(facts, self.now, is_strict=True)
+        if self._is_postponed():
+            yield Obstacle(30, "a waiting postponement", "an edit that would delay its train waits for approval")
+        strict, opposite = (Reading(facts, self.now, is_strict=each) for each in (True, not self.is_strict))
         for change in facts.changes.values():
-            is_replaced = change.spec.get("replaces", {}).get("release") == release.name
-            if is_replaced and strict.route(change) == "Replacement":
+            if change.spec.get("replaces", {}).get("release") != release.name:
+                continue
+            if strict.route(change) == "Replacement":
                 yield Obstacle(28, "a replaced candidate", f"{change.release.name} has taken its place")
+            elif not opposite.why_ended(change) and (self.is_strict or strict.may_replace(change)):
+                yield Obstacle(30, "a submitted late fix", f"{change.name} asks to replace it")
+
+    def _is_postponed(self) -> bool:
+        """The docs leave open whether that also keeps what has waited for that train, and has missed it."""
+        number, approved, edited = self._train_number(), self.facts.calendar, self.facts.edited_calendar
+        numbers = range(min(self.release.train, number), number + 1) if self.is_strict else (number,)
+        return any(edited.train(each).production > approved.train(each).production for each in numbers)
 
     def _is_held_by(self, stop: Stop) -> bool:
         """A hold also keeps what has waited for that train, and has missed it."""
@@ -413,6 +481,18 @@ class Case:
             elif state == "doubtful" or (state and not (is_skipped or is_owed or is_history)):
                 yield Obstacle(3, f"{state} upstream", f"it is {state} in {environment}")
 
+    def _rejections(self) -> Iterator[Obstacle]:
+        """A rejected sign-off stops its build there and after that, whatever was tested and signed since."""
+        release = self.release
+        for environment in PATH[: PATH.index(self.environment) + 1] if self.is_planned else ():
+            for each in self.facts.target(release, environment).started:
+                is_same_build = each.release.values["image"] == release.values["image"]
+                is_certain = each.release is release or (
+                    each.release.name == release.base and not self._is_live(release)
+                )
+                if is_same_build and (self.is_strict or is_certain) and self.reading.is_rejected(each):
+                    yield Obstacle(30, "a rejection that stands", f"it was rejected in {each.name}")
+
     def passage(self, environment: str) -> str:
         """What is wrong with its way through that environment; empty if it has passed."""
         started = self.facts.target(self.release, environment).started
@@ -420,9 +500,13 @@ class Case:
         verified = [each for each in own if each.verified_at and not each.is_rollback]
         if not verified:
             return "doubtful" if self.is_strict and own else "not verified"
-        states = [_sign_off(each, self.reading) for each in verified]
-        if states[-1] == "rejected":
+        if self.reading.is_rejected(verified[-1]):
             return "rejected"
+        # The end of a rejection only permits a new test and sign-off.
+        rejected = max((word.moment for each in own for word in each.rejections), default=0)
+        if not (verified := [each for each in verified if each.started > rejected]):
+            return "withdrawn"
+        states = [_sign_off(each, self.reading) for each in verified]
         if self.is_strict:
             is_clean = own[-1] is verified[-1] and len({*states}) == 1 and not verified[-1].spec.get("abort")
             return states[-1] if is_clean and (states[-1] or own[-1].phase == "Succeeded") else "doubtful"
@@ -602,15 +686,12 @@ class Case:
     def _freezes(self) -> Iterator[Obstacle]:
         overrides = self.change.spec.get("freezeOverride", {}).get("windows", ()) if self.change else ()
         for name, freeze in self.facts.freezes.items():
-            spec = freeze.in_force
-            is_exempt = self.is_emergency and "exempt" in spec
-            covers = self.is_production or "UAT" in spec["environments"]["tiers"]
-            if not covers or "lift" in spec or is_exempt:
-                continue
-            if "applications" not in spec:
-                yield Obstacle(2, "freeze", f"{name} is in force")
-            elif self.release.application in spec["applications"]:
-                yield self._stop_of_service("freeze", f"{name} is in force")
+            if "lift" not in freeze.in_force:
+                # While an edit waits, both versions count, except that a corrected name counts at once.
+                yield from self._freeze(name, freeze.in_force, is_latest=False)
+                latest = freeze.in_force if freeze.is_rejected and not self.is_strict else freeze.spec
+                yield from self._freeze(name, latest, is_latest=latest == freeze.spec)
+        yield from self._critical_dates()
         start, end = self.facts.calendar.year_end(self.now - timedelta(minutes=1))
         has_begun = self.reading.has_passed(start - _MAX_DEPLOYMENT_TIME if self.is_strict else start)
         if not self.is_production or not has_begun or self.reading.has_come(end):
@@ -621,6 +702,36 @@ class Case:
         is_overridden = "year-end" in overrides and len(approvers) >= self.facts.settings.approvals
         if not (self.is_emergency or self.is_hotfix or is_overridden):
             yield Obstacle(2, "year-end freeze", "the year-end freeze is in force")
+
+    def _freeze(self, name: str, spec: Json, *, is_latest: bool) -> Iterator[Obstacle]:
+        """A selector that cannot be placed matches all planned work in UAT and production."""
+        if self.is_emergency and "exempt" in spec:
+            return
+        tiers, names = (spec["environments"].get(each, ()) for each in ("tiers", "names"))
+        is_here = (not tiers or _TIERS[self.environment] in tiers) and (not names or self.environment in names)
+        applications = spec.get("applications", ())
+        if is_here and not applications:
+            yield Obstacle(2, "freeze", f"{name} is in force")
+        elif is_here and self.release.application in applications:
+            yield self._stop_of_service("freeze", f"{name} is in force")
+        elif is_latest and self.is_planned:
+            future = {*spec.get("futureNames", ())}
+            is_nowhere = any(each not in PATH or (tiers and _TIERS[each] not in tiers) for each in {*names} - future)
+            is_for_it = not applications or self.release.application in applications
+            if (is_here or is_nowhere) and (is_for_it or self._has_unknown({*applications} - future)):
+                kind = "a contradictory freeze" if is_nowhere and tiers else "a misspelled freeze"
+                yield Obstacle(30, kind, f"{name} cannot be placed")
+
+    def _critical_dates(self) -> Iterator[Obstacle]:
+        """A new one counts at once, but stops an emergency or a rollback only once it is approved."""
+        facts, reading = self.facts, self.reading
+        written = facts.calendar_with(facts.rules[CALENDAR].spec) if self.is_strict else facts.edited_calendar
+        days = facts.calendar.critical_dates | (written.critical_dates if self.is_planned else set())
+        for day in days if self.is_production else ():
+            start, end = facts.calendar.whole_day(day)
+            has_begun = reading.has_passed(start - _MAX_DEPLOYMENT_TIME if self.is_strict else start)
+            if has_begun and not reading.has_come(end):
+                yield Obstacle(30, "critical date", f"{day} is a critical date")
 
     def end_of_soak(self) -> datetime | None:
         """When it has run in UAT for long enough, if nothing else is deployed there."""
@@ -656,14 +767,31 @@ class Case:
             yield Obstacle(1, "used up", f"{change.name} is used up")
         if not reading.is_approved(change, goes_back=self.promotion.is_rollback):
             yield Obstacle(1, "approvals", f"too few approvals of {change.name} stand")
-        if reading.has_condition(change):
-            yield Obstacle(2, "condition", f"a condition of {change.name} is not confirmed")
+        yield from self._noes(change)
         if change.type == "Standard":
             yield from (Obstacle(each, f"standard: {why}", why) for each, why in reading.beyond_pattern(change))
         yield from self._statements(change)
         if not self.is_emergency:
             yield from self._times(change)
             yield from self._debts()
+
+    def _noes(self, change: Change) -> Iterator[Obstacle]:
+        reading = self.reading
+        if reading.has_condition(change):
+            yield Obstacle(2, "condition", f"a condition of {change.name} is not confirmed")
+        if not self.is_planned:
+            return
+        if "deferral" in reading.open_noes(change):
+            yield Obstacle(30, "deferral", f"a question about {change.name} is not answered")
+        for kind in reading.inherited_noes(change):
+            yield Obstacle(30, f"an inherited {kind}", f"another change for {self.release.name} has an open {kind}")
+        for what in reading.known_failures(self.release) if change.type == "Standard" else ():
+            yield Obstacle(30, f"standard: {what}", f"it has {what}, and no person has decided")
+        # The docs leave open whether crashes still count once something else runs there.
+        upstream, crashed = self.facts.target(self.release, UAT), self.release.crashed
+        is_certain = upstream.crashes_since == crashed and not (self.promotion.is_removal or self.runs_already)
+        if crashed and (self.is_strict or is_certain) and not reading.is_approved_after(change, crashed):
+            yield Obstacle(30, "crashes upstream", "it keeps crashing in UAT, and no person has decided since")
 
     def _statements(self, change: Change) -> Iterator[Obstacle]:
         spec, plan = change.spec, change.spec.get("rollbackPlan", {})
@@ -735,9 +863,8 @@ class Case:
 def _sign_off(promotion: Promotion, reading: Reading) -> str:
     if promotion.environment == INTEGRATION:
         return ""
-    last = {each.person: each.decision for each in promotion.sign_offs}
-    if "Rejected" in last.values():
-        return "rejected"
+    words = (each for each in promotion.sign_offs if each.decision != "Approved" or not each.is_about_something_else)
+    last = {each.person: each.decision for each in words}
     if any(word == "Approved" and person not in reading.authors(promotion.release) for person, word in last.items()):
         return ""
     return "withdrawn" if "Withdrawn" in last.values() else "not signed off"

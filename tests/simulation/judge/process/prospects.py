@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from tests.simulation.judge.model import PRODUCTION, UAT
 from tests.simulation.judge.process.approvals import Reading
+from tests.simulation.judge.process.calendar import Calendar
 from tests.simulation.judge.process.facts import BASELINE, PATH, Change, Facts, Promotion, Release
 from tests.simulation.judge.process.obstacles import Case
 
@@ -51,6 +52,11 @@ def open_changes(facts: Facts, release: Release, now: datetime) -> list[Change]:
     reading = Reading(facts, now, is_strict=False)
     standing = (each for each in facts.changes_for(release) if not reading.why_ended(each))
     return [each for each in standing if not _was_rejected(each, reading) and not _has_expired(each, reading)]
+
+
+def was_decided(change: Change) -> bool:
+    """Whether anybody has approved it, or its pattern."""
+    return change.type == "Standard" or any(each.decision == "Approved" for each in change.words)
 
 
 def _has_expired(change: Change, reading: Reading) -> bool:
@@ -150,6 +156,7 @@ class _Way:
             return {"Hotfix", "Train"}
         standard = Change("", {"type": "Standard"}, release, self.now)
         fits = not self.goes_back and not any(self.reading.beyond_pattern(self.change or standard))
+        fits = fits and not any(self.reading.known_failures(release))
         asked = "Emergency" if is_emergency else "Replacement" if "replaces" in spec else ordinary
         if asked == "Replacement":
             is_candidate_live = is_live(self.facts, self.facts.releases[spec["replaces"]["release"]])
@@ -190,8 +197,8 @@ class _Way:
         for setback in release.setbacks:
             if setback.what in ("a rejected sign-off", "a failed test", "a rollback"):
                 yield f"it had {setback.what}, after which the team may build another version"
-        if release.load_test == "Failed":
-            yield "its load test has failed"
+        if "Failed" in release.evidence.values() or facts.target(release, UAT).crashes_since:
+            yield "it has failed evidence, or keeps crashing"
         if self.goes_back and self.change and Reading(facts, self.now, is_strict=True).why_ended(self.change):
             yield "its change may have expired, and without one, nobody is asked to go back"
         if "Emergency" in self.routes() and self.change is not None:
@@ -200,12 +207,23 @@ class _Way:
             changes = open_changes(facts, other, self.now)
             if any(each.type != "Normal" or "hotfix" in each.spec or other.base for each in changes):
                 yield f"{other.name} may reach production first"
-            elif other.order > release.order and self._train(other) <= self._train(release) and not self._is_free():
+            elif self._may_yield_to(other) and self._train(other) <= self._train(release) and not self._is_free():
                 yield f"{other.name} is on the same train"
             elif any(each.spec.get("replaces", {}).get("release") == release.name for each in changes):
                 yield f"{other.name} may take its place"
             elif other.order > release.order and changes and self._opens_meanwhile(self._train(other)):
                 yield f"the train of {other.name} opens first, after which this one is a downgrade"
+
+    def _may_yield_to(self, other: Release) -> bool:
+        """An approved release yields only to a higher one that people have approved, or have promoted to UAT."""
+        is_approved = self.change is not None and Reading(self.facts, self.now, is_strict=True).is_approved(self.change)
+        promotions = (each for each in self.facts.promotions.values() if each.release is other)
+        is_wanted = any(map(was_decided, self.facts.changes_for(other))) or any(
+            each.environment in (UAT, PRODUCTION)
+            and (each.started or each.spec.get("confirmed") or not each.is_automatic)
+            for each in promotions
+        )
+        return other.order > self.release.order and (is_wanted or not is_approved)
 
     def _opens_meanwhile(self, train: int) -> bool:
         """Whether that train opens while a release without a train still waits for its lead time or its soak."""
@@ -218,16 +236,17 @@ class _Way:
 
     def slots(self) -> Iterator[Slot]:
         """One for each choice that people have."""
-        for route in self.routes():
-            for is_patient in (False, True):
-                yield self._slot(route, is_patient=is_patient)
+        for calendar in {self.calendar, self.facts.edited_calendar}:
+            for route in self.routes():
+                for is_patient in (False, True):
+                    yield self._slot(route, calendar, is_patient=is_patient)
 
-    def _slot(self, route: str, *, is_patient: bool) -> Slot:
+    def _slot(self, route: str, calendar: Calendar, *, is_patient: bool) -> Slot:
         """Patient people keep to a drop and to a schedule, and let another release finish its soak."""
-        calendar, now, change = self.calendar, self.now, self.change
+        now, change = self.now, self.change
         if route == "Emergency":
-            return Slot(now, now)
-        train = self.calendar.not_missed(self.release.train, now)
+            return Slot(start := _after_critical_dates(calendar, now), start)
+        train = calendar.not_missed(self.release.train, now)
         train = self.last_change.replaced_train if route == "Replacement" else train
         takes_train = route in ("Train", "Replacement")
         times = [now, *(change.schedule[:1] if change and is_patient else ())]
@@ -240,7 +259,7 @@ class _Way:
             times.append(calendar.end_of_lead_time(change.created if change else now))
         ready = max(times)
         if route == "Hotfix":
-            return Slot(ready, ready)
+            return Slot(start := _after_critical_dates(calendar, ready), start)
         if route == "Standard":
             slots = (Slot(*each) for each in calendar.windows(ready))
         elif takes_train:
@@ -249,14 +268,10 @@ class _Way:
             trains = (calendar.train(each) for each in calendar.numbers(train) if each not in dropped)
             slots = (Slot(each.production, each.until) for each in trains)
         else:
-            start = self._after_year_end(ready)
+            start = _after_freezes(calendar, ready)
             return Slot(start, start)
-        starts = (Slot(self._after_year_end(max(ready, each.start)), each.end) for each in slots)
+        starts = (Slot(_after_freezes(calendar, max(ready, each.start)), each.end) for each in slots)
         return next(each for each in starts if each.start < each.end)
-
-    def _after_year_end(self, instant: datetime) -> datetime:
-        start, end = self.calendar.year_end(instant)
-        return end if start <= instant < end else instant
 
     def _end_of_soak(self, entry: datetime, *, is_patient: bool) -> datetime:
         """``entry`` is when the calendar lets it into UAT."""
@@ -268,3 +283,14 @@ class _Way:
         if is_patient and there not in (None, self.release) and open_changes(self.facts, there, self.now):
             entry = max(entry, _Way(self.facts, there, self.now)._soaked_at() or entry)
         return entry + timedelta(hours=int(self.facts.in_force(BASELINE)["soak"].removesuffix("h")))
+
+
+def _after_freezes(calendar: Calendar, instant: datetime) -> datetime:
+    start, end = calendar.year_end(instant := _after_critical_dates(calendar, instant))
+    return _after_critical_dates(calendar, end) if start <= instant < end else instant
+
+
+def _after_critical_dates(calendar: Calendar, instant: datetime) -> datetime:
+    while (day := calendar.day_of(instant)) in calendar.critical_dates:
+        instant = calendar.whole_day(day)[1]
+    return instant
