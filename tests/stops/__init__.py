@@ -1,0 +1,1 @@
+"""The table of stops: see docs/contributing/stops.md."""
