@@ -31,8 +31,8 @@ from lockflight.operations.freezes import (
     wall_clock,
 )
 from lockflight.operations.manifests import Manifest
-from lockflight.operations.successors import successors_that_go_on
 from lockflight.operations.stop_names import check_freeze, check_held_application, correct_freeze
+from lockflight.operations.successors import successors_that_go_on
 from lockflight.operations.under_way import note_not_aborted, note_too_late
 from lockflight.policy.calendar.aboard import describe_stop, lift_command
 from lockflight.policy.terms.services import service_of

@@ -26,8 +26,8 @@ from lockflight.policy.approvals.conditions import author_of, condition_of, desc
 from lockflight.policy.calendar.freezes import is_lifted
 from lockflight.policy.changes.answers import open_deferrals
 from lockflight.policy.changes.asked import roles_required
-from lockflight.policy.terms.edits import rejection_of
 from lockflight.policy.changes.ratifications import VOID_WITHDRAWAL, describe_decision
+from lockflight.policy.terms.edits import rejection_of
 from lockflight.policy.terms.undone_text import awaiting_acceptance
 
 _STATES: Final = {

@@ -16,7 +16,7 @@ from lockflight.api.release import Release
 from lockflight.api.routes import RouteKind
 from lockflight.policy.approvals.conditions import how_to_confirm, list_conditions
 from lockflight.policy.approvals.decisions import how_to_approve, how_to_review
-from lockflight.policy.approvals.required import barred_from_reviewing, editors_of, same_person
+from lockflight.policy.approvals.required import barred_from_reviewing
 from lockflight.policy.changes.asked import roles_asked, roles_for_next_start, roles_required
 from lockflight.policy.changes.back_out import review_waits_until
 from lockflight.policy.changes.decision_request import DecisionRequest

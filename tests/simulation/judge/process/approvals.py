@@ -186,7 +186,9 @@ class Reading:
                 continue
             words = (each for other in self.facts.changes_for(change.release) for each in other.words)
             later = (each for each in words if each.person == word.person and each.moment > word.moment)
-            has_decided = any(not self.is_strict or (each.entry["by"] == word.person and each in change.words) for each in later)
+            has_decided = any(
+                not self.is_strict or (each.entry["by"] == word.person and each in change.words) for each in later
+            )
             if self.is_valid_no(change, word) and not has_decided:
                 return True
         return False
