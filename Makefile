@@ -54,7 +54,7 @@ WORKERS  := 0
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help setup name-cluster venv demo bank test test-core test-slow test-pasts test-examples test-dates test-all test-image times test-fast test-integration test-e2e test-faults test-charts test-upgrade simulate mutate soak test-platforms test-older older-kubernetes gitops test-gitops test-helm-controller test-tickets test-gitea test-drill test-metrics test-canaries real-node test-real-node test-like-kind screenshots check docs audit sbom bench surface crds lock clean
+.PHONY: help setup name-cluster venv demo bank test test-core test-slow test-pasts test-stops test-examples test-dates test-all test-image times test-fast test-integration test-e2e test-faults test-charts test-upgrade simulate mutate soak test-platforms test-older older-kubernetes gitops test-gitops test-helm-controller test-tickets test-gitea test-drill test-metrics test-canaries real-node test-real-node test-like-kind screenshots check docs audit sbom bench surface crds lock clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -95,6 +95,9 @@ test-slow: setup ## Run all other long scenarios, or a part of them: SHARD=1/3
 
 test-pasts: setup ## Try every action on a service with every past, by command and as YAML
 	@$(RUN) pytest --dist load -n auto -p no:randomly tests/pasts/test_all_cells.py $(ARGS)
+
+test-stops: setup ## Try every way to say no, wait, or later against every way around it
+	@$(RUN) pytest --dist load -n auto -p no:randomly tests/stops/test_all_cells.py $(ARGS)
 
 test-examples: setup ## Follow the manual's examples as they are printed, and the sample bank
 	@$(RUN) pytest $(PARALLEL) 2 $(EXAMPLES) $(ARGS)

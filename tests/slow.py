@@ -52,6 +52,7 @@ SLOW = (
     "tests/workflow/test_crashes.py",
     # Long scenarios in memory.
     "tests/pasts/*",
+    "tests/stops/*",
     "tests/contract/test_tickets.py",
     "tests/ticket_systems/*",
     "tests/workflow/test_accepted_values.py",
@@ -195,6 +196,8 @@ CORE = (
     # The generated process works in ordinary use.
     "tests/pasts/test_sample.py",
     "tests/workflow/histories/test_breaches.py",
+    # A "no" stops the release.
+    "tests/stops/test_sample.py",
     # Only these run some lines of gates, approvals, or the audit trail.
     "tests/unit/policy/test_change_life.py",
     "tests/workflow/test_bursts.py",

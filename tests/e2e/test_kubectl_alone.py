@@ -1,10 +1,7 @@
 """With the rights from ``process init``, people do only what ``status.nextSteps`` says, and only with kubectl."""
 
-import json
-import subprocess
-from datetime import datetime, timedelta
+from datetime import timedelta
 from pathlib import Path
-from typing import Any
 from unittest.mock import Mock
 
 import pytest
@@ -13,41 +10,13 @@ import urllib3
 from lockflight.devcluster.access import Person
 from lockflight.devcluster.state import CommandFailedError
 from tests.e2e.clocked import MovableClock
-from tests.e2e.company import CAB, CI, Company
+from tests.e2e.company import CI, Company
+from tests.e2e.following import follow
 from tests.e2e.operators import Operator
 from tests.e2e.stack import Stack
-from tests.printed import PLACEHOLDER
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.own_cluster
-
-PEOPLE = {"requester": ["sam"], "delivery team": ["sam"], "platform team": ["petra"], "qa": ["quinn"]}
-PEOPLE |= {"business": ["carol"], "ecab": ["erin"], "cab": [*CAB, "cora"]}
-TYPED = dict.fromkeys(("TITLE", "WHY", "RISK", "IMPACT", "SUMMARY"), "As agreed") | {"RESULT": "Passed"}
-
-
-def follow(company: Company, kind: str, name: str, until: str | None = None) -> list[str]:
-    """Take the first step, until there is none or it has the action ``until``. Returns the actions of people."""
-    actions: list[str] = []
-    step: dict[str, Any] = {}
-
-    def new_step() -> list[dict[str, Any]]:
-        status = json.loads(company.stacks["shop"].kubectl("get", kind, name, "-o", "json", person="sam"))["status"]
-        first = status.get("nextSteps", [{}])[0]
-        is_new = any(first.get(field) != step.get(field) for field in ("what", "count"))
-        return [first] if is_new and first.get("action") != "UnderWay" else []
-
-    while (step := eventually(new_step, f"a step of {name} after {step}")[0]).get("action") not in (None, until):
-        if "at" in step and company.clock.now() < (due := datetime.fromisoformat(step["at"])):
-            company.clock.move_to(due + timedelta(seconds=1))
-        if step["action"] != "Wait":
-            people = [CI] if step["action"] == "Report" else PEOPLE[step["who"]]
-            person = next(each for each in people if each not in step.get("barred", ()))
-            command = PLACEHOLDER.sub(lambda word: TYPED[word[0]], step["kubectl"])
-            environment = {**company.cluster.env, "KUBECONFIG": str(company.cluster.kubeconfig(person))}
-            subprocess.run(["sh", "-c", command], env=environment, check=True)
-            actions.append(step["action"])
-    return actions
 
 
 def versions_after_restart(operator: Operator, stack: Stack) -> list[str]:

@@ -94,6 +94,7 @@ TESTS = (
     *(f"tests/unit/{name}" for name in ("charts", "cli", "runtime", "web")),
     "tests/workflow",
     "tests/pasts/test_sample.py",
+    "tests/stops/test_sample.py",
     "tests/stored",
     "tests/accounts",
     "tests/transcripts",

@@ -14,7 +14,7 @@ from pydantic import ValidationError
 from lockflight.api.common import STATIC_SUFFIX
 from lockflight.api.environment import Environment
 from lockflight.api.identities import Identities
-from lockflight.api.kinds import ENVIRONMENT, KINDS, AnyObject, Kind
+from lockflight.api.kinds import ENVIRONMENT, KINDS, RELEASE_CALENDAR, AnyObject, Kind
 from lockflight.api.release import Release
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
@@ -169,7 +169,7 @@ def _read(app: App, root: str, persons: Persons | None) -> Installation:
         msg = f"{stack} has no objects of Lockflight: check --namespace"
         raise NotFoundError(msg)
     if stack and stack != root:
-        stored += reader.stored(ENVIRONMENT, root)
+        stored += (each for kind in (ENVIRONMENT, RELEASE_CALENDAR) for each in reader.stored(kind, root))
     environments = [obj for _, obj in stored if isinstance(obj, Environment)]
     return Installation(
         root=root,

@@ -26,11 +26,11 @@ from lockflight.policy.analysis.reach import LONG_RANGE
 from lockflight.policy.analysis.rules import SHORTEN_RANGE, waits_for_ranges
 from lockflight.policy.approvals.failures import legacy_evidence, standing_failures
 from lockflight.policy.changes.bulk import part_for_stack
-from lockflight.policy.changes.giving_way import gives_way, waits_for_incident
 from lockflight.policy.changes.lifecycle import missing_statements
 from lockflight.policy.changes.route_status import held_candidates
 from lockflight.policy.changes.standard import is_unfit
 from lockflight.policy.environments.effective import baseline_problems
+from lockflight.policy.gates import evaluate_all
 from lockflight.policy.gates.bypass import earlier_sign_offs
 from lockflight.policy.plans.definitions import goes_back
 from lockflight.policy.plans.stand_ins import scalars
@@ -47,6 +47,25 @@ _MAX_VALUES_FILE: Final = 1_048_576
 _LATER_KINDS: Final = frozenset({"ChangeSystem", "Cluster", "Notifier"})
 """The API server also refuses these if the installed version does not have them. They hold no decisions."""
 _END: Final = "end-of-the-file"
+_STOPS: Final = frozenset(
+    {
+        reasons.CHANGE_DEFERRED,
+        reasons.CONDITION_UNMET,
+        reasons.CRASHES_UNSEEN,
+        reasons.EVIDENCE_FAILED,
+        reasons.FREEZE_ACTIVE,
+        reasons.INCIDENT_GOES_FIRST,
+        reasons.MOVED_TRAIN_UNKNOWN,
+        reasons.OTHER_CHANGE_HELD,
+        reasons.POSTPONEMENT_PENDING,
+        reasons.REJECTION_STANDS,
+        reasons.RELEASE_HELD,
+        reasons.REPLACEMENT_REQUESTED,
+        reasons.TEST_IN_PROGRESS,
+        reasons.WOULD_DISPLACE,
+    }
+)
+"""The reasons that an earlier version did not have, or gave in fewer cases."""
 
 
 class Level(StrEnum):
@@ -124,7 +143,7 @@ def findings(installation: Installation, version: str, now: datetime) -> list[Fi
             found += _invalid_environments(stack)
             found += _skipped_sign_offs(stack) if namespace != root else ()
             found += _undone_fixes(namespace, root, [*objects, *shared], now) if namespace != root else ()
-            found += _giving_way(StackObjects(namespace, root, [*objects, *shared], now))
+            found += _new_stops(StackObjects(namespace, root, [*objects, *shared], now))
         found += _older_stack_chart(namespace, objects, root, version)
         found += _standing_failures(objects)
         found += _exchanged_changes(namespace, objects, shared)
@@ -234,12 +253,19 @@ def _train_times(objects: Sequence[AnyObject], shared: Sequence[AnyObject], now:
         yield _about(each.release, Level.ATTENTION, reasons.TRAIN_TIMES_CHANGE, each.message, fix)
 
 
-def _giving_way(stack: StackObjects) -> Iterator[Finding]:
+def _new_stops(stack: StackObjects) -> Iterator[Finding]:
+    """The promotions that this version's gates stop for a reason that the installed operator has not given."""
     for s in stack.waiting_promotions():
-        verdict = waits_for_incident(s, stack.now()) or gives_way(s, stack.now())
-        if verdict is not None and all(each.reason != verdict.reason for each in s.promotion.status.gates):
-            fix = f"nothing, if that is right; afterwards, see lockflight -n {s.stack} why {s.promotion.metadata.name}"
-            yield _about(s.promotion, Level.ATTENTION, verdict.reason, f"it will wait: {verdict.message}", fix)
+        if s.release is None:
+            continue
+        promotion, known = s.promotion, {each.reason for each in s.promotion.status.gates}
+        inputs = stack.outlook(s.release, promotion.spec.environment_ref.name, promotion).snapshot
+        for verdict in (each.verdict for each in evaluate_all(inputs, stack.now())):
+            if verdict.reason in _STOPS - known and not verdict.open:
+                fix = (
+                    f"nothing, if that is right; afterwards, see lockflight -n {s.stack} why {promotion.metadata.name}"
+                )
+                yield _about(promotion, Level.ATTENTION, verdict.reason, f"it will wait: {verdict.message}", fix)
 
 
 def _deciders(obj: AnyObject, persons: Persons) -> Iterator[Finding]:
