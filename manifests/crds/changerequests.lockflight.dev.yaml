@@ -818,6 +818,55 @@ spec:
             description: Current state. People write submissions, approvals and review, the connector writes tickets,
               and the operator everything else.
             properties:
+              approvalConditions:
+                description: All conditions of approvals, also inherited ones, each with who ended it, and when.
+                items:
+                  description: The condition of an approval. Nothing starts under the change until somebody with that
+                    role confirms it.
+                  properties:
+                    by:
+                      description: Person who set it.
+                      maxLength: 253
+                      type: string
+                    change:
+                      description: The ChangeRequest in which it was set, if that is another.
+                      maxLength: 253
+                      type: string
+                    confirmedBy:
+                      description: Person who confirmed that it is met.
+                      maxLength: 253
+                      type: string
+                    endedAt:
+                      description: When it was confirmed or taken back.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                    index:
+                      description: Index of the entry in the approvals of the change, starting at 0, or number in inheritedPauses.
+                      format: int64
+                      type: integer
+                    role:
+                      description: The role in which it was set, and has to be confirmed.
+                      maxLength: 40
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                    takenBackBy:
+                      description: 'Who took it back: its author, or their deputy.'
+                      maxLength: 253
+                      type: string
+                    text:
+                      description: The condition.
+                      maxLength: 1024
+                      type: string
+                  required:
+                  - index
+                  - role
+                  - by
+                  - text
+                  type: object
+                maxItems: 96
+                type: array
               approvals:
                 default: []
                 description: One person's decision on a change or a rule.
@@ -825,7 +874,8 @@ spec:
                   description: One person's decision on a change or a rule.
                   properties:
                     acceptsLossOf:
-                      description: 'With Approved, on a change: the fixes in status.undoes that production may lose.'
+                      description: 'With Approved, on a change: the fixes in status.undoes that production may lose, and
+                        the rejected sign-offs that are accepted, as rejection-in-PROMOTION.'
                       items:
                         maxLength: 317
                         type: string
@@ -840,8 +890,7 @@ spec:
                       maxLength: 1024
                       type: string
                     confirms:
-                      description: 'With Approved, on a change: the indexes of earlier approvals in this role whose condition
-                        is met.'
+                      description: 'With Approved, on a change: the indexes of the conditions in this role that are met.'
                       items:
                         format: int64
                         type: integer
@@ -885,6 +934,14 @@ spec:
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
+                    takesBack:
+                      description: 'On a change: the indexes of the person''s own conditions in this role that no longer
+                        apply.'
+                      items:
+                        format: int64
+                        type: integer
+                      maxItems: 32
+                      type: array
                     ticket:
                       description: Key in status.tickets of the ticket in which it was decided. Only the connector can
                         set it.
@@ -1528,7 +1585,7 @@ spec:
                           description: 'true: the rollback or removal had an emergency change.'
                           type: boolean
                         ended:
-                          description: 'true: the hold has ended.'
+                          description: 'true: the hold has ended, or the condition or the rejection was taken back.'
                           type: boolean
                         environment:
                           description: Where it happened.
@@ -1741,6 +1798,97 @@ spec:
               inUse:
                 description: True in phases Implement and Review. The change cannot be deleted then.
                 type: boolean
+              inheritedPauses:
+                description: Holds, conditions, and deferrals of other changes for the same release and environment.
+                items:
+                  description: A hold, a condition, or a deferral of another change. It stops planned work until somebody
+                    ends it by number.
+                  properties:
+                    by:
+                      description: 'For a condition or a deferral: the person who set it.'
+                      maxLength: 253
+                      type: string
+                    change:
+                      description: The ChangeRequest in which it was set. It may be deleted.
+                      maxLength: 253
+                      type: string
+                    earlierApprovals:
+                      description: Number of entries in approvals when it arrived. They cannot end it.
+                      format: int64
+                      type: integer
+                    environments:
+                      description: Where it stops work.
+                      items:
+                        maxLength: 253
+                        type: string
+                      maxItems: 128
+                      type: array
+                    id:
+                      description: ID of its adverse event in the audit trail.
+                      maxLength: 64
+                      type: string
+                    lapsed:
+                      description: 'true: it was ended in another change, or this one is for a rollback.'
+                      type: boolean
+                    number:
+                      description: Its number in confirms and takesBack of an approval, or answers of a submission.
+                      format: int64
+                      type: integer
+                    openIn:
+                      description: 'For a hold, while its own change is open: the namespace of that change. It is ended
+                        there.'
+                      maxLength: 253
+                      type: string
+                    role:
+                      description: 'For a condition or a deferral: the role in which it was set.'
+                      maxLength: 40
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                    stack:
+                      description: Namespace of the release.
+                      maxLength: 253
+                      type: string
+                    text:
+                      description: The condition, the question, or the reason.
+                      maxLength: 1024
+                      type: string
+                    type:
+                      description: Held, Condition, or Deferred.
+                      enum:
+                      - Rejected
+                      - Deferred
+                      - Condition
+                      - Reviewed
+                      - Held
+                      - Resumed
+                      - Failed
+                      - Aborted
+                      - Unhealthy
+                      - BackedOut
+                      - RolledBack
+                      - Removed
+                      - HandedOver
+                      - SignOffRejected
+                      - SignOffDeferred
+                      - SignOffWithdrawn
+                      - SignedOff
+                      - Unreadable
+                      - TrainHeld
+                      - LeftGroup
+                      - PredecessorRejected
+                      type: string
+                  required:
+                  - number
+                  - id
+                  - type
+                  - stack
+                  - environments
+                  - change
+                  - earlierApprovals
+                  type: object
+                maxItems: 64
+                type: array
               knownFailures:
                 description: IDs of all failures that were reported for its releases. A new one voids the approvals.
                 items:
@@ -1962,6 +2110,13 @@ spec:
                       description: Digest of what was running in the targets at that time.
                       maxLength: 71
                       pattern: ^sha256:[0-9a-f]{64}$
+                      type: string
+                    delegation:
+                      description: 'For an entry in somebody else''s name. Missing: its author had no delegation then,
+                        so it withdraws and takes back nothing.'
+                      enum:
+                      - Unchecked
+                      - Missing
                       type: string
                     enforcesCondition:
                       description: 'true: its condition has to be confirmed. Conditions that older operators saw are notes.'
@@ -2911,7 +3066,8 @@ spec:
                     stamps `by`.
                   properties:
                     answers:
-                      description: Indexes of the deferrals in approvals that the comment answers.
+                      description: Indexes of the deferrals in approvals that the comment answers, or numbers of the deferrals
+                        and holds in inheritedPauses that this ends.
                       items:
                         format: int64
                         type: integer
@@ -3313,12 +3469,21 @@ spec:
                       description: Person who set it.
                       maxLength: 253
                       type: string
+                    change:
+                      description: The ChangeRequest in which it was set, if that is another.
+                      maxLength: 253
+                      type: string
                     confirmedBy:
                       description: Person who confirmed that it is met.
                       maxLength: 253
                       type: string
+                    endedAt:
+                      description: When it was confirmed or taken back.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
                     index:
-                      description: Index of the entry in the approvals of the change, starting at 0.
+                      description: Index of the entry in the approvals of the change, starting at 0, or number in inheritedPauses.
                       format: int64
                       type: integer
                     role:
@@ -3326,6 +3491,10 @@ spec:
                       maxLength: 40
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                    takenBackBy:
+                      description: 'Who took it back: its author, or their deputy.'
+                      maxLength: 253
                       type: string
                     text:
                       description: The condition.
@@ -3337,7 +3506,7 @@ spec:
                   - by
                   - text
                   type: object
-                maxItems: 32
+                maxItems: 96
                 type: array
               usedBy:
                 description: An environment that a promotion changed under this approval.

@@ -591,7 +591,8 @@ spec:
                   description: One person's decision on a change or a rule.
                   properties:
                     acceptsLossOf:
-                      description: 'With Approved, on a change: the fixes in status.undoes that production may lose.'
+                      description: 'With Approved, on a change: the fixes in status.undoes that production may lose, and
+                        the rejected sign-offs that are accepted, as rejection-in-PROMOTION.'
                       items:
                         maxLength: 317
                         type: string

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:24b2749ca3d62bb4719ff437cfd1e0cd5b950f6372c6d72a79ea842a886e6adc '
+      'sha256:445eccafd78e1c30672d40ee6b311f59e974641ad0288ea70759bcd9154fbefc '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

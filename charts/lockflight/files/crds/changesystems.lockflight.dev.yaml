@@ -624,7 +624,8 @@ spec:
                   properties:
                     acceptsLossOf:
                       description: 'With Approved, on a change: the fixes in status.undoes
-                        that production may lose.'
+                        that production may lose, and the rejected sign-offs that
+                        are accepted, as rejection-in-PROMOTION.'
                       items:
                         maxLength: 317
                         type: string

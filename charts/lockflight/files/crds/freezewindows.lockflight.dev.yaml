@@ -421,7 +421,8 @@ spec:
                   properties:
                     acceptsLossOf:
                       description: 'With Approved, on a change: the fixes in status.undoes
-                        that production may lose.'
+                        that production may lose, and the rejected sign-offs that
+                        are accepted, as rejection-in-PROMOTION.'
                       items:
                         maxLength: 317
                         type: string
@@ -436,8 +437,8 @@ spec:
                       maxLength: 1024
                       type: string
                     confirms:
-                      description: 'With Approved, on a change: the indexes of earlier
-                        approvals in this role whose condition is met.'
+                      description: 'With Approved, on a change: the indexes of the
+                        conditions in this role that are met.'
                       items:
                         format: int64
                         type: integer
@@ -485,6 +486,14 @@ spec:
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
+                    takesBack:
+                      description: 'On a change: the indexes of the person''s own
+                        conditions in this role that no longer apply.'
+                      items:
+                        format: int64
+                        type: integer
+                      maxItems: 32
+                      type: array
                     ticket:
                       description: Key in status.tickets of the ticket in which it
                         was decided. Only the connector can set it.

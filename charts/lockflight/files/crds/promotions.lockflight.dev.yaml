@@ -611,13 +611,23 @@ spec:
                           description: Person who set it.
                           maxLength: 253
                           type: string
+                        change:
+                          description: The ChangeRequest in which it was set, if that
+                            is another.
+                          maxLength: 253
+                          type: string
                         confirmedBy:
                           description: Person who confirmed that it is met.
                           maxLength: 253
                           type: string
+                        endedAt:
+                          description: When it was confirmed or taken back.
+                          format: date-time
+                          pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                          type: string
                         index:
                           description: Index of the entry in the approvals of the
-                            change, starting at 0.
+                            change, starting at 0, or number in inheritedPauses.
                           format: int64
                           type: integer
                         role:
@@ -626,6 +636,10 @@ spec:
                           maxLength: 40
                           minLength: 1
                           pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                        takenBackBy:
+                          description: 'Who took it back: its author, or their deputy.'
+                          maxLength: 253
                           type: string
                         text:
                           description: The condition.
@@ -637,7 +651,7 @@ spec:
                       - by
                       - text
                       type: object
-                    maxItems: 32
+                    maxItems: 96
                     type: array
                   freezes:
                     description: Active freezes that did not stop it.
@@ -704,9 +718,9 @@ spec:
                     maxItems: 16
                     type: array
                   skippedSignOffs:
-                    description: Earlier environments whose sign-offs an emergency
-                      skipped on its way to production. Later environments still ask
-                      for them.
+                    description: Earlier environments whose sign-offs or check an
+                      emergency skipped on its way to production. Later environments
+                      still ask for them.
                     items:
                       maxLength: 253
                       type: string

@@ -1428,6 +1428,10 @@ spec:
                       description: Name of the environment.
                       maxLength: 253
                       type: string
+                    needsCheck:
+                      description: 'true: it has not passed this environment of tier
+                        SystemTest, because no check ran.'
+                      type: boolean
                     noTests:
                       description: The verifications that ran nothing, for lack of
                         tests.
@@ -1470,14 +1474,17 @@ spec:
                       pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                       type: string
                     skippedSignOffs:
-                      description: Earlier environments whose sign-offs an emergency
-                        skipped on its way to production. Later environments still
-                        ask for them.
+                      description: Earlier environments whose sign-offs or check an
+                        emergency skipped on its way to production. Later environments
+                        still ask for them.
                       items:
                         maxLength: 253
                         type: string
                       maxItems: 64
                       type: array
+                    unchecked:
+                      description: 'true: no verification ran and passed.'
+                      type: boolean
                     unhealthy:
                       description: Why it failed its watch period. Until a later one
                         is healthy, it has not passed the environment.
@@ -1968,6 +1975,79 @@ spec:
                   - reason
                   - message
                   - at
+                  type: object
+                maxItems: 32
+                type: array
+              rejections:
+                description: The rejected sign-offs of this build, and who has ended
+                  them. They outlast all objects.
+                items:
+                  description: One person's rejection of a release in one environment.
+                  properties:
+                    at:
+                      description: When it was rejected, or else when the operator
+                        saw that.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                    by:
+                      description: Person who rejected it, if known.
+                      maxLength: 253
+                      type: string
+                    comment:
+                      description: Their reason.
+                      maxLength: 1024
+                      type: string
+                    end:
+                      description: Absent while the rejection stops the release.
+                      properties:
+                        at:
+                          description: When the operator saw that.
+                          format: date-time
+                          pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                          type: string
+                        by:
+                          description: Its author, who took it back, or the approver
+                            who accepted it.
+                          maxLength: 253
+                          type: string
+                        change:
+                          description: 'If it was accepted: the ChangeRequest in which
+                            that was done.'
+                          maxLength: 253
+                          type: string
+                      required:
+                      - by
+                      - at
+                      type: object
+                    environment:
+                      description: Where it was tested.
+                      maxLength: 253
+                      type: string
+                    promotion:
+                      description: The Promotion in which it was rejected.
+                      maxLength: 253
+                      type: string
+                    promotionDeleted:
+                      description: 'true: that Promotion no longer exists.'
+                      enum:
+                      - true
+                      type: boolean
+                    release:
+                      description: The Release that was tested. It may be another
+                        one of the same build.
+                      maxLength: 253
+                      type: string
+                    role:
+                      description: The role in which they rejected it.
+                      maxLength: 40
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                  required:
+                  - release
+                  - environment
+                  - promotion
                   type: object
                 maxItems: 32
                 type: array
