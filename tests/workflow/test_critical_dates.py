@@ -4,7 +4,7 @@ import pytest
 
 from tests.workflow.company import live
 from tests.workflow.fixes import candidate_approved, emergency_is_live
-from tests.workflow.test_unplaced_stops import PROMOTION, put, say, ship
+from tests.workflow.test_unplaced_stops import PROMOTION, before_upgrade, put, say, ship
 from tests.workflow.world import PRODUCTION, ROOT, FakeWorld
 
 CLOSING = {"name": "closing", "date": "12-01", "tiers": ["Production"], "freeze": {"before": "2d", "after": "2d"}}
@@ -114,3 +114,20 @@ async def test_a_date_that_waits_for_approval_stops_no_emergency(tmp_path):
     company = await live(tmp_path)
     await add_dates(company, AUDIT | {"date": "2027-02-01"})
     await emergency_is_live(company)
+
+
+@pytest.mark.parametrize(("date", "count"), [(CLOSING, 1), (CLOSING | {"date": "2026-03-01"}, 0), (AUDIT, 0)])
+async def test_an_upgrade_lists_the_environments_that_will_get_a_date(world, date, count):
+    await put(world, "ReleaseCalendar", ROOT, "company", calendar(date))
+    for options in ((), ("-n", "payments")):
+        found = [each["subject"] for each in await before_upgrade(world, *options) if "(closing)" in each["message"]]
+        assert found == ["Environment production"] * count
+
+
+async def test_an_upgrade_lists_a_date_that_waits_for_approval(tmp_path):
+    company = await live(tmp_path)
+    await add_dates(company, AUDIT | {"tiers": ["Production"]})
+    (finding,) = (each for each in await before_upgrade(company) if each["reason"] == "FreezeActive")
+    assert "(audit) will stop planned work in it, although their edit is not approved" in finding["message"]
+    await company.approve_rules()
+    assert not [each for each in await before_upgrade(company) if each["reason"] == "FreezeActive"]

@@ -1,5 +1,6 @@
 """A freeze or a hold with a wrong name stops all planned work in UAT and Production, until that is corrected."""
 
+import json
 import shlex
 
 import pytest
@@ -139,6 +140,7 @@ async def test_all_that_is_right_in_a_freeze_still_limits_it(world, selector):
     [
         ("cards", {"applications": ["isuer"]}),
         (ROOT, {"applications": ["issuer"]}),
+        (ROOT, {"applications": ["issuer"], "environments": {"names": ["live", "production"]}}),
         (ROOT, {"environments": {"tiers": ["Production"], "names": ["live"]}}),
     ],
 )
@@ -152,6 +154,17 @@ async def test_a_name_of_another_stack_is_a_mistake_in_a_freeze_of_this_one(worl
     await put(world, "FreezeWindow", "payments", "audit", AUDIT | {"applications": ["issuer"]})
     assert not await ship(world)
     assert await world.gate(PROMOTION, "Freeze") == "FreezeUnplaced"
+
+
+async def test_an_application_contradicts_an_environment_of_another_stack(world):
+    error = "there is no environment live for payments"
+    assert error in (await say(world, f"-n {ROOT} freeze now --env live --application payments --reason Audit")).output
+    selector = {"environments": {"names": ["live"]}, "applications": ["payments"]}
+    await put(world, "FreezeWindow", ROOT, "audit", AUDIT | selector)
+    assert not await ship(world)
+    assert error in (await gate_of(world, PROMOTION, "Freeze"))["message"]
+    await follow(world, PROMOTION, "Freeze", NAME="uat")
+    assert await world.running("production") == {"app": "1.0.0"}
 
 
 @pytest.mark.parametrize("how", ["command", "kubectl"])
@@ -321,6 +334,16 @@ async def test_an_approved_hold_is_corrected_at_once_but_not_ended(company, line
     assert await company.gate(CANDIDATE, "Hold") == reason
 
 
+@pytest.mark.parametrize("options", ["payment --future", "loans --future --instead-of payment"])
+async def test_a_rejected_correction_of_a_hold_does_not_count(company, options):
+    await company.edit("Environment", "production", applications={"payment": LEAK})
+    await company.settle()
+    await company.approve_rules()
+    await company.run("petra", f"hold --env production --application {options} --reason 'A leak'")
+    await company.run("carl", "rule reject lfenv/production --role cab --comment 'It means payments'")
+    assert await company.gate(CANDIDATE, "Hold") == "HoldUnplaced"
+
+
 @pytest.mark.parametrize(
     ("stop", "then"),
     [
@@ -364,6 +387,20 @@ async def test_the_hold_of_a_train_where_there_are_none_is_lifted(world):
     assert not await ship(world)
     await follow(world, PROMOTION, "Hold")
     assert await world.running("production") == {"app": "1.0.0"}
+
+
+async def test_the_hold_of_an_unknown_train_comes_too_late_for_what_is_being_deployed(world):
+    release = await world.release("1.1.0", values={"app": {}, "web": {}})
+    await world.promote(release, "integration")
+    await world.settle()
+    promotion = await world.promote(release, "uat")
+    await world.until_hanging()
+    await world.create("FreezeWindow", "no-go", TRAIN | {"train": {"name": "2027.02"}})
+    await world.watch()
+    world.may_continue.set()
+    await world.task
+    await world.settle()
+    assert await world.phase(promotion) == "AwaitingSignOff"
 
 
 # Commands
@@ -427,3 +464,32 @@ async def test_an_override_names_the_nearest_freeze_and_leaves_a_wrong_name_out(
     await company.edit("ChangeRequest", "chg-2", freezeOverride={"windows": ["closng"], "justification": "Deadline"})
     await company.run("jo", "change override chg-2 --freeze closing --reason Deadline")
     assert (await company.raw("ChangeRequest", "chg-2"))["spec"]["freezeOverride"]["windows"] == ["closing"]
+
+
+# Before an upgrade
+
+
+@pytest.mark.parametrize(
+    ("kind", "namespace", "spec", "found"),
+    [
+        ("FreezeWindow", "payments", AUDIT | {"applications": ["payment"]}, "--replace payment=payments"),
+        ("FreezeWindow", ROOT, AUDIT | {"environments": {"names": ["prod"]}}, "--replace prod=production"),
+        ("FreezeWindow", "payments", TRAIN | {"train": {"name": "2027.02"}}, "freeze lift stop"),
+        ("Environment", ROOT, {"tier": "UAT", "applications": {"payment": LEAK}}, "--instead-of payment"),
+        ("FreezeWindow", ROOT, AUDIT | {"environments": {"names": ["live"]}, "applications": ["issuer"]}, None),
+        ("FreezeWindow", "payments", AUDIT | {"applications": ["refunds"]}, None),
+        ("FreezeWindow", "payments", AUDIT | {"applications": ["payment"], "end": "2026-11-30T01:00:00"}, None),
+        ("FreezeWindow", "tools", AUDIT | {"applications": ["payment"]}, None),
+    ],
+)
+async def test_an_upgrade_lists_the_stops_with_a_wrong_name(world, kind, namespace, spec, found):
+    metadata = {"name": "stop", "namespace": namespace}
+    await world.write({"apiVersion": "lockflight.dev/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec})
+    fixes = [each["fix"] for each in await before_upgrade(world) if each["subject"] == f"{kind} stop"]
+    assert [found in each for each in fixes] == ([True] if found else [])
+    assert not [each for each in await before_upgrade(world, "-n", "cards") if "Unplaced" in each["reason"]]
+
+
+async def before_upgrade(world, *options):
+    result = await run_as(world, "petra", ["upgrade", "check", "-o", "json", *options])
+    return json.loads(result.stdout)["findings"]

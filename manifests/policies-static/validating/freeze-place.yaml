@@ -39,18 +39,18 @@ spec:
   - name: isTarget
     expression: |-
       namespaceObject.metadata.?labels[?'lockflight.dev/environment'].hasValue() && variables.stack != ''
-  - name: isHome
+  - name: isAllowed
     expression: |-
-      variables.place in [variables.stack, 'lockflight-system']
+      variables.place in [variables.stack, 'lockflight-system'] || has(object.restored)
   validations:
-  - expression: variables.isHome || !variables.isTarget
+  - expression: variables.isAllowed || !variables.isTarget
     messageExpression: |-
       'namespace ' + variables.place + ' is a target of stack ' + variables.stack
       + ', and a freeze stops nothing there: create it in namespace ' + variables.stack
     message: refused by lockflight-freeze-place
     reason: Invalid
   - expression: |-
-      variables.isHome || variables.isTarget || variables.place != 'default'
+      variables.isAllowed || variables.isTarget || variables.place != 'default'
     messageExpression: |-
       'namespace default is no stack, and a freeze stops nothing there: set metadata.namespace to its stack, or to lockflight-system for all stacks. If default is a stack, label it lockflight.dev/stack=default'
     message: refused by lockflight-freeze-place

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:445eccafd78e1c30672d40ee6b311f59e974641ad0288ea70759bcd9154fbefc '
+      'sha256:b3093b3477c7e7d1058fc87b14b274984ded87b78dfa34255d30ce1c233dff86 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -173,7 +173,7 @@ def _rule_objects() -> list[dict[str, Any]]:
 
 
 def _freeze_place() -> list[dict[str, Any]]:
-    """Only new ones, so that those that are stored can still be lifted and deleted.
+    """Only new ones, so that those that are stored can still be lifted, deleted, and restored from a backup.
 
     The API server cannot see Environments, and a stack need not have a label. So it refuses only the two places in
     which a freeze ends up by mistake. Anywhere else, the operator shows the phase NoStack.
@@ -187,16 +187,16 @@ def _freeze_place() -> list[dict[str, Any]]:
             "place": "request.?namespace.orValue('')",
             "stack": f"{labels}[?{literal(STACK_LABEL)}].orValue('')",
             "isTarget": f"{labels}[?{literal(ENVIRONMENT_LABEL)}].hasValue() && variables.stack != ''",
-            "isHome": f"variables.place in [variables.stack, '{ROOT_TOKEN}']",
+            "isAllowed": f"variables.place in [variables.stack, '{ROOT_TOKEN}'] || has(object.restored)",
         },
         [
             Check(
-                "variables.isHome || !variables.isTarget",
+                "variables.isAllowed || !variables.isTarget",
                 "'namespace ' + variables.place + ' is a target of stack ' + variables.stack + ', and a freeze stops "
                 "nothing there: create it in namespace ' + variables.stack",
             ),
             Check(
-                "variables.isHome || variables.isTarget || variables.place != 'default'",
+                "variables.isAllowed || variables.isTarget || variables.place != 'default'",
                 "'namespace default is no stack, and a freeze stops nothing there: set metadata.namespace to its "
                 f"stack, or to {ROOT_TOKEN} for all stacks. If default is a stack, label it {STACK_LABEL}=default'",
             ),

@@ -340,8 +340,10 @@ def _place(
     manifest = app.api.get(ENVIRONMENT, app.namespace, environment)
     entries = manifest["spec"].get("applications") or {}
     before = entries.get(application, {}).get("hold") if application else manifest["spec"].get("hold")
-    if application and hold and not hold.get("future") and not _is_known(manifest, application):
-        check_held_application(app, application, advice="if it is yet to come, add --future")
+    if application and hold and not hold.get("future"):
+        check_held_application(
+            app, parse(Environment, manifest), application, advice="if it is yet to come, add --future"
+        )
     if instead_of and (
         instead_of == application or _is_known(manifest, instead_of) or not _is_held(manifest, instead_of)
     ):

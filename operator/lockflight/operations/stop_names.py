@@ -3,7 +3,7 @@
 Whoever may not read what a name could stand for is not refused. The operator checks it then, and stops more.
 """
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -47,17 +47,19 @@ def check_freeze(app: Session, spec: FreezeWindowSpec, *, advice: str = "") -> N
         if tiers and selector.tiers and not selector.names and tiers.isdisjoint(selector.tiers):
             msg = f"tiers: no environment is in tier {' or '.join(selector.tiers)}, only in {listed(sorted(tiers))}"
             raise InputError(msg, field="tiers")
-        known = names_in(environments, ())
+        # First without applications, for those who may not read releases.
+        known = names_in(freeze.with_fields(spec=spec.with_fields(applications=())), environments, ())
         _refuse(mistakes_in(spec.with_fields(applications=()), known), known, advice)
         if spec.applications:
-            known = _with_applications(app, environments)
+            known = names_in(freeze, environments, _applications(app, environments))
             _refuse(mistakes_in(spec, known), known, advice)
 
 
-def check_held_application(app: Session, application: str, *, advice: str) -> None:
+def check_held_application(app: Session, held: Environment, application: str, *, advice: str) -> None:
     """Raise InputError unless the stack, or for a baseline any stack, has or had the application."""
     with suppress(ForbiddenError):
-        known = _with_applications(app, environments_in_scope(app))
+        environments = environments_in_scope(app)
+        known = {*names_in(held, environments, _applications(app, environments)), *(held.status.known_names or ())}
         _refuse(list(unknown_names(NameKind.APPLICATION, [application], known)), known, advice)
 
 
@@ -133,19 +135,25 @@ def _environments_of_stack(app: Session) -> Sequence[Environment]:
     raise InputError(msg, field="stack")
 
 
-def _with_applications(app: Session, environments: Sequence[Environment]) -> set[KnownName]:
-    releases = list_present(app, Release, None if app.namespace == app.root else app.namespace)
-    applications = {each.spec.application for each in releases}
-    # Most people may not list namespaces. An application is then known from its first release on.
+def readable_namespaces(app: Session, environments: Iterable[Environment]) -> dict[str, Sequence[str]]:
+    """The target namespaces by stack. Most people may not list them, and know an application from its first release."""
     with suppress(CliError):
-        bound = {stack: app.api.bound_namespaces(stack) for stack in {e.metadata.namespace for e in environments}}
-        applications.update(name for e in environments for name in applications_in(e, bound[e.metadata.namespace]))
-    return names_in(environments, applications)
+        return {stack: app.api.bound_namespaces(stack) for stack in {e.metadata.namespace for e in environments}}
+    return {}
+
+
+def _applications(app: Session, environments: Sequence[Environment]) -> Iterator[tuple[str, str]]:
+    releases = list_present(app, Release, None if app.namespace == app.root else app.namespace)
+    yield from ((each.metadata.namespace, each.spec.application) for each in releases)
+    bound = readable_namespaces(app, environments)
+    for environment in environments:
+        stack = environment.metadata.namespace
+        yield from ((stack, name) for name in applications_in(environment, bound.get(stack, ())))
 
 
 def _names_for(app: Session, freeze: FreezeWindow) -> set[KnownName]:
     environments = environments_in_scope(app)
-    known = _with_applications(app, environments) if freeze.spec.applications else names_in(environments, ())
+    known = names_in(freeze, environments, _applications(app, environments) if freeze.spec.applications else ())
     if freeze.spec.train is not None:
         known |= trains_in(calendars_in_scope(app, environments), (), freeze, app.now())
     return known

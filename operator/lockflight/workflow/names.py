@@ -1,6 +1,6 @@
 """The condition NamesKnown, which an object of any kind has while one of its names matches nothing."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from contextlib import nullcontext
 from datetime import timedelta
 from itertools import chain
@@ -17,9 +17,10 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.past import releases_of
 from lockflight.policy.changes.rest import is_moving
-from lockflight.policy.terms.references import ROLES, Named, applications_in, describe_unknown, references_of, roles_in
+from lockflight.policy.terms.references import ROLES, Named, describe_unknown, references_of, roles_in
 from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Severity
+from lockflight.workflow.runtime.context import applications_of
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.status import truncate, write_status
 
@@ -86,7 +87,7 @@ async def _describe(deps: Deps, obj: Living, max_age: timedelta) -> str:
         if named is Named.ENVIRONMENT:
             return environment_names(deps, namespace)
         if named is Named.APPLICATION:
-            return set(_applications(deps, namespace))
+            return {name for _, name in applications_of(deps, _environments(deps, namespace))}
         # The rules for all stacks are applied before the first stack, which brings their roles.
         names = {name for each in roles for name in each[named]}
         return names if names and _environments(deps, namespace) else set()
@@ -108,13 +109,6 @@ def environment_names(deps: Deps, namespace: str) -> set[str]:
     """The environments that an object in ``namespace`` can name, including those that cannot be read."""
     unreadable = deps.store.unreadable([Environment.__name__], namespace)
     return {each.metadata.name for each in _environments(deps, namespace)} | {key.name for key in unreadable}
-
-
-def _applications(deps: Deps, namespace: str) -> Iterator[str]:
-    for environment in _environments(deps, namespace):
-        stack = environment.metadata.namespace
-        yield from deps.store.applications(stack)
-        yield from applications_in(environment, (each.name for each in deps.store.namespaces_of(stack)))
 
 
 async def _roles(deps: Deps, namespace: str | None, max_age: timedelta) -> Mapping[Named, set[str]]:

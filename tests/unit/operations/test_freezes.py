@@ -18,6 +18,7 @@ from tests.unit.operations.desk import (
     in_root,
     model,
     release,
+    row,
     says,
 )
 
@@ -68,6 +69,9 @@ def test_a_freeze_has_what_was_asked_for(options, fields):
 )
 def test_which_freeze_says_the_same(existing, wanted, is_same):
     assert (freezes.same_freeze(Desk(freeze(**existing)), model(freeze(**wanted)).spec) is not None) is is_same
+
+
+STAGES = [environment(), environment("uat", row("1.0.0", place="uat", application="cards")), release("1.0.0")]
 
 
 def other(**spec):

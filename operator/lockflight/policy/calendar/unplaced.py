@@ -5,6 +5,7 @@ UAT and Production. The stop itself always applies as it is written, too. Theref
 the mistake has added, and needs no approval.
 """
 
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -24,6 +25,7 @@ from lockflight.policy.calendar.freezes import is_lifted
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.trains import trains
 from lockflight.policy.calendar.windows import Target, freeze_occurrences, freeze_selects
+from lockflight.policy.terms.edits import rejection_of
 from lockflight.policy.terms.references import nearest_name
 
 WIDENED_TIERS: Final = (Tier.UAT, Tier.PRODUCTION)
@@ -91,7 +93,7 @@ def mistakes_in(spec: FreezeWindowSpec, known: Collection[KnownName]) -> list[Mi
     """The mistakes in one version of a FreezeWindow. A name in ``futureNames`` is none."""
     future, selector = spec.future_names or (), spec.environments or Selector()
     mistakes = [
-        *_wrong_environments([each for each in selector.names if each not in future], selector.tiers, known),
+        *_wrong_environments([each for each in selector.names if each not in future], spec, known),
         *unknown_names(NameKind.APPLICATION, [each for each in spec.applications if each not in future], known),
     ]
     train = _train_of(spec)
@@ -149,12 +151,14 @@ def _uncorrected_holds(environment: Environment) -> list[str]:
     """The held names that have to be known.
 
     An approved hold stays in force until its removal is approved. It counts as corrected before that if the edit has
-    moved it to another name. Merely ending it is no correction.
+    moved it to another name. Merely ending it is no correction, and neither is an edit that was rejected.
     """
     holds = holds_in(environment)
     if not holds:
         return []
     approved, written = holds_in(as_approved(environment)), holds_in(as_written(environment))
+    if rejection_of(environment) is not None:
+        holds = written = holds | approved
 
     def is_moved(name: str) -> bool:
         reason = holds[name].reason
@@ -171,14 +175,17 @@ def unknown_names(kind: NameKind, names: Iterable[str], known: Collection[KnownN
             yield Mistake(kind, name, f"there is no {kind.lower()} {name}", _nearest(name, existing.values()))
 
 
-def _wrong_environments(names: Sequence[str], tiers: Sequence[Tier], known: Collection[KnownName]) -> Iterator[Mistake]:
+def _wrong_environments(
+    names: Sequence[str], spec: FreezeWindowSpec, known: Collection[KnownName]
+) -> Iterator[Mistake]:
+    tiers = (spec.environments or Selector()).tiers
     environments = [each for each in known if each.kind is NameKind.ENVIRONMENT]
     fitting = [each for each in environments if not tiers or each.tier is None or each.tier in tiers]
     for name in names:
         if any(each.name == name for each in fitting):
             continue
         its_tiers = sorted({each.tier.value for each in environments if each.name == name and each.tier})
-        problem = f"there is no environment {name}"
+        problem = f"there is no environment {name}{f' for {listed(spec.applications)}' if spec.applications else ''}"
         if its_tiers:
             wanted = " or ".join(tiers)
             problem = f"environment {name} is in tier {listed(its_tiers)}, but the freeze is only for tier {wanted}"
@@ -228,17 +235,52 @@ def names_to_remember(stop: Stop, found: Collection[KnownName]) -> tuple[KnownNa
     return tuple(sorted(kept, key=lambda each: (each.kind, each.name, each.tier or ""))) or None
 
 
-def names_in(environments: Iterable[Environment], applications: Iterable[str]) -> set[KnownName]:
-    """The environments, and all applications that run or ran there. ``applications`` have a release or a namespace."""
-    known, names = set[KnownName](), set(applications)
+def names_in(
+    stop: Stop, environments: Iterable[Environment], applications: Iterable[tuple[str, str]]
+) -> set[KnownName]:
+    """What a stop can name: the environments, and all applications that run or ran there.
+
+    ``applications`` have a release or a namespace, and each comes after the name of its stack.
+    """
+    by_stack = defaultdict[str, set[KnownName]](set)
+    for stack, name in applications:
+        by_stack[stack].add(KnownName(kind=NameKind.APPLICATION, name=name))
     for environment in environments:
-        status = environment.status
-        known.add(KnownName(kind=NameKind.ENVIRONMENT, name=environment.metadata.name, tier=environment.spec.tier))
-        names.update(each.application for each in environment.installed)
-        for rows in (status.unknown_targets, status.removed_targets, status.departures, status.renames):
-            names.update(each.application for each in rows or ())
-        names.update(each.former_name for each in status.renames or ())
-    return known | {KnownName(kind=NameKind.APPLICATION, name=name) for name in names}
+        meta = environment.metadata
+        by_stack[meta.namespace].add(KnownName(kind=NameKind.ENVIRONMENT, name=meta.name, tier=environment.spec.tier))
+        by_stack[meta.namespace].update(
+            KnownName(kind=NameKind.APPLICATION, name=each) for each in _ran_in(environment)
+        )
+    known = {each for names in by_stack.values() for each in names}
+    for version in versions_in_force([stop]) if isinstance(stop, FreezeWindow) else ():
+        known -= _out_of_reach(version.spec, by_stack.values())
+    return known
+
+
+def _ran_in(environment: Environment) -> Iterator[str]:
+    status = environment.status
+    for rows in (
+        environment.installed,
+        status.unknown_targets,
+        status.removed_targets,
+        status.departures,
+        status.renames,
+    ):
+        yield from (each.application for each in rows or ())
+    yield from (each.former_name for each in status.renames or ())
+
+
+def _out_of_reach(spec: FreezeWindowSpec, stacks: Collection[set[KnownName]]) -> set[KnownName]:
+    """If no stack with one of its applications has one of its environments: the environments of the other stacks.
+
+    Both names exist then, but a freeze for all stacks would still match nothing.
+    """
+    applications = {KnownName(kind=NameKind.APPLICATION, name=name) for name in spec.applications}
+    near = {each for names in stacks if names & applications for each in names if each.kind is NameKind.ENVIRONMENT}
+    wanted = (spec.environments or Selector()).names
+    if not near or not wanted or any(each.name in wanted for each in near):
+        return set()
+    return {each for names in stacks for each in names - near if each.kind is NameKind.ENVIRONMENT}
 
 
 def trains_in(
@@ -260,14 +302,12 @@ def trains_in(
 
 
 def _has_train(calendar: ReleaseCalendar, releases: Sequence[Release], stop: FreezeWindow, name: str) -> bool:
-    """The day is enough to tell the train, unless the name is that of another one, and this one never had it."""
+    """Whether the train of its day has that name, or had it when a release boarded."""
     train = identify(calendar, stop)
     if train is None:
         return any(is_same_train(calendar, stop, each) for each in former_trains(calendar, releases))
-    if train.name == name or trains(calendar).find_train(name, train.production) is None:
-        return True
     boarded = (row for release in releases for row in release.status.trains if row.name == name)
-    return any(is_same_train(calendar, stop, row) for row in boarded)
+    return train.name == name or any(is_same_train(calendar, stop, row) for row in boarded)
 
 
 def corrected(spec: FreezeWindowSpec, replacements: Sequence[tuple[str, KnownName]]) -> dict[str, object]:

@@ -10,7 +10,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType, RoleCount
 from lockflight.api.freezewindow import FreezeWindow, OnRunning, versions_in_force
 from lockflight.api.in_force import as_approved, has_edit
-from lockflight.api.promotion import Promotion
+from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.approvals.required import Count, merge_role_counts
@@ -72,8 +72,13 @@ def freezes_for_promotion(s: Snapshot, target: Target, now: datetime) -> FreezeS
 
 
 def unplaced_freezes(s: Snapshot) -> list[UnplacedStop]:
-    """Return the FreezeWindows with a wrong name, except those that a forecast has assumed to be lifted."""
-    return [each for each in s.unplaced if any(each.stop is freeze for freeze in s.freezes)]
+    """Return the FreezeWindows with a wrong name, except those that a forecast has assumed to be lifted.
+
+    What is being deployed has left with its train, so it is too late for a hold of a train, whichever it means.
+    """
+    is_waiting = s.promotion.status.phase in (None, Phase.WAITING, Phase.ON_HOLD)
+    freezes = [each for each in s.freezes if is_waiting or each.spec.train is None] if s.unplaced else []
+    return [each for each in s.unplaced if any(each.stop is freeze for freeze in freezes)]
 
 
 def freeze_exempts(s: Snapshot, freeze: FreezeWindow, now: datetime) -> bool:

@@ -37,9 +37,13 @@ def held_by_mistake(stops: Sequence[UnplacedStop]) -> Verdict:
 
 def describe_unplaced(found: UnplacedStop) -> str:
     """The mistakes, and the commands that end the wait. It follows a sentence that names the stop."""
+    return f"it stops more than it names in UAT and Production, because {found.problem}: {remedies(found)}"
+
+
+def remedies(found: UnplacedStop) -> str:
+    """The command that corrects the names, and the one that marks them as yet to come."""
     fix, future = correction(found).command, _mark_as_future(found)
-    otherwise = f"; if the name is right, and yet to come: {future}" if future else ""
-    return f"it stops more than it names, because {found.problem}: {fix}{otherwise}"
+    return f"{fix}; if the name is right, and yet to come: {future}" if future else f"{fix}"
 
 
 def correction(found: UnplacedStop) -> NextStep:

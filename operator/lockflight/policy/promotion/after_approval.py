@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from datetime import datetime
 
 from lockflight.api.common import RoleCount
-from lockflight.api.freezewindow import FreezeWindow, versions_in_force
+from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.obstacles import BlockingFreeze, ClosedGate
 from lockflight.policy.approvals.required import merge_role_counts, required_rule_approvals
 from lockflight.policy.calendar.freezes import freeze_key
@@ -63,7 +63,7 @@ def _blocking_freeze(s: Snapshot, freeze: FreezeWindow, span: Span | None, now: 
         end=span.end if span is not None and span.end != FOREVER else None,
         override=override_approvals(change, freeze) if change else (),
         override_requested=change is not None and bool(freezes_to_override(change, (freeze,))),
-        liftable=freeze in versions_in_force(s.freezes),
+        liftable=any(each.metadata.uid == freeze.metadata.uid for each in s.freezes),
         lift=approvals_for_lifting(freeze, s.effective),
     )
 

@@ -1,6 +1,6 @@
 """Looks up the names in freezes and holds, in the store. Does no I/O."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 
 from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
@@ -21,9 +21,8 @@ from lockflight.policy.calendar.unplaced import (
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.baselines import baseline_for_tier
-from lockflight.policy.terms.references import applications_in
 from lockflight.workflow.gather.rule_lookup import calendar_of
-from lockflight.workflow.runtime.context import ReadContext
+from lockflight.workflow.runtime.context import ReadContext, applications_of
 from lockflight.workflow.runtime.keys import Index
 
 
@@ -51,7 +50,7 @@ def names_for(context: ReadContext, stop: Stop) -> set[KnownName]:
     stack = None if stop.metadata.namespace == root else stop.metadata.namespace
     environments = [each for each in store.list(Environment, stack) if each.metadata.namespace != root]
     has_applications = any(kind is NameKind.APPLICATION for kind, _ in selected)
-    known = names_in(environments, _applications(context, environments) if has_applications else ())
+    known = names_in(stop, environments, applications_of(context, environments) if has_applications else ())
     missing = {name for kind, name in selected if kind is NameKind.ENVIRONMENT}
     for name in missing.difference(each.metadata.name for each in environments):
         if _had_environment(context, stack, name):
@@ -62,13 +61,6 @@ def names_for(context: ReadContext, stop: Stop) -> set[KnownName]:
         with store.without_tracking():
             known |= trains_in(calendars, tuple(store.list(Release, stack)), stop, context.now())
     return known
-
-
-def _applications(context: ReadContext, environments: Iterable[Environment]) -> Iterator[str]:
-    for environment in environments:
-        stack = environment.metadata.namespace
-        yield from context.store.applications(stack)
-        yield from applications_in(environment, (each.name for each in context.store.namespaces_of(stack)))
 
 
 def _had_environment(context: ReadContext, stack: str | None, name: str) -> bool:

@@ -1,15 +1,17 @@
 """What can be read without I/O: the store and the settings."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Protocol
 
 from lockflight.api.common import Tier
+from lockflight.api.environment import Environment
 from lockflight.api.git_servers import GitServerEntry
 from lockflight.api.profiles import PodAdditions
 from lockflight.policy.analysis.servers import MetricsServer
 from lockflight.policy.terms.persons import BUILT_IN, Persons
+from lockflight.policy.terms.references import applications_in
 from lockflight.workflow.runtime.store import Store
 
 
@@ -84,3 +86,11 @@ class ReadContext(Protocol):
 
     def now(self) -> datetime:
         """The time for which the snapshot is built."""
+
+
+def applications_of(context: ReadContext, environments: Iterable[Environment]) -> Iterator[tuple[str, str]]:
+    """The stack and the name of each application with a release, or with a namespace of one of the environments."""
+    for environment in environments:
+        stack = environment.metadata.namespace
+        prepared = applications_in(environment, (each.name for each in context.store.namespaces_of(stack)))
+        yield from ((stack, name) for name in (*context.store.applications(stack), *prepared))
