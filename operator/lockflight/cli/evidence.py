@@ -14,7 +14,7 @@ from lockflight.api.evidence import Evidence
 from lockflight.cli.commands import Command
 from lockflight.cli.readers import LEVELS, Format, ReportError, Source, Totals, judge, read_source
 from lockflight.cli.readers.files import MAX_BYTES, Report, check_size, count_tests, read_file
-from lockflight.cli.readers.kinds import FAILSAFE_SUMMARY, LOAD_TESTS
+from lockflight.cli.readers.kinds import LOAD_TESTS
 from lockflight.cli.readers.sarif import count_findings
 from lockflight.cli.readers.text import decode, quote
 from lockflight.cli.readers.xml_stream import MAX_DEPTH
@@ -79,16 +79,12 @@ def from_reports(kind: str, sources: Sequence[Source], fail_on: str = "error") -
 
 
 def _require_unit_tests(reports: Sequence[Report]) -> None:
-    """Raise ReportError for a load test, and if all reports are known to be of something else than unit tests."""
-    # Failsafe writes JUnit, so only the summary in the same folder shows that these are integration tests.
-    of_failsafe = {report.path.parent for report in reports if report.kind is FAILSAFE_SUMMARY}
+    """Raise ReportError for a load test, and if there are only scans."""
     tests = [report for report in reports if report.format is Format.TESTS]
     if load_test := next((report for report in reports if report.kind in LOAD_TESTS), None):
         path, what, fitting = load_test.path, "a load test", "performance"
     elif not tests:
         path, what, fitting = reports[0].path, "a scan", STATIC_ANALYSIS
-    elif all(report.path.parent in of_failsafe for report in tests):
-        path, what, fitting = tests[0].path.parent, "a run of Failsafe", "integration-tests"
     else:
         return
     name = quote(path, 300)

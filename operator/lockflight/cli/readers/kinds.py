@@ -51,13 +51,12 @@ XML_TESTS: Final = Kind(
     "a report of tests",
     Format.TESTS,
     (
-        r"<(?i:testsuites?|testrun|testng-results|test-(?:run|results|suite)|assemblies)(?![\w.-])",
+        r"<(?i:testsuites?|testrun|failsafe-summary|testng-results|test-(?:run|results|suite)|assemblies)(?![\w.-])",
         r"<assembly\s[^>]*\b(?:test-framework|total)\s*=",
         r"<robot(?![\w.-])(?![^>]*\sname\s*=)",
     ),
 )
 JMETER_XML: Final = Kind("JMeter's XML", Format.TESTS, (r"<testResults(?![\w.-])",))
-FAILSAFE_SUMMARY: Final = Kind("a summary of Failsafe", Format.TESTS, (r"<(?i:failsafe-summary)(?![\w.-])",))
 SARIF: Final = Kind(
     "a SARIF report",
     Format.SARIF,
@@ -107,7 +106,6 @@ _KINDS: Final = (
     _tests("Allure's XML", _JUNIT, r"<test-suite\s[^>]*allure", check=companions.ALLURE_XML),
     XML_TESTS,
     JMETER_XML,
-    FAILSAFE_SUMMARY,
     SARIF,
     Kind(
         "Cucumber's JSON",

@@ -462,14 +462,13 @@ def test_a_load_test_with_its_own_type_may_be_in_the_folder_of_the_unit_tests():
     assert create("--evidence all/k6.json --evidence performance=all/k6.json")[0] is None
 
 
-def test_a_scan_or_a_run_of_failsafe_alone_is_not_recorded_as_unit_tests():
-    Path("all/failsafe-reports").mkdir()
-    Path("all/failsafe-reports/TEST-ShopIT.xml").write_text(suite(case()))
-    Path("all/failsafe-reports/failsafe-summary.xml").write_text(failsafe())
-    for options, advice in (
-        ("--type unit-tests --sarif all/lint.sarif", "--type static-analysis"),
-        ("--junit all/failsafe-reports", "--type integration-tests"),
-    ):
-        recorded, outcome = attest(options)
-        assert (recorded, advice in outcome.stderr) == ([], True)
-    assert results(attest("--junit all")[0]) == "unit-tests=Passed"
+def test_a_scan_alone_is_not_recorded_as_unit_tests():
+    recorded, outcome = attest("--type unit-tests --sarif all/lint.sarif")
+    assert (recorded, "--type static-analysis" in outcome.stderr) == ([], True)
+
+
+def test_unit_tests_may_share_their_folder_with_the_results_of_failsafe():
+    Path("all/collected").mkdir()
+    Path("all/collected/TEST-ShopTest.xml").write_text(suite(case()))
+    Path("all/collected/failsafe-summary.xml").write_text(failsafe())
+    assert results(attest("--junit all/collected")[0]) == "unit-tests=Passed"
