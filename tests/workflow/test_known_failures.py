@@ -32,6 +32,10 @@ async def first_step(world, release):
 # Failed evidence
 
 
+def config_of(base):
+    return {"type": "Config", "basedOn": {"name": base}}
+
+
 async def signed_off_under_standard_change(company):
     await company.settle()
     await company.run("jo", "change new --release payments-1.0.1 --env production --standard patch-upgrade")
@@ -77,7 +81,7 @@ async def test_a_config_release_does_not_shed_the_failure_of_its_base(tmp_path):
     company = await live(tmp_path)
     base = await company.release("1.0.1", values=NEW_IMAGE, evidence=FAILED_SCAN)
     values = {"app": {**NEW_IMAGE["app"], "replicaCount": 3}}
-    release = await company.release("1.0.2", values=values, type="Config", basedOn={"name": base})
+    release = await company.release("1.0.2", values=values, **config_of(base))
     await company.change("chg", release, "HelmRollback", type="Standard", standardChangeRef={"name": "patch-upgrade"})
     await company.settle()
     waits_for = (await company.status("ChangeRequest", "chg"))["waitsFor"]
@@ -102,6 +106,49 @@ async def test_a_failure_of_any_type_needs_an_approval_since_and_is_an_exception
     assert await fake.phase(promotion) == "Succeeded"
     exceptions = (await says(fake, "jo", "report change chg-1")).partition("Exceptions")[2].partition("Who did what")[0]
     assert "e2e-tests Failed (reported by ci)" in exceptions
+
+
+@pytest.mark.parametrize("base_is_live", [False, True])
+async def test_a_failure_of_its_base_voids_the_approval_of_a_config_release_that_brings_it(fake, base_is_live):
+    await fake.environment("production", PRODUCTION)
+    base = await fake.release("1.0.0")
+    if base_is_live:
+        await fake.change("chg-0", base)
+        await fake.promote(base, "production")
+        await fake.settle()
+        await fake.approve("chg-0")
+        await fake.advance(minutes=1)
+    release = await fake.release("1.0.0+cfg.1", name="cfg", values={"app": {"greeting": "hi"}}, **config_of(base))
+    await fake.change("chg-1", release, "HelmRollback" if base_is_live else "Uninstall")
+    await fake.settle()
+    await fake.approve("chg-1")
+    await fake.settle()
+    await fake.attest(base, "e2e-tests", "Failed")
+    await fake.settle()
+    promotion = await fake.promote(release, "production")
+    await fake.advance(minutes=1)
+    if not base_is_live:
+        assert await fake.gate(promotion, "ChangeControl") == "ApprovalsMissing"
+        assert "evidence e2e-tests, says ci" in await says(fake, "alice", "approve chg-1 --role cab")
+        await fake.advance(minutes=1)
+    assert await fake.phase(promotion) == "Succeeded"
+
+
+async def test_an_upgrade_keeps_the_approval_of_a_config_release_whose_base_had_failed(fake: FakeWorld):
+    await fake.environment("production", PRODUCTION)
+    base = await fake.release("1.0.0", evidence=FAILED_SCAN)
+    release = await fake.release("1.0.0+cfg.1", name="cfg", values={"app": {"greeting": "hi"}}, **config_of(base))
+    await fake.change("chg-1", release)
+    await fake.settle()
+    await fake.approve("chg-1")
+    await fake.settle()
+    status = await fake.status("ChangeRequest", "chg-1")
+    assert status["earlierEvents"].pop("baseFailures")
+    await fake.write_status("ChangeRequest", "chg-1", status)
+    await fake.restart()
+    promotion = await fake.promote(release, "production")
+    await fake.advance(minutes=1)
+    assert await fake.phase(promotion) == "Succeeded"
 
 
 # Crashes
@@ -170,6 +217,66 @@ async def test_neither_a_restart_nor_removing_what_crashes_nor_a_withdrawn_appro
     await world.minutes(15)
     assert (await world.health())[0]["state"] == "Gone"
     assert await world.gate(promotion, "Soak") == "CrashesUnseen"
+
+    world._read = read
+    await replace_in_integration(world)
+    assert await world.gate(promotion, "Soak") == "CrashesUnseen"
+
+
+async def replace_in_integration(world):
+    del world.pods[HERE]
+    fix = await world.promote(await world.release("1.0.1"), "integration")
+    await world.minutes(15)
+    assert await world.phase(fix) == "Succeeded"
+
+
+async def test_the_fix_that_replaces_it_upstream_does_not_send_the_crashing_release_to_production():
+    world, promotion = await crashing_after_approval("alice")
+    await replace_in_integration(world)
+    assert (await world.running("production"), await world.gate(promotion, "Soak")) == ({}, "CrashesUnseen")
+
+    (soak,) = (each for each in (await world.status("Promotion", promotion))["gates"] if each["name"] == "Soak")
+    assert "this version kept crashing in integration" in await says(world, "alice", soak["steps"][0]["command"])
+    await world.advance(minutes=1)
+    assert await world.phase(promotion) == "Succeeded"
+
+
+async def test_a_release_that_was_verified_upstream_after_it_was_replaced_needs_no_further_approval():
+    world = Running()
+    await world.environment("integration", INTEGRATION)
+    await world.environment("uat", UAT | {"promotesFrom": ["integration"]})
+    await world.environment("production", PRODUCTION | {"promotesFrom": ["uat"]})
+    release = await world.release("1.0.0")
+    await world.promote(release, "integration")
+    await world.change("chg", release)
+    await world.settle()
+    await world.approve("chg")
+    await world.settle()
+    world.crash()
+    await world.minutes(6)
+    await replace_in_integration(world)
+    tested = await world.promote(release, "uat")
+    await world.settle()
+    await world.sign_off(tested, "bea")
+    promotion = await world.promote(release, "production")
+    await world.advance(minutes=1)
+    assert await world.phase(promotion) == "Succeeded"
+
+
+async def test_crashes_that_no_regular_check_has_seen_yet_stop_the_start():
+    world = Running()
+    await world.environment("integration", INTEGRATION)
+    await world.environment("production", PRODUCTION | {"promotesFrom": ["integration"]})
+    release = await world.release("1.0.0")
+    await world.promote(release, "integration")
+    await world.change("chg", release, schedule=SCHEDULE)
+    promotion = await world.promote(release, "production")
+    await world.settle()
+    await world.approve("chg")
+    await world.minutes(1)
+    world.crash()
+    await world.advance(minutes=32)
+    assert (await world.running("production"), await world.gate(promotion, "Soak")) == ({}, "CrashesUnseen")
 
 
 async def test_an_emergency_does_not_wait_for_crashes_that_begin_after_its_approval():

@@ -35,6 +35,9 @@ class EarlierEvents(Schema):
     """The rejections, failed deployments, and rollbacks from before the change. Later ones are among knownFailures."""
 
     ids: Annotated[tuple[ObjectName, ...], Field(max_length=MAX_KNOWN_FAILURES)] = Field((), description="Their IDs.")
+    base_failures: Annotated[tuple[ObjectName, ...], Field(max_length=MAX_KNOWN_FAILURES)] | None = Field(
+        None, description="IDs of the failed evidence that the bases of its Config releases had at that time."
+    )
 
 
 class EvidenceFailure(Schema):

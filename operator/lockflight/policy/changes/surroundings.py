@@ -7,13 +7,14 @@ from typing import Final
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.history import CandidateTerms, EventType, HistoryEvent
-from lockflight.api.release import Release, ReleaseType
+from lockflight.api.release import Release
 from lockflight.api.release_record import AdverseEvent
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.approvals.failures import evidence_failures
 from lockflight.policy.calendar.aboard import is_drop, place_of, stops_in_force
 from lockflight.policy.changes.adverse import is_about
 from lockflight.policy.changes.past import bad_reviews, hold_event, stamped
+from lockflight.policy.changes.route_status import config_bases
 
 _ROUTINE_IN_TESTS: Final = (EventType.FAILED, EventType.BACKED_OUT, EventType.ROLLED_BACK)
 
@@ -121,11 +122,11 @@ def predecessor_setbacks(
             yield event.with_fields(type=EventType.PREDECESSOR_REJECTED, at=event.at or each.at)
         else:
             yield event.with_fields(predecessor=True)
-    base = release.spec.based_on.name if release.spec.based_on and release.spec.type is ReleaseType.CONFIG else None
+    bases = [each.metadata.name for each in config_bases(release, {each.metadata.name: each for each in siblings})]
     others = [review for each in changes for review in bad_reviews(each)]
     for earlier in (each for each in siblings if each.spec.version in covered):
         others += [hold_event(earlier, earlier.hold)] if earlier.hold else []
-        for failure in evidence_failures(earlier) if earlier.metadata.name in (candidate, base) else ():
+        for failure in evidence_failures(earlier) if earlier.metadata.name in (candidate, *bases) else ():
             failed = HistoryEvent(type=EventType.FAILED, stack=stack, release=earlier.metadata.name)
             others.append(failed.with_fields(comment=f"evidence {failure.type}, says {failure.by or 'its build'}"))
     yield from (each.with_fields(predecessor=True) for each in others)

@@ -4,15 +4,16 @@ The crashes void no approval, because the test environment may be at fault. One 
 the gate opens without it when they stop.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.common import ChangeType, Tier
-from lockflight.api.health import HealthState, InterruptionCause, TargetHealth
+from lockflight.api.health import HealthState, Interruption, InterruptionCause, TargetHealth
 from lockflight.api.next_steps import StepAction
 from lockflight.api.promotion import WaitingFor
+from lockflight.api.release import Passage
 from lockflight.policy.approvals.decisions import change_approvals_for_target, how_to_approve
 from lockflight.policy.approvals.required import barred_from_approving
 from lockflight.policy.changes.fixes.acceptance import accepting_roles
@@ -39,12 +40,15 @@ def with_crashes(soaked: Verdict, inputs: GateInput, now: datetime) -> Verdict:
         return soaked
     since, places = crashes[-1][0], ", ".join(dict.fromkeys(name for _, name in crashes))
     problem = f"{inputs.release.metadata.name} has kept crashing in {places} since {format_utc(since)}"
+    if any(each.name == crashes[-1][1] and each.running_since is None for each in inputs.release.status.environments):
+        problem = f"{inputs.release.metadata.name} kept crashing in {places} from {format_utc(since)} until it left"
+    repair = "get it running there without crashes"
     # Gate ChangeControl waits for approvals that are still to come, and their authors read of the crashes.
     undecided = passed(f"{soaked.message}; {problem}, so only an approval since then lets it in")
     if change is None:
         return undecided
     if change.spec.type is ChangeType.STANDARD:
-        message = f"{problem}, which a standard change does not cover: remove the cause, or create a normal change"
+        message = f"{problem}, which a standard change does not cover: {repair}, or create a normal change"
         way_on = normal_change_step(change, message)
         requester = WaitingFor(who="requester", what=way_on.what)
         return waiting(reasons.CRASHES_UNSEEN, message, waiting_for=[requester]).opened_by(way_on)
@@ -68,7 +72,7 @@ def with_crashes(soaked: Verdict, inputs: GateInput, now: datetime) -> Verdict:
         kubectl=how_to_approve(whole, role, whole.status.plan_digest),
     )
     message = (
-        f"{problem}, and nobody has approved it since: remove the cause, or, if the release is not at fault, have it "
+        f"{problem}, and nobody has approved it since: {repair}, or, if the release is not at fault, have it "
         f"approved once more with {command}"
     )
     approver = WaitingFor(who=role, what=f"one more approval of {name}")
@@ -76,24 +80,43 @@ def with_crashes(soaked: Verdict, inputs: GateInput, now: datetime) -> Verdict:
 
 
 def _crashes_upstream(inputs: GateInput) -> Iterator[tuple[datetime, str]]:
-    """Since when, and in which environment, for each cluster in which it keeps crashing.
+    """Since when, and in which environment, for each cluster in which it was not seen to stop crashing.
 
-    The proof joins the interruptions of all clusters, so it only tells where to look.
+    While it runs there, its proof only tells where to look, because that joins the interruptions of all clusters.
     """
-    for name, upstream in inputs.snapshot.upstream.items():
-        passage, environment = find_passage(inputs.snapshot, name), upstream.environment
-        if passage is None or environment is None or upstream.spec.tier is Tier.LOCAL:
-            continue
-        targets = (each for each in environment.status.targets if each.release == inputs.release.metadata.name)
-        for health in filter(None, map(environment.health_of, targets)) if current_interruption(passage) else ():
-            if (since := _crashing_since(health)) is not None:
-                yield since, name
+    s, release = inputs.snapshot, inputs.release.metadata.name
+    shared = {name: each.environment for name, each in s.upstream.items() if each.spec.tier is not Tier.LOCAL}
+    passages = list(filter(None, (find_passage(s, name) for name in shared)))
+    last_verified = max((each.verified_at for each in passages if each.verified_at), default=_LONG_AGO)
+    for passage in passages:
+        found: Iterable[datetime | None] = ()
+        if passage.running_since is None:
+            found = [_crashing_until_replaced(passage, last_verified)]
+        elif current_interruption(passage) and (environment := shared[passage.name]) is not None:
+            targets = (each for each in environment.status.targets if each.release == release)
+            found = map(_crashing_since, filter(None, map(environment.health_of, targets)))
+        yield from ((since, passage.name) for since in found if since is not None)
 
 
 def _crashing_since(health: TargetHealth) -> datetime | None:
-    """Scaling down or deleting what keeps crashing does not show that it would have stopped."""
     if health.crashes is not None and health.crashes.is_lasting:
         return health.crashes.since
-    series = (each for each in health.interruptions if each.cause is InterruptionCause.CRASHING)
-    cut_short = (each.since for each in series if each.until is not None and health.since - each.until < _MAX_PAUSE)
-    return max(cut_short, default=None) if health.state is HealthState.GONE else None
+    return _crashing_until_gone(health.interruptions, health.since) if health.state is HealthState.GONE else None
+
+
+def _crashing_until_gone(interruptions: Iterable[Interruption], gone_at: datetime) -> datetime | None:
+    """Scaling down or deleting what keeps crashing does not show that it would have stopped."""
+    series = (each for each in interruptions if each.cause is InterruptionCause.CRASHING)
+    return max((each.since for each in series if each.until and gone_at - each.until < _MAX_PAUSE), default=None)
+
+
+def _crashing_until_replaced(passage: Passage, last_verified: datetime) -> datetime | None:
+    """Nor does a rollback, or the deployment of its fix. A later test in any upstream environment takes over."""
+    if not passage.interruptions or passage.replaced_at is None or passage.replaced_at < last_verified:
+        return None
+    last = passage.interruptions[-1]
+    if last.until is not None and last.until < passage.replaced_at:
+        return None
+    if last.cause is InterruptionCause.GONE:
+        return _crashing_until_gone(passage.interruptions, last.since)
+    return last.since if last.cause is InterruptionCause.CRASHING else None

@@ -12,7 +12,7 @@ def merge_interruptions(interruptions: Iterable[Interruption]) -> tuple[Interrup
     given = sorted(interruptions, key=lambda each: (each.since, each.cause))
     merged: list[Interruption] = []
     for each in (each for each in given if each.until is not None):
-        if merged and each.since <= _end(merged[-1]):
+        if merged and _continues(merged[-1], each):
             merged[-1] = _joined(merged[-1], each)
         else:
             merged.append(each)
@@ -36,6 +36,12 @@ def with_brief_outage(ended: tuple[Interruption, ...], since: datetime, until: d
         since, until = _end(ended[-1]), _end(ended[-1]) + (until - since)
     brief = Interruption(cause=InterruptionCause.BRIEFLY_NOT_READY, since=since, until=until)
     return merge_interruptions((*ended, brief))
+
+
+def _continues(earlier: Interruption, later: Interruption) -> bool:
+    """That a release crashed until it was scaled down has to stay known, so those two are not joined."""
+    is_stopped = (earlier.cause, later.cause) == (InterruptionCause.CRASHING, InterruptionCause.GONE)
+    return later.since < _end(earlier) if is_stopped else later.since <= _end(earlier)
 
 
 def _end(interruption: Interruption) -> datetime:

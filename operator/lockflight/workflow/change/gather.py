@@ -33,6 +33,7 @@ from lockflight.policy.calendar.unplaced import stand_ins_for
 from lockflight.policy.calendar.windows import Target
 from lockflight.policy.changes.adverse import standard_objection, with_voiding_events
 from lockflight.policy.changes.back_out import first_rollback
+from lockflight.policy.changes.base_failures import with_base_failures
 from lockflight.policy.changes.base_release import is_overtaken
 from lockflight.policy.changes.bulk import next_free_slot, schedule_conflicts
 from lockflight.policy.changes.change import observed_approvals
@@ -149,6 +150,9 @@ async def with_plans(  # noqa: PLR0913
     for each in (each for each in releases if each.status.digest):
         events[each.metadata.namespace] += await adverse_events(deps, each, change)
     change = with_inherited_pauses(with_voiding_events(change, events), events, promotions)
+    configs = [each for each in releases if each.spec.based_on]
+    siblings = (deps.store.siblings(each.metadata.namespace, each.spec.application) for each in configs)
+    change = with_base_failures(change, zip(configs, siblings, strict=True))
     failures = known_failures(change, releases, promotions)
     change = change.with_fields(status=change.status.with_fields(known_failures=failures or None))
     plans, problems = plans_of(change, release, assessed, effective_environments, kept_environments)

@@ -32,7 +32,6 @@ from lockflight.policy.changes.standard import is_unfit
 from lockflight.policy.environments.effective import allowed_attempts, merge_baseline
 from lockflight.policy.environments.handovers import awaiting_new_name, lost_fixes
 from lockflight.policy.environments.running import TargetHistory
-from lockflight.policy.environments.soak_time import current_interruption
 from lockflight.policy.environments.targets import revisions_from_status
 from lockflight.policy.environments.waves import promotions_in
 from lockflight.policy.snapshot import (
@@ -234,8 +233,7 @@ def _with_environment(context: ReadContext, objects: Objects, snapshot: Snapshot
         bool(destinations)
         or snapshot.promotion.metadata.uid == PLANNED_UID
         or has_emergency
-        or (release is not None and any(each.skipped_sign_offs for each in release.status.environments))
-        or (release is not None and any(map(current_interruption, release.status.environments)))
+        or (release is not None and any(e.skipped_sign_offs or e.interruptions for e in release.status.environments))
         or (release is not None and (release.spec.type is ReleaseType.HOTFIX or may_have_withdrawn_results(release)))
     )
     upstream = _upstream_environments(context, objects, effective, all_upstream=all_upstream)

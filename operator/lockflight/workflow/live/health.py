@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 
 from lockflight.api import reasons
-from lockflight.api.common import STACK_LABEL, Manifest, parse_duration
+from lockflight.api.common import STACK_LABEL, Manifest, Tier, parse_duration
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.health import HealthState, TargetHealth
 from lockflight.api.promotion import Action, Promotion
@@ -68,8 +68,8 @@ async def check_health(
     return written
 
 
-async def check_health_before_start(deps: Deps, promotion: Promotion) -> None:
-    """Check the targets whose soak the promotion relies on, or ends. Raises PortError only for the former.
+async def check_health_before_start(deps: Deps, promotion: Promotion, *, is_urgent: bool = False) -> None:
+    """Check the targets that the promotion relies on, or whose soak it ends. Raises PortError only for the former.
 
     The regular check can be a minute old, and after a restart as old as the last operator.
     """
@@ -78,11 +78,13 @@ async def check_health_before_start(deps: Deps, promotion: Promotion) -> None:
     if release is None or promotion.status.execution is not None:
         return
     environments = tuple(deps.store.list(Environment, stack))
-    rules = (effective_environment(deps, each) for each in environments)
+    rules = [effective_environment(deps, each) for each in environments]
     soaks_in = {each.name: each.promotes_from for each in rules if parse_duration(each.spec.soak or "0s")}
-    relies_on_soak = name in soaks_in and promotion.spec.action is Action.DEPLOY
+    # Crashes keep planned work out of production even without a soak.
+    minds_crashes = not is_urgent and any(each.name == name and each.spec.tier is Tier.PRODUCTION for each in rules)
+    relies_on_health = (name in soaks_in or minds_crashes) and promotion.spec.action is Action.DEPLOY
     # A route may skip the environments that are directly upstream.
-    upstream = _upstream_of(deps, name, environments) if relies_on_soak else set()
+    upstream = _upstream_of(deps, name, environments) if relies_on_health else set()
     for environment in environments:
         targets = environment.targets_of(release.spec.application)
         if environment.metadata.name in upstream:

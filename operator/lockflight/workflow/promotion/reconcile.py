@@ -154,7 +154,7 @@ async def _reconcile_waiting(deps: Deps, promotion: Promotion) -> datetime | Non
             return await _keep_waiting(deps, snapshot, verdicts, decision)
         if isinstance(decision, Finish):
             return await _decide_from_fresh_reads(deps, promotion, may_start=False)
-    await check_health_before_start(deps, promotion)
+    await check_health_before_start(deps, promotion, is_urgent=any(map(is_emergency, snapshot.changes)))
     target = _target(snapshot)
     async with _exclusive_target(deps, promotion, target) as exclusive:
         if not exclusive:
