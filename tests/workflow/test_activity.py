@@ -63,6 +63,20 @@ async def test_an_activity_has_the_same_life_cycle_as_a_release(fake: FakeWorld)
     assert sealed["activity"]["kind"] == "DRExercise"
 
 
+async def test_a_deferred_activity_begins_once_the_question_is_answered(fake: FakeWorld) -> None:
+    await raised(fake)
+    await fake.approve("chg-1")
+    await fake.approve("chg-1", "bob", decision="Withdrawn", deferred=True, comment="Who is on call?")
+    await fake.advance(hours=1)
+    found = await status(fake)
+    assert (await authorized(fake), found["phase"]) == (("False", "ChangeDeferred"), "Scheduled")
+    assert found["nextSteps"][0]["command"] == "lockflight -n payments change answer chg-1 --comment ANSWER"
+    answer = {"role": "requester", "by": "lena", "generation": 1, "answers": [1], "comment": "Olga"}
+    await fake.write_status("ChangeRequest", "chg-1", {"submissions": [answer]})
+    await fake.settle()
+    assert await authorized(fake) == ("True", "Authorized")
+
+
 async def test_an_edited_activity_needs_new_approvals(fake: FakeWorld) -> None:
     await raised(fake, start=-1)
     await fake.approve("chg-1")

@@ -7,7 +7,7 @@ import pytest
 from lockflight.api.auditrecord import AuditAction
 from tests.workflow import test_bulk as bulk
 from tests.workflow.company import live
-from tests.workflow.fixes import candidate_approved
+from tests.workflow.fixes import candidate_approved, replacement
 from tests.workflow.terminal import run_as
 from tests.workflow.world import PRODUCTION
 
@@ -48,10 +48,10 @@ async def paused(fake, kind, rules=PRODUCTION):
     await pause(fake, kind)
 
 
-async def next_change(fake, name="new", **spec):
+async def next_change(fake, name="new", release=RELEASE, strategy="Uninstall"):
     """An approved change, and its promotion."""
-    await fake.change(name, RELEASE, **spec)
-    promotion = await fake.promote(RELEASE, "production", name=name, changeRequestRef={"name": name})
+    await fake.change(name, release, strategy)
+    promotion = await fake.promote(release, "production", name=name, changeRequestRef={"name": name})
     await fake.settle()
     await fake.approve(name)
     await fake.settle()
@@ -244,6 +244,99 @@ async def test_a_rollback_waits_neither_for_another_change_nor_for_an_answer(fak
     await fake.approve("back")
     await fake.settle()
     assert await fake.phase(promotion) == "Succeeded"
+
+
+@pytest.mark.parametrize("kind", PAUSES)
+async def test_a_pipeline_that_waits_for_the_next_change_waits_for_the_pause(fake, kind):
+    async def authorized():
+        conditions = (await fake.status("ChangeRequest", "new"))["conditions"]
+        return next(each["reason"] for each in conditions if each["type"] == "Authorized")
+
+    await paused(fake, kind)
+    await cancel(fake)
+    await fake.change("new", RELEASE)
+    await fake.settle()
+    await fake.approve("new")
+    await fake.settle()
+    assert await authorized() == PAUSES[kind]
+    await say(fake, *ENDS[kind])
+    assert await authorized() == "Authorized"
+
+
+async def paused_after_integration(fake, kind):
+    """A Config release takes the images of its base, which therefore has to have run somewhere."""
+    await fake.environment("integration", {"tier": "Integration"})
+    await paused(fake, kind, PRODUCTION | {"promotesFrom": ["integration"]})
+
+
+async def config_of(fake, base=RELEASE, number=1):
+    spec = {"type": "Config", "basedOn": {"name": base}, "values": {"app": {"replicas": number + 1}}}
+    await fake.settle()
+    return await fake.release(f"1.0.0+cfg.{number}", name=f"{RELEASE}-cfg.{number}", **spec)
+
+
+@pytest.mark.parametrize("end", [cancel, delete])
+@pytest.mark.parametrize("kind", PAUSES)
+async def test_a_config_release_inherits_a_pause_and_the_printed_step_ends_it(fake, kind, end):
+    await paused_after_integration(fake, kind)
+    await end(fake)
+    promotion = await next_change(fake, release=await config_of(fake, await config_of(fake), 2))
+    assert (await fake.gate(promotion, "ChangeControl"), await fake.running("production")) == (PAUSES[kind], {})
+
+    person, line = ENDS[kind]
+    assert (await first_step(fake, promotion))["command"] == f"lockflight -n payments {line}"
+    await say(fake, person, line)
+    assert await fake.phase(promotion) == "Succeeded"
+    events = (each.spec.facts["adverseEvent"] for each in fake.records(AuditAction.ADVERSE_EVENT))
+    assert [each.get("liftedBy") for each in events] == [None, person]
+
+
+@pytest.mark.parametrize("kind", PAUSES)
+async def test_a_config_release_goes_on_once_the_pause_is_ended_in_the_change_of_its_base(fake, kind):
+    await paused_after_integration(fake, kind)
+    promotion = await next_change(fake, release=await config_of(fake))
+    assert await fake.gate(promotion, "ChangeControl") == PAUSES[kind]
+    person, line = ENDS[kind]
+    await say(fake, person, line.replace("new", "old"))
+    assert await fake.phase(promotion) == "Succeeded"
+
+
+async def test_the_config_release_of_what_has_gone_live_inherits_no_pause(fake):
+    await fake.environment("production", PRODUCTION)
+    await next_change(fake, "first", await fake.release("1.0.0"))
+    await fake.advance(days=3)
+    await pause(fake, "hold")
+    assert await fake.phase(await next_change(fake, "values", await config_of(fake), "HelmRollback")) == "Succeeded"
+
+
+@pytest.mark.parametrize("kind", PAUSES)
+async def test_a_later_build_inherits_no_pause(fake, kind):
+    await paused(fake, kind)
+    assert await fake.phase(await next_change(fake, release=await fake.release("1.1.0"))) == "Succeeded"
+
+
+@pytest.mark.parametrize(
+    ("kind", "line"),
+    [
+        ("hold", "change hold chg-2 --reason Unsafe"),
+        ("condition", "approve chg-2 --condition 'Only after the backup' --yes"),
+        ("deferral", "cab defer chg-2 --reason 'Who is on call?' --yes"),
+    ],
+)
+async def test_a_late_fix_inherits_the_pause_of_its_candidate(tmp_path, kind, line):
+    company = await live(tmp_path)
+    await candidate_approved(company)
+    await company.run("sam" if kind == "hold" else "alice", line)
+    late = await replacement(company)
+    await company.sign_off(f"{late}-system-test", "quinn", "qa")
+    await company.run("cora", f"approve {late}-production --role cab --yes")
+    await company.accept(late, "business")
+    await company.until("2027-02-23")
+    assert await company.running("production") == {"app": "1.0.0"}
+    assert await company.gate(f"{late}-production", "ChangeControl") == PAUSES[kind]
+
+    await company.run(ENDS[kind][0], ENDS[kind][1].replace("new", f"{late}-production").replace("ANSWER", "Olga"))
+    assert await company.running("production") == {"app": "1.1.1"}
 
 
 async def test_the_rejection_of_a_twin_voids_the_approvals_until_people_have_seen_it(fake):

@@ -7,7 +7,7 @@ from lockflight.api.common import ChangeType
 from lockflight.operations.decisions import Vote
 from lockflight.operations.matters import APPROVED, WITHDRAWN, Matter
 from lockflight.operations.session import Session
-from lockflight.policy.changes.answers import standing_deferrals
+from lockflight.policy.changes.answers import open_deferrals
 from lockflight.policy.changes.asked import roles_required
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 
@@ -22,7 +22,7 @@ def warnings_for(app: Session, matter: Matter, vote: Vote, user: str) -> Iterato
             yield f"change {name} has been carried out, and this does not take back what was done under it"
         return
     person, persons = vote.on_behalf_of or user, matter.persons or BUILT_IN
-    is_approved = change.status.phase is ChangePhase.SCHEDULED and not standing_deferrals(change)
+    is_approved = change.status.phase is ChangePhase.SCHEDULED and not open_deferrals(change)
     if vote.choice == WITHDRAWN and is_approved and _is_approved_without(change, matter, person, persons):
         stop = app.command(f"change hold {name} --reason WHY")
         yield f"this does not stop {name}, which has enough approvals without yours: to stop it, run {stop}"

@@ -548,6 +548,21 @@ def test_an_author_can_submit_a_change_and_answer_its_deferral(world: World) -> 
     world.append("jo", change, "submissions", {"role": "requester", "comment": "Because", "answers": [0]})
 
 
+def test_an_author_ends_inherited_deferrals_and_holds_but_no_condition_and_no_hold_of_an_open_change(
+    world: World,
+) -> None:
+    change = world.planned()
+    source = {"id": "a", "stack": STACK, "environments": ["production"], "change": "old", "earlierApprovals": 0}
+    kinds = ({"type": "Deferred"}, {"type": "Held"}, {"type": "Condition"}, {"type": "Held", "openIn": STACK})
+    world.observe(change, inheritedPauses=[{"number": n, **source, **each} for n, each in enumerate(kinds, 100)])
+    for number in (102, 103, 104):
+        with pytest.raises(RefusedError, match="answers can only name deferrals"):
+            world.append("jo", change, "submissions", {"role": "requester", "answers": [number]})
+    world.append("jo", change, "submissions", {"role": "requester", "answers": [100, 101]})
+    world.append_entries("alice", change, entry() | {"confirms": [102]})
+    world.append_entries("bob", change, entry(decision="Withdrawn") | {"takesBack": [102]})
+
+
 def test_an_object_with_a_stored_placeholder_can_still_be_edited(world: World) -> None:
     change = world.make("changerequests", "operator", title="TITLE")
     edited = world.send("jo", "PATCH", change.path, {"spec": {"reason": "WHY is explained in PAY-7"}}, MERGE_PATCH)

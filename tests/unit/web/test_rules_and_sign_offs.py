@@ -89,6 +89,35 @@ async def test_its_author_takes_back_a_condition_by_name_and_keeps_the_approval(
     assert api.get("ChangeRequest", "payments", "chg-1042")["status"]["approvals"][-1]["takesBack"] == [0]
 
 
+@pytest.mark.parametrize(
+    ("decision", "button", "more"),
+    [
+        ("Rejected", "Reject: final", {"comment": "Unsafe"}),
+        ("Deferred", "Defer", {"comment": "Who is on call?"}),
+        ("Approved", "Approve", {"condition": "after the backup"}),
+    ],
+)
+async def test_an_approver_can_say_no_to_a_change_that_has_its_approvals(
+    api: KubeApi, opened: Open, decision: str, button: str, more: dict[str, str]
+) -> None:
+    change, alice = api.get("ChangeRequest", "payments", "chg-1042"), await opened("alice")
+    change["status"] |= {
+        "phase": "Scheduled",
+        "requiredApprovals": [{"role": "cab", "count": 2}],
+        "missingApprovals": [],
+    }
+    api.put(change)
+    assert f'value="{decision}">{button}<' in await (await alice.get(BASE + CHANGE)).text()
+    assert "Reject: final" not in await text(await opened("carol"), CHANGE)
+
+    await decide(alice, CHANGE, "cab", decision, digest("plans chg-1042"), 2, **more)
+    (entry,) = api.get("ChangeRequest", "payments", "chg-1042")["status"]["approvals"]
+    assert entry["comment"].endswith(*more.values())
+
+    api.put({**change, "status": change["status"] | {"phase": "Review"}})
+    assert "Reject: final" not in await text(alice, CHANGE)
+
+
 TWO_ROLES = {"exit": {"signOffs": [{"role": "business", "count": 2}, {"role": "qa", "count": 1}]}}
 
 

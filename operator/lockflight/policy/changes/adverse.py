@@ -123,6 +123,11 @@ def is_about(event: AdverseEvent, release: Release) -> bool:
     return event.release_digest == release.status.digest and not is_other_build(event.build, release)
 
 
+def is_passed_on(event: AdverseEvent, release: Release) -> bool:
+    """Whether it is a pause of another release, which a change for this one inherits."""
+    return event.event.type in PAUSES and not is_about(event, release)
+
+
 def _may_be_about(event: AdverseEvent, release: Release, names: Sequence[str]) -> bool:
     """An unreadable record may not tell its digest. Then its subject does, or else what existed at its time."""
     if event.release_digest != UNKNOWN_DIGEST:
@@ -175,7 +180,7 @@ def standard_objection(
     Empty if a standard change may cover it. ``change`` is that standard change, if it exists yet.
     """
     environment = effective.name
-    for each in events:
+    for each in (each for each in events if not is_passed_on(each, release)):
         kind = each.event.type
         # Test environments are there for failures, and for rehearsing a rollback.
         is_routine = kind in (*_FAILURES, EventType.ROLLED_BACK) and not _concerns(each, [environment])

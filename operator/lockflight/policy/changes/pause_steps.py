@@ -1,13 +1,28 @@
-"""The steps that end the deferrals of a change, and the holds that it has inherited. Its gate gives the same ones."""
+"""The wait for the deferrals of a change and for the holds that it has inherited, and the steps that end them."""
 
 from collections.abc import Iterator
 
+from lockflight.api import reasons
 from lockflight.api.change_records import REQUESTER as REQUESTER_ROLE
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.next_steps import REQUESTER, NextStep, StepAction, StepObject
+from lockflight.api.promotion import WaitingFor
 from lockflight.policy.changes.answers import inherited_holds, open_deferrals
 from lockflight.policy.terms.kubectl import append_command
 from lockflight.policy.terms.steps import name_of, patch_spec, step
+from lockflight.policy.terms.verdicts import Verdict, waiting
+
+
+def held_or_deferred(change: ChangeRequest) -> Verdict | None:
+    """The verdict on planned work under a change that has inherited a hold, or has an open deferral."""
+    holds, answers = list(inherited_hold_steps(change)), list(answer_steps(change))
+    if not (holds or answers):
+        return None
+    causes = [f"{each.why}: {each.command}" for each in holds]
+    causes += [f"change {change.metadata.name} waits for an answer ({each.why}): {each.command}" for each in answers]
+    people = [WaitingFor(who=REQUESTER, what=each.what) for each in (*holds, *answers)]
+    reason = reasons.OTHER_CHANGE_HELD if holds else reasons.CHANGE_DEFERRED
+    return waiting(reason, "; ".join(causes), waiting_for=people).opened_by(*holds, *answers)
 
 
 def unhold_step(change: ChangeRequest | StepObject, why: str) -> NextStep:
@@ -29,7 +44,7 @@ def inherited_hold_steps(change: ChangeRequest) -> Iterator[NextStep]:
     holds, meta = inherited_holds(change), change.metadata
     for each in (each for each in holds if each.open_in):
         twin = StepObject.model_construct(kind=change.kind, namespace=each.open_in or "", name=each.change)
-        yield unhold_step(twin, f"change {each.change} for the same release is on hold ({each.text})")
+        yield unhold_step(twin, f"change {meta.name} has inherited the hold of change {each.change} ({each.text})")
     if passed_on := [each for each in holds if not each.open_in]:
         causes = dict.fromkeys(f"change {each.change} ({each.text})" for each in passed_on)
         yield step(

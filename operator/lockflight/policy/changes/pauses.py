@@ -1,9 +1,9 @@
 """Holds, conditions, and deferrals say "not yet". Such a pause belongs to the release, and ends only by name.
 
 A change shows its pauses as adverse events, which the audit trail keeps when the change is canceled or deleted. Every
-other change for that release and environment inherits them in its status. People end them there as they would end the
-change's own, and that lifts the event for all changes. Only the hold of a change that is still open has to be ended in
-that change, because it can be set there again and again.
+other change for that release and environment inherits them in its status, and so do the changes for its Config releases
+and its late fixes. People end them there as they would end the change's own, and that lifts the event for all changes.
+Only the hold of a change that is still open has to be ended in that change, because it can be set there again.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -17,9 +17,11 @@ from lockflight.api.pauses import FIRST_INHERITED, MAX_INHERITED, InheritedPause
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.api.release_record import AdverseEvent
+from lockflight.api.routes import Replacement, RouteKind
 from lockflight.policy.approvals.conditions import enforced_conditions
 from lockflight.policy.changes.answers import all_deferrals, answers_to
 from lockflight.policy.changes.past import event_in_change, stamped
+from lockflight.policy.changes.route_status import config_bases, earlier_candidates
 from lockflight.policy.terms.companions import has_ended
 
 PAUSES: Final = (EventType.HELD, EventType.CONDITION, EventType.DEFERRED)
@@ -106,6 +108,12 @@ def is_carried_out(change: ChangeRequest) -> bool:
     return all(f"{stack}{name}" in finished for stack in stacks for name in _environments(change))
 
 
+def is_planned_work(change: ChangeRequest) -> bool:
+    """Whether it has yet to be carried out, and its status shows that it is neither an emergency nor a rollback."""
+    is_rollback = change.status.route is not None and change.status.route.kind is RouteKind.ROLLBACK
+    return not (change.spec.type is ChangeType.EMERGENCY or is_rollback or is_carried_out(change))
+
+
 def _environments(change: ChangeRequest) -> list[str]:
     """While a bulk change is planned, each has its stack before it."""
     return list(dict.fromkeys(name.rpartition("/")[2] for name in change.spec.environments))
@@ -145,6 +153,33 @@ def with_open_holds(events: Mapping[str, AdverseEvent], shown: Iterable[AdverseE
     held = (each for each in shown if each.open_in)
     current = {each.id: {name: getattr(each, name) for name in ("open_in", "release_digest", "build")} for each in held}
     return {key: each.with_fields(**current[key]) if key in current else each for key, each in events.items()}
+
+
+# What a release inherits
+
+
+def forerunners(release: Release, wanted: Replacement | None, releases: Mapping[str, Release]) -> list[Release]:
+    """The releases whose pauses it inherits: those of which it only changes the values, and those that it replaces.
+
+    ``wanted`` is the place that its change asks for. Any other later build inherits nothing.
+    """
+    bases = config_bases(release, releases)
+    places = [
+        (release, wanted),
+        *((each, each.status.route.replaces) for each in (release, *bases) if each.status.route),
+    ]
+    candidates = [each for fix, place in places if place for each in earlier_candidates(fix, place, releases)]
+    found = (*bases, *candidates, *(base for each in candidates for base in config_bases(each, releases)))
+    return list({each.metadata.name: each for each in found if each.status.digest}.values())
+
+
+def passed_on_by(forerunner: Release, events: Iterable[AdverseEvent]) -> Iterator[AdverseEvent]:
+    """The pauses among its events, except where it has gone live. New values bring it no further there."""
+    live = {each.name for each in forerunner.status.environments if each.verified_at and not each.rolled_back_at}
+    for each in events:
+        environments = tuple(name for name in each.environments if name not in live)
+        if each.event.type in PAUSES and environments:
+            yield each.with_fields(environments=environments)
 
 
 # What a change inherits

@@ -15,9 +15,12 @@ from lockflight.api.common import ChangeType, Meta, Ref, Tier, find
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Outcome, Phase, Promotion, PromotionSpec
 from lockflight.api.release import Obstacle, Release
+from lockflight.policy.approvals.conditions import describe_unmet
 from lockflight.policy.approvals.evidence import comes_from_git_server, evidence_status, required_evidence
 from lockflight.policy.changes.fixes.acceptance import judge_losses
 from lockflight.policy.changes.fixes.record import losses_shown
+from lockflight.policy.changes.pause_steps import held_or_deferred
+from lockflight.policy.changes.pauses import is_planned_work
 from lockflight.policy.changes.replacement import replaced_by
 from lockflight.policy.gates import artifacts, evaluate, evaluate_one, source
 from lockflight.policy.gates.bypass import skips
@@ -207,6 +210,8 @@ def check_authorized(
         )
     if not targets:
         return waiting(reasons.NOT_AUTHORIZED, "the environments in spec.environments do not exist")
+    if (paused := _paused(targets[0].change)) is not None:
+        return paused
     if blocking := [each.message for each in status.undoes or () if each.blocks]:
         return waiting(waiting_reason(status.undoes or ()), "; ".join(blocking[:3]))
     verdicts = ((s, row) for s in targets for row in evaluate(_still_asked(gates, s), s, now))
@@ -223,6 +228,15 @@ def check_authorized(
             message = f"promotion {meta.name} waits for {names}: lockflight -n {meta.namespace} why {meta.name}"
             return waiting(waits_for[0][1], message, next_check)
     return passed("the change may be carried out now", reasons.AUTHORIZED, next_check)
+
+
+def _paused(change: ChangeRequest | None) -> Verdict | None:
+    """Deferrals and inherited pauses leave a change approved, because a rollback under it does not wait for them."""
+    if change is None or not is_planned_work(change):
+        return None
+    if unmet := change.status.unmet_conditions:
+        return waiting(reasons.CONDITION_UNMET, f"it has inherited the condition {describe_unmet(change, unmet)}")
+    return held_or_deferred(change)
 
 
 def why_replaced(change: ChangeRequest, targets: Sequence[Snapshot], now: datetime) -> str | None:

@@ -13,7 +13,6 @@ from lockflight.api.environment_rules import RATIFICATION, REVIEW, Debt
 from lockflight.api.next_steps import DELIVERY_TEAM, REQUESTER, NextStep, StepAction
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
-from lockflight.api.routes import RouteKind
 from lockflight.policy.approvals.conditions import how_to_confirm, list_conditions
 from lockflight.policy.approvals.decisions import how_to_approve, how_to_review
 from lockflight.policy.approvals.required import barred_from_reviewing
@@ -30,7 +29,7 @@ from lockflight.policy.changes.leaving import cancel_step, instead_of_edit, make
 from lockflight.policy.changes.lifecycle import asked_to_accept, asked_to_approve, asked_to_confirm
 from lockflight.policy.changes.outcome import actual_outcome
 from lockflight.policy.changes.pause_steps import answer_steps, inherited_hold_steps, unhold_step
-from lockflight.policy.changes.pauses import is_carried_out
+from lockflight.policy.changes.pauses import is_planned_work
 from lockflight.policy.changes.readiness import why_not_ready
 from lockflight.policy.changes.review import owes_security_impact, review_command_for
 from lockflight.policy.environments.running import TargetHistory
@@ -216,11 +215,9 @@ def reschedule_step(change: ChangeRequest) -> NextStep:
 
 def _pauses(change: ChangeRequest) -> Iterator[NextStep]:
     """An emergency or a rollback waits for no answer, so its deferral only matters while it lacks approvals."""
-    is_rollback = change.status.route is not None and change.status.route.kind is RouteKind.ROLLBACK
-    is_planned_work = not (is_emergency(change) or is_rollback or is_carried_out(change))
-    if is_planned_work:
+    if is_planned_work(change):
         yield from inherited_hold_steps(change)
-    if is_planned_work or roles_asked(change.status):
+    if is_planned_work(change) or roles_asked(change.status):
         yield from answer_steps(change)
 
 

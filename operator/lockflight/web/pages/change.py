@@ -23,22 +23,25 @@ from lockflight.insight.views.drift import FINDING_HEADERS, drift_lines, finding
 from lockflight.operations.agenda import read_histories
 from lockflight.operations.matters import (
     APPROVALS,
+    REJECTED,
     REVIEW,
     SETBACKS,
     Matter,
     actual_outcome,
     offered_outcomes,
     review_warning,
+    why_closed,
 )
 from lockflight.operations.rejections import rejections_to_accept
 from lockflight.policy.account.course import review_acts
 from lockflight.policy.account.request import SKIPPED
 from lockflight.policy.account.statements import HISTORY, Part, by_label
-from lockflight.policy.changes.answers import rejecting_entry
-from lockflight.policy.changes.asked import roles_to_accept_rejections
+from lockflight.policy.changes.answers import open_deferrals, rejecting_entry
+from lockflight.policy.changes.asked import roles_required, roles_to_accept_rejections
 from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.lifecycle import asked_to_accept, asked_to_approve, asked_to_confirm
+from lockflight.policy.changes.pauses import is_carried_out
 from lockflight.policy.changes.review import owes_security_impact, review_command_for
 from lockflight.policy.terms.debts import open_debts
 from lockflight.policy.terms.rights import APPROVE
@@ -74,6 +77,8 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
     own_index = matter.last_index(visit.person.name)
     fates = objects.fates(stacks).of_change(change) if change.status.used_by else ()
     withdrawal = await decisions.withdrawal(visit, matter) if _can_start(change) else None
+    asked = await decisions.panel(visit, stack, asked_to_approve(change, material.release), matter)
+    objecting = await decisions.panel(visit, stack, () if asked.roles else _may_object(change, matter), matter)
     return visit.page(
         "change.html",
         status=status,
@@ -98,7 +103,9 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         reviews=[view.describe_act(act) for act in review_acts(change)],
         finding_headers=FINDING_HEADERS,
         findings=finding_rows(change, visit.zone),
-        panel=await decisions.panel(visit, stack, asked_to_approve(change, material.release), matter),
+        panel=objecting if objecting.roles else asked,
+        is_asked=bool(asked.roles),
+        has_deferred=any(each.by == visit.person.name for each in open_deferrals(change)),
         confirming=await decisions.panel(visit, stack, asked_to_confirm(change, material.release), matter),
         accepting=await decisions.panel(visit, stack, asked_to_accept(change, material.release), matter),
         losses=awaiting_acceptance(change),
@@ -130,6 +137,15 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         if is_in_review and not owes_ratification(change)
         else f"lockflight -n {stack} approve {name} --role ROLE",
     )
+
+
+def _may_object(change: ChangeRequest, matter: Matter) -> list[DecisionRequest]:
+    """Until it is carried out, every approver can say no, also if nobody is waiting for their decision."""
+    is_open = _can_start(change) and not (
+        is_carried_out(change) or owes_ratification(change) or why_closed(matter, REJECTED)
+    )
+    needs = roles_required(change.status) if is_open and not _is_being_rejected(change) else ()
+    return [DecisionRequest(need.role, APPROVE, 1, matter.barred, frozenset()) for need in needs]
 
 
 def _may_accept_rejections(change: ChangeRequest, matter: Matter) -> list[DecisionRequest]:

@@ -11,10 +11,11 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Promotion
-from lockflight.api.release import RESTORED_FROM_ANNOTATION, EarlierPassage, Release, ResolvedImage
+from lockflight.api.release import RESTORED_FROM_ANNOTATION, EarlierPassage, Release, ReleaseType, ResolvedImage
 from lockflight.api.release_record import AdverseEvent, RecordedPromotion, UsedVersion
 from lockflight.policy.approvals.lasting import earlier_passage, passages_of_pruned
 from lockflight.policy.changes.adverse import adverse_entries, standing_events
+from lockflight.policy.changes.pauses import forerunners, passed_on_by
 from lockflight.policy.terms.services import names_in_stack, service_of
 from lockflight.ports.audit import read_pruned
 from lockflight.ports.errors import PortError, TamperedError
@@ -30,7 +31,26 @@ class ArchiveNeededError(Exception):
 
 
 async def adverse_events(deps: Deps, release: Release, change: ChangeRequest | None) -> tuple[AdverseEvent, ...]:
-    """What stands against the release, for a decision on ``change``. The objects may be ahead of the audit trail."""
+    """What stands against the release, for a decision on ``change``: also the pauses that other releases pass on."""
+    events = {each.id: each for each in await _standing_events(deps, release, change)}
+    for forerunner in _forerunners(deps, release, change) if change is not None else ():
+        passed_on = passed_on_by(forerunner, await _standing_events(deps, forerunner, change))
+        events |= {each.id: each for each in passed_on if each.id not in events}
+    return tuple(events.values())
+
+
+def _forerunners(deps: Deps, release: Release, change: ChangeRequest) -> list[Release]:
+    store, stack = deps.store, release.metadata.namespace
+    if release.spec.type is not ReleaseType.CONFIG and change.spec.replaces is None and release.status.route is None:
+        return []
+    # Only those that are found wake the change, not every new build.
+    with store.without_tracking():
+        found = forerunners(release, change.spec.replaces, store.siblings(stack, release.spec.application))
+    return [each for one in found if (each := store.get(Release, stack, one.metadata.name))]
+
+
+async def _standing_events(deps: Deps, release: Release, change: ChangeRequest | None) -> tuple[AdverseEvent, ...]:
+    """The objects may be ahead of the audit trail."""
     records = await deps.audit.release_records(release.metadata.namespace)
     shown = shown_events(deps, release, besides=change)
     names = names_of(deps, release)

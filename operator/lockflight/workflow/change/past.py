@@ -15,6 +15,7 @@ from lockflight.policy.approvals.lasting import rejection_subject, rejects_other
 from lockflight.policy.calendar.aboard import stops_in_force
 from lockflight.policy.calendar.boarding import UnknownTrain
 from lockflight.policy.calendar.times import InvalidTime
+from lockflight.policy.changes.adverse import is_passed_on
 from lockflight.policy.changes.change import with_unseen_crashes
 from lockflight.policy.changes.change_route import route_of_change
 from lockflight.policy.changes.past import (
@@ -131,7 +132,9 @@ async def _predecessor_setbacks(deps: Deps, change: ChangeRequest, releases: Seq
 async def _adverse_events(deps: Deps, change: ChangeRequest, release: Release) -> list[HistoryEvent]:
     """Those outside the change, under the name that their content has now. Raises PortError."""
     events = await adverse_events(deps, release, change)
-    others = (each.event for each in events if each.source_uid != change.metadata.uid)
+    others = (
+        each.event for each in events if each.source_uid != change.metadata.uid and not is_passed_on(each, release)
+    )
     return [each.with_fields(release=each.release and release.metadata.name) for each in others]
 
 
