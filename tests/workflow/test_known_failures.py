@@ -108,17 +108,31 @@ async def test_a_failure_of_any_type_needs_an_approval_since_and_is_an_exception
     assert "e2e-tests Failed (reported by ci)" in exceptions
 
 
+async def in_integration(world, version, **spec):
+    release = await world.release(version, **spec)
+    await world.promote(release, "integration")
+    await world.advance(minutes=1)
+    return release
+
+
+async def base_in_integration(world, **spec):
+    await world.environment("integration", INTEGRATION)
+    await world.environment("production", PRODUCTION | {"promotesFrom": ["integration"]})
+    return await in_integration(world, "1.0.0", **spec)
+
+
 @pytest.mark.parametrize("base_is_live", [False, True])
 async def test_a_failure_of_its_base_voids_the_approval_of_a_config_release_that_brings_it(fake, base_is_live):
-    await fake.environment("production", PRODUCTION)
-    base = await fake.release("1.0.0")
+    base = await base_in_integration(fake)
     if base_is_live:
         await fake.change("chg-0", base)
         await fake.promote(base, "production")
         await fake.settle()
         await fake.approve("chg-0")
         await fake.advance(minutes=1)
-    release = await fake.release("1.0.0+cfg.1", name="cfg", values={"app": {"greeting": "hi"}}, **config_of(base))
+    release = await in_integration(
+        fake, "1.0.0+cfg.1", name="cfg", values={"app": {"greeting": "hi"}}, **config_of(base)
+    )
     await fake.change("chg-1", release, "HelmRollback" if base_is_live else "Uninstall")
     await fake.settle()
     await fake.approve("chg-1")
@@ -135,9 +149,10 @@ async def test_a_failure_of_its_base_voids_the_approval_of_a_config_release_that
 
 
 async def test_an_upgrade_keeps_the_approval_of_a_config_release_whose_base_had_failed(fake: FakeWorld):
-    await fake.environment("production", PRODUCTION)
-    base = await fake.release("1.0.0", evidence=FAILED_SCAN)
-    release = await fake.release("1.0.0+cfg.1", name="cfg", values={"app": {"greeting": "hi"}}, **config_of(base))
+    base = await base_in_integration(fake, evidence=FAILED_SCAN)
+    release = await in_integration(
+        fake, "1.0.0+cfg.1", name="cfg", values={"app": {"greeting": "hi"}}, **config_of(base)
+    )
     await fake.change("chg-1", release)
     await fake.settle()
     await fake.approve("chg-1")

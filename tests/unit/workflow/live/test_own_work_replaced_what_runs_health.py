@@ -298,7 +298,7 @@ async def test_a_check_neither_overwrites_a_later_one_nor_reaches_another_enviro
     ("to", "given", "soak", "checked"),
     {
         "it relies on a soak": ("last", {}, "1h", ["first", "production"]),
-        "there is no soak": ("last", {}, None, []),
+        "crashes count even without a soak": ("last", {}, None, ["first", "production"]),
         "a rollback relies on none": ("last", {"action": "Rollback"}, "1h", []),
         "it has started": ("last", {"started": NOW}, "1h", []),
         "its release was deleted": ("last", {"release_name": "api-0.1.0"}, "1h", []),
@@ -319,6 +319,12 @@ async def test_which_targets_are_checked_before_a_promotion_starts(to, given, so
     scene.cluster.requests.clear()
     await check_health_before_start(scene.deps, promotion)
     assert bool(scene.cluster.requests) == (len(checked) == 2)
+
+
+async def test_an_emergency_without_a_soak_does_not_wait_for_a_check_upstream():
+    scene = Scene(builders.environment("last", promotesFrom=["production"]))
+    await check_health_before_start(scene.deps, builders.promotion(to="last", release_name="api-1.0.0"), is_urgent=True)
+    assert not any(each.status.health for each in scene.deps.store.list(Environment))
 
 
 async def test_environments_that_promote_from_each_other_are_checked_once():
