@@ -71,7 +71,7 @@
   old name, the rejections of the same release, and the last version that ran. It moves no target, and gives no old
   name to another service.
 30: The simulation checks each start against misspelled and contradictory freezes and holds, waiting edits of the
-  calendar, open conditions, deferrals, and holds of any change for the release, rejected sign-offs, submitted late
-  fixes, incidents of what it requires, failed evidence, crashes in UAT, and a Helm test that found nothing to run. It
-  has one stack, so no freeze is in a wrong namespace. It leaves open what stops a Config release of what production
-  runs, and lets a deferral end with any later decision of its author.
+  calendar, a move that names no train, open conditions, deferrals, and holds of any change for the release, rejected
+  sign-offs, submitted late fixes, incidents of what it requires, failed evidence, crashes in UAT, and a Helm test that
+  found nothing to run. It has one stack, so no freeze is in a wrong namespace. It leaves open what stops a Config
+  release of what production runs, and lets a deferral end with any later decision of its author.

@@ -98,7 +98,7 @@ NEVER_ALONE = {
         Concurrency="Measuring MetricsUnavailable Overtaken QueuedBehindPromotion TestInProgress Unhealthy",
         Drift="DriftChanged",
         Evidence="HistoryDiverged ReviewsNotRead ScanOutdated",
-        Order="AlreadyManaged NeverVerifiedInEnvironment UpstreamSignOffRejected",
+        Order="AlreadyManaged NeverVerifiedInEnvironment",
         Provenance="ProvenanceMissing SignaturesUnreadable",
         Requires="BreaksDependent CompanionFailed CompanionGoesFirst CompanionsWithoutOrder "
         "RequirementChanging RequirementNotMet RequirementNotVerified",

@@ -79,6 +79,7 @@ def test_the_plots_about_the_past_of_a_service_reach_their_stops_and_their_ways_
         "a freeze with a wrong pair of tier and name",
         "a misspelled hold",
         "a waiting postponement",
+        "a misnamed train",
         "critical date",
         "a submitted late fix",
         "deferral",

@@ -49,6 +49,9 @@ class Rulers(Team):
         elif what == "later hour":
             moves = [each | {"production": f"{each['production'][:10]}T14:00:00"} for each in spec["movedTrains"]]
             name, fields = CALENDAR, {"train": spec["train"] | {"production": "+0bd 14:00"}, "movedTrains": moves}
+        elif what == "misnamed train":
+            move = {"name": "2027.99", "production": f"{release_day + timedelta(days=7)}T09:00:00", "reason": "a typo"}
+            name, fields = CALENDAR, {"movedTrains": [*spec["movedTrains"], move]}
         elif what == "later train":
             train = calendar.train(calendar.not_missed(0, now - timedelta(days=2)))
             if any(each["name"] == train.name for each in spec["movedTrains"]):

@@ -216,12 +216,15 @@ _PLOTS: tuple[tuple[Callable[..., _Plot], *tuple[str, ...]], ...] = (
     (_Author.crashing,),
     (_Author.incident_of_what_it_requires,),
 )
+_ONLY_PLAIN = ((_Author.delayed_train, "misnamed train", "undo"),)
+"""An obedient user cannot know which train was meant."""
 _WITH_LEDGER = (_Author.misspelled_hold, _Author.incident_of_what_it_requires)
 
 
 def history_of(seed: int) -> History:
-    method, *arguments = _PLOTS[seed % len(_PLOTS)]
-    if seed < len(_PLOTS):
+    plain = (*_PLOTS, *_ONLY_PLAIN)
+    method, *arguments = plain[seed] if seed < len(plain) else _PLOTS[seed % len(_PLOTS)]
+    if seed < len(plain):
         plot = method(_PlainAuthor(seed), *arguments)
         return after_first_train(WITH_TWO_APPLICATIONS if method in _WITH_LEDGER else Settings(), *plot.stop, *plot.end)
     author = _Author(seed)

@@ -99,6 +99,9 @@ class User:
         if choice := re.search(r"several changes match \(.*, (\S+)\)", step.get("why", "")):
             # Only people know which of them does not apply.
             line = re.sub(r"\bCHANGE\b", choice[1], line)
+        if other := re.search(r"only deploys new values or reverts drift; otherwise, run (.+)", step.get("why", "")):
+            # A twin of the change under which it went live has nothing left to do.
+            line = other[1] if is_live(self.model, self.release) else line
         unknown = {*PLACEHOLDER.findall(line)} - _TYPED.keys()
         is_possible = person is not None and line and not unknown
         self.model.expect(19, f"{kind} can be done", is_possible, f"{step.get('who')} cannot do {step}")

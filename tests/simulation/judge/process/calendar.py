@@ -82,6 +82,11 @@ class Calendar:
     def number_of(self, name: str) -> int:
         return next(number for number in self.numbers() if self.train(number).name == name)
 
+    def misnames_a_train(self, now: datetime) -> bool:
+        """Whether a move to a day that is yet to come names no train."""
+        names = {name for name, to in self._moves.items() if to.date() > self.day_of(now)}
+        return any(all(self.train(number).name != name for number in range(0, 52, self.sprints)) for name in names)
+
     def boarded(self, created: datetime) -> int:
         """The first train whose cut-off follows."""
         return next(number for number in self.numbers() if created < self.train(number).cut_off)

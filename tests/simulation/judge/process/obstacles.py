@@ -407,6 +407,8 @@ class Case:
                 yield Obstacle(28, "a held train", "its train is on hold")
         if self._is_postponed():
             yield Obstacle(30, "a waiting postponement", "an edit that would delay its train waits for approval")
+        if facts.calendar.misnames_a_train(self.now) or facts.edited_calendar.misnames_a_train(self.now):
+            yield Obstacle(30, "a misnamed train", "a move names no train, and may be meant for this one")
         strict, opposite = (Reading(facts, self.now, is_strict=each) for each in (True, not self.is_strict))
         for change in facts.changes.values():
             if change.spec.get("replaces", {}).get("release") != release.name:

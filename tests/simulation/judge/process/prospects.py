@@ -151,6 +151,9 @@ class _Way:
         release, change, spec = self.release, self.last_change, self.last_change.spec if self.last_change else {}
         is_emergency = spec.get("type") == "Emergency"
         ordinary = {"Hotfix": "Hotfix", "Config": "Values"}.get(release.spec.get("type"), "Train")
+        if ordinary == "Values" and self.facts.releases[release.base] not in self.production.verified:
+            # It brings new code, too.
+            ordinary = "Train"
         ordinary = "Rollback" if self.goes_back else ordinary
         if self.change is not None and ordinary == "Hotfix" and spec["type"] == "Normal" and "hotfix" not in spec:
             return {"Hotfix", "Train"}
