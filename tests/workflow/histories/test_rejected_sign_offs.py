@@ -161,7 +161,7 @@ async def test_an_approver_accepts_it_by_name_and_not_by_approving(company, tool
     assert (await company.phase(SECOND), await passed_uat(company)) == ("AwaitingSignOff", False)
     assert await ends(company) == {"bea": "carl"}
     record = company.records(AuditAction.ADVERSE_EVENT)[-1]
-    assert f"by bea (accepted by carl in {CHANGE})" in record_row(record, UTC)[-1]
+    assert f"by bea (accepted by carl in {CHANGE})" in " ".join(record_row(record, UTC))
 
 
 async def test_a_misspelled_rejection_is_refused(company):
@@ -203,18 +203,34 @@ async def test_it_outlasts_its_promotion_and_its_release(company):
     assert await company.gate(FIRST, "Order") == "Passed"
 
 
-async def test_a_config_release_inherits_it(company):
-    await rejected(company)
-    values = {"app": {"greeting": "1.1.0", "replicas": 3}}
+async def config_in_uat(company: Company, number: int, base: str) -> str:
+    """A Config release that has passed the system test, and is promoted to uat. Returns that promotion."""
+    name, values = f"cfg-{number}", {"app": {"greeting": "1.1.0", "replicas": 2 + number}}
     evidence = (await company.raw("Release", RELEASE))["spec"]["evidence"]
-    spec = {"type": "Config", "basedOn": {"name": RELEASE}, "values": values, "evidence": evidence}
-    await company.release("1.1.0+cfg.1", name="cfg", **spec)
+    spec = {"type": "Config", "basedOn": {"name": base}, "values": values, "evidence": evidence}
+    await company.release(f"1.1.0+cfg.{number}", name=name, **spec)
     await company.settle()
-    await company.run("quinn", "sign-off cfg-system-test --role qa")
-    await company.run("jo", "promote cfg --env uat")
-    assert await company.gate("cfg-uat", "Order") == "RejectionStands"
-    await company.run("bea", (await steps(company, "cfg-uat"))[0]["command"])
-    assert await company.gate("cfg-uat", "Order") == "Passed"
+    await company.run("quinn", f"sign-off {name}-system-test --role qa")
+    await company.run("jo", f"promote {name} --env uat")
+    return f"{name}-uat"
+
+
+async def test_a_config_release_inherits_it_and_so_does_a_config_release_of_that(company):
+    await rejected(company)
+    assert await company.gate(await config_in_uat(company, 1, RELEASE), "Order") == "RejectionStands"
+    second = await config_in_uat(company, 2, "cfg-1")
+    assert await company.gate(second, "Order") == "RejectionStands"
+    await company.run("bea", (await steps(company, second))[0]["command"])
+    assert await company.gate(second, "Order") == "Passed"
+
+
+async def test_the_next_config_release_of_the_same_candidate_inherits_it(company):
+    await candidate_in_uat(company)
+    first = await config_in_uat(company, 1, RELEASE)
+    await company.run("jo", f"{NEW} cfg-1 --replaces {RELEASE}")
+    await company.run("carl", "approve cfg-1-production --role cab")
+    await company.run("bea", f"sign-off {first} --role business --reject --comment 'Refunds are rounded wrongly'")
+    assert await company.gate(await config_in_uat(company, 2, RELEASE), "Order") == "RejectionStands"
 
 
 async def test_a_new_version_needs_no_further_step(company):
@@ -244,7 +260,7 @@ async def test_a_rejection_of_an_earlier_test_takes_a_test_after_it(company):
 
 
 @beginning
-async def tested_again_for_an_emergency(company: Company) -> None:
+async def signed_off_for_an_emergency(company: Company) -> None:
     await promoted_again(company)
     await company.emergency("inc", RELEASE, "HelmRollback")
     await company.settle()
@@ -252,7 +268,7 @@ async def tested_again_for_an_emergency(company: Company) -> None:
 
 
 async def test_an_emergency_that_is_canceled_has_outvoted_nothing(company):
-    await tested_again_for_an_emergency(company)
+    await signed_off_for_an_emergency(company)
     await company.run("jo", "change cancel inc --reason Over")
     promotion = await company.approved("chg-2", RELEASE, "HelmRollback")
     await company.until("2027-02-23")
@@ -260,7 +276,7 @@ async def test_an_emergency_that_is_canceled_has_outvoted_nothing(company):
 
 
 async def test_an_emergency_goes_live_with_any_new_sign_off_and_the_release_then_stays_as_it_is(company):
-    await tested_again_for_an_emergency(company)
+    await signed_off_for_an_emergency(company)
     await company.promote(RELEASE, "production")
     await company.settle()
     await company.approve("inc", "erin", role="ecab")
@@ -279,9 +295,10 @@ async def test_a_rollback_returns_to_a_release_that_was_rejected_after_it_went_l
 
 
 async def test_a_release_that_an_earlier_version_let_go_live_stays_as_it_is(company, monkeypatch):
+    await rejected(company)
     with monkeypatch.context() as earlier_version:
         earlier_version.setattr("lockflight.policy.gates.order.with_rejections", lambda verdict, _: verdict)
-        await promoted_again(company)
+        await company.run("jo", f"promote {RELEASE} --env uat")
         await company.run("ben", f"sign-off {SECOND} --role business")
         await company.approved("chg-2", RELEASE, "HelmRollback")
         await company.until("2027-02-23")

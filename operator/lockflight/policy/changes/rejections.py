@@ -5,7 +5,7 @@ that event list all who rejected it, and who has ended each rejection. The event
 rejection only permits a new test: the release still needs a normal change, and approvals that were given since.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import datetime
 
 from lockflight.api.auditrecord import AuditAction
@@ -13,33 +13,38 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.history import EventType
 from lockflight.api.promotion import Promotion, SignOff
 from lockflight.api.rejections import MAX_REJECTIONS, RejectionEnd, SignOffRejection
-from lockflight.api.release import Release, ReleaseType
+from lockflight.api.release import Release
 from lockflight.api.release_record import AdverseEvent
 from lockflight.policy.approvals.lasting import digest_subject
 from lockflight.policy.approvals.required import is_certainly
 from lockflight.policy.audit.chain import AuditEntry
+from lockflight.policy.changes.route_status import config_bases
 from lockflight.policy.terms.persons import Persons
 from lockflight.policy.terms.versions import version_order
 
 
 def releases_of_same_build(
     release: Release, siblings: Mapping[str, Release], production: Collection[str]
-) -> Iterator[Release]:
+) -> list[Release]:
     """The release, and the others whose rejections it inherits.
 
-    A Config release has the code of its base, and so of the base's earlier Config releases. But once the base has gone
+    A Config release has the code of its bases, and so of their earlier Config releases. But once that code has gone
     live, a "no" to one of those can only be about its values, and the next Config release is the answer to it.
     """
-    yield release
-    base = siblings.get(release.spec.based_on.name) if release.spec.based_on else None
-    if release.spec.type is not ReleaseType.CONFIG or base is None:
-        return
-    yield base
-    if not any(each.name in production and each.verified_at for each in base.status.environments):
-        for each in siblings.values():
-            has_same_base = each.spec.type is ReleaseType.CONFIG and each.spec.based_on == release.spec.based_on
-            if has_same_base and version_order(each.spec.version) < version_order(release.spec.version):
-                yield each
+    bases = config_bases(release, siblings)
+    if not bases:
+        return [release]
+    origin, version = bases[-1].metadata.name, version_order(release.spec.version)
+    earlier = [
+        each
+        for each in siblings.values()
+        if any(base.metadata.name == origin for base in config_bases(each, siblings))
+        if version_order(each.spec.version) < version
+    ]
+    passages = (passage for each in (*bases, *earlier) for passage in each.status.environments)
+    has_gone_live = any(each.name in production and each.verified_at for each in passages)
+    build = (release, *bases) if has_gone_live else (release, *bases, *earlier)
+    return list({each.metadata.name: each for each in build}.values())
 
 
 def rejection_events(events: Iterable[AdverseEvent], promotions: Collection[Promotion]) -> list[AdverseEvent]:

@@ -7,7 +7,7 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePhase
 from lockflight.api.common import Tier
 from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction, StepObject
-from lockflight.api.promotion import Action
+from lockflight.api.promotion import Action, WaitingFor
 from lockflight.api.rejections import SignOffRejection
 from lockflight.api.release import Release
 from lockflight.policy.changes.asked import roles_to_accept_rejections, why_approval_is_useless
@@ -16,11 +16,7 @@ from lockflight.policy.snapshot import PLANNED_UID, GateInput
 from lockflight.policy.terms.commands import create_release_command
 from lockflight.policy.terms.kubectl import append_command
 from lockflight.policy.terms.plan import Plan
-from lockflight.policy.terms.rejections import (
-    accept_options,
-    names_to_accept,
-    take_back_command,
-)
+from lockflight.policy.terms.rejections import accept_options, names_to_accept
 from lockflight.policy.terms.steps import step
 from lockflight.policy.terms.verdicts import Verdict, waiting
 from lockflight.policy.upstream import find_passage, to_pass_again
@@ -53,7 +49,8 @@ def standing_rejection(inputs: GateInput) -> Verdict | None:
         ways.append(f"have a normal change for it approved with {accept_options(rejections)}")
     message = f"{'; '.join(dict.fromkeys(map(str, rejections)))}: {'; or '.join(ways)}"
     steps = [*taking_back, *accepting] or [_another_version(inputs.release)]
-    return waiting(reasons.REJECTION_STANDS, message).opened_by(*steps)
+    team = WaitingFor(who=DELIVERY_TEAM, what="go on with another version, or have the rejection of the sign-off ended")
+    return waiting(reasons.REJECTION_STANDS, message, waiting_for=[team]).opened_by(*steps)
 
 
 def _rejections_on_the_way(inputs: GateInput) -> list[SignOffRejection]:
@@ -96,7 +93,7 @@ def _taking_back(inputs: GateInput, rejections: Sequence[SignOffRejection]) -> I
             f"have {each.by} take the rejection back, if it no longer holds",
             promotion,
             why=_describe(each),
-            command=take_back_command(s.stack, name, each),
+            command=f"lockflight -n {s.stack} sign-off {name} --role {each.role} --withdraw",
             kubectl=append_command(promotion, "signOffs", {"role": each.role, "decision": "Withdrawn"}),
         )
 

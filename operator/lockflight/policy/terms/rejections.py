@@ -11,11 +11,6 @@ def standing_rejections(release: Release | None) -> list[SignOffRejection]:
     return [each for each in (release.status.rejections if release else None) or () if each.end is None]
 
 
-def take_back_command(stack: str, promotion: str, rejection: SignOffRejection) -> str:
-    """The command with which its author takes it back."""
-    return f"lockflight -n {stack} sign-off {promotion} --role {rejection.role} --withdraw"
-
-
 def names_to_accept(rejections: Iterable[SignOffRejection]) -> list[str]:
     """Each name once: several people may have rejected the same promotion."""
     return list(dict.fromkeys(each.name for each in rejections))

@@ -27,7 +27,8 @@ async def keep_rejections(deps: Deps, release: Release) -> None:
         # An event without a time is not on record yet.
         if test.event.at is not None and (entry := rejections_entry(test.release, test.event, rejections)):
             await deps.audit.seal(release.metadata.namespace, entry)
-    if (tests or release.status.rejections) and (current := await with_rejections(deps, release)) is not release:
+    current = with_rejections(deps, release, await rejected_tests(deps, release) if tests else ())
+    if current is not release:
         await write_status(deps, release, current.status, guarded=True)
 
 

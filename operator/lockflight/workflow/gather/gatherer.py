@@ -54,7 +54,7 @@ from lockflight.policy.terms.helm_history import replaced_revisions
 from lockflight.policy.terms.plan import Plan, PlanProblem, Ref, Revision, deployer_user
 from lockflight.policy.terms.rights import Signature
 from lockflight.ports.errors import GoneError, PortError, RefusedError, UnreachableError
-from lockflight.workflow.audit.rejections import with_rejections
+from lockflight.workflow.audit.rejections import rejected_tests, with_rejections
 from lockflight.workflow.audit.release_record import adverse_events, names_of, recorded_in_target, used_versions
 from lockflight.workflow.gather import clusters, live_objects, selftest
 from lockflight.workflow.gather.adoption import find_adoption_problem
@@ -368,7 +368,7 @@ async def _with_record(deps: Deps, s: Snapshot) -> Snapshot:
     people_decide = s.change is not None or (s.effective.spec.exit is not None and s.effective.spec.exit.sign_offs)
     return replace(
         s,
-        release=await with_rejections(deps, s.release),
+        release=with_rejections(deps, s.release, await rejected_tests(deps, s.release)),
         recorded_promotions=await recorded_in_target(deps, s.environment, s.release),
         used_versions=await used_versions(deps, s.release),
         adverse_events=await adverse_events(deps, s.release, s.change) if people_decide else (),
