@@ -142,6 +142,7 @@ async def test_a_sign_off_of_something_else_does_not_count_and_promoting_again_r
     assert (result.exit_code, "no sign-off counts, because somebody has replaced" in result.output) == (1, True)
     status = await world.status("Promotion", promotion)
     assert (status["phase"], [each["index"] for each in status["uncountedSignOffs"]]) == ("Superseded", [0])
+    assert "Not counted" in (await run_as(world, "jo", ["why", promotion], "payments")).output
     assert "passed" not in await world.status("Release", "payments-1.1.0")
 
     world.helm.mutate = lambda obj: obj

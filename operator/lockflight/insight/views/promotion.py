@@ -257,10 +257,10 @@ def progress(promotion: Promotion) -> list[tuple[str, str, str, str]]:
         )
         for v in status.verification
     ]
-    rows += [
-        (f"sign-off {s.role}", s.choice, "-", f"{s.by or '?'}{': ' + s.comment if s.comment else ''}")
-        for s in status.sign_offs
-    ]
+    uncounted = {each.index for each in status.uncounted_sign_offs or ()}
+    for index, entry in enumerate(status.sign_offs):
+        state = "Not counted" if entry.choice == "Approved" and index in uncounted else entry.choice
+        rows.append((f"sign-off {entry.role}", state, "-", ": ".join(filter(None, (entry.by or "?", entry.comment)))))
     return rows
 
 

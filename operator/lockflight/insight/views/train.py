@@ -19,7 +19,14 @@ from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus
-from lockflight.api.reasons import CADENCE, CANDIDATE_REPLACED, REPLACEMENT_REQUESTED, SUCCEEDED, VERSION
+from lockflight.api.reasons import (
+    CADENCE,
+    CANDIDATE_REPLACED,
+    REPLACED_BY_HAND,
+    REPLACEMENT_REQUESTED,
+    SUCCEEDED,
+    VERSION,
+)
 from lockflight.api.release import Boarded, Release, ReleaseType
 from lockflight.api.releasecalendar import FrozenTrain, ReleaseCalendar, TrainStatus
 from lockflight.insight.views.headline import Headline, Tone
@@ -852,6 +859,9 @@ def _setback(content: StackContent, way: Way, tasks: Iterable[Task]) -> str | No
     for name in way.ahead:
         attempts = _into(content, way.release.metadata.name, [name])
         if attempts and attempts[-1].status.phase is Phase.SUPERSEDED:
+            result = find(attempts[-1].status.conditions, SUCCEEDED)
+            if result is not None and result.reason == REPLACED_BY_HAND:
+                return f"somebody has replaced it by hand in {name}"
             return f"another release has superseded it in {name}"
     return None
 

@@ -332,7 +332,7 @@ def _has_new_sign_off(s: Snapshot) -> bool:
     if s.release is None or s.effective is None:
         return False
     count = sign_off_ballot(s.promotion, s.effective, s.release).count(s.rights)
-    return bool(count.counted) and count.missing_counts() != s.promotion.status.missing_sign_offs
+    return bool(count.counted) and (count.complete or count.missing_counts() != s.promotion.status.missing_sign_offs)
 
 
 async def _find_replacement(deps: Deps, s: Snapshot) -> str | None:
