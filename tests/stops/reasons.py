@@ -17,11 +17,7 @@ _REASONS = (
         (*_OTHER_CHANGES, *_CONFIG_RELEASES),
         "it ends one request, and the team has made another, which the CAB has approved",
     ),
-    (
-        ("condition", "deferral"),
-        _CONFIG_RELEASES,
-        "it was said of another release, and the approvers of this one have read it",
-    ),
+    (("deferral",), ("new_approval",), "its author has made the very decision that she had put off"),
     (
         ("train_hold", "postponement", "holiday"),
         ("config_release_on_next_train",),

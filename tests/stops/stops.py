@@ -157,6 +157,7 @@ STOPS = {
             "yaml": _reject_sign_off,
         },
         typos={"command": "release"},
+        end=(("bea", f"sign-off {RELEASE}-uat --role business --withdraw"),),
         in_uat=True,
     ),
     "failed_evidence": Stop(

@@ -4,6 +4,7 @@ import pytest
 
 from tests.stops.checks import before_the_stop
 from tests.stops.stops import PROMOTION, STOPS, Names
+from tests.stops.ways_around import WAYS_AROUND
 
 
 @pytest.mark.parametrize(
@@ -22,3 +23,13 @@ async def test_a_new_wait_is_listed_until_the_operator_knows_it(name, reason, tm
     assert finding not in await company.run("petra", "upgrade check", exit_code=None)
     await company.write_status("Promotion", PROMOTION, {"gates": unaware})
     assert finding in await company.run("petra", "upgrade check", exit_code=1)
+
+
+async def test_a_rejection_that_another_signer_has_outvoted_is_listed(tmp_path, monkeypatch):
+    company = await before_the_stop(tmp_path)
+    with monkeypatch.context() as earlier_version:
+        earlier_version.setattr("lockflight.workflow.audit.rejections.for_status", lambda _: None)
+        await STOPS["rejected_sign_off"].forms["yaml"](company, "bea", Names())
+        await WAYS_AROUND["another_signer"][0](company)
+    said = await company.run("petra", "upgrade check", exit_code=1)
+    assert f"Promotion {PROMOTION} in payments (RejectionStands)" in said

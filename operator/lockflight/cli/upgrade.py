@@ -25,6 +25,7 @@ from lockflight.cli.objects import first_problem, parse
 from lockflight.cli.options import root_option
 from lockflight.cli.releasespec import read_values
 from lockflight.insight.upgrade import Finding, Installation, Level, findings
+from lockflight.operations.stop_names import readable_namespaces
 from lockflight.policy.terms.persons import Persons, persons_of, persons_with
 from lockflight.policy.tools.objects import Site
 from lockflight.policy.tools.settings.judgment import Judgment
@@ -174,6 +175,8 @@ def _read(app: App, root: str, persons: Persons | None) -> Installation:
     return Installation(
         root=root,
         stored=stored,
+        stack=stack or None,
+        namespaces=readable_namespaces(app, environments),
         values_files=reader.values_files(environments),
         operator=None if stack else reader.operator(root),
         policies=None if stack else reader.policies(),

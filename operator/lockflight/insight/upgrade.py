@@ -20,6 +20,7 @@ from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.stack_objects import StackObjects
 from lockflight.insight.upgrade_fixes import waiting_releases
+from lockflight.insight.upgrade_stops import wider_stops
 from lockflight.insight.upgrade_tickets import ticket_concerns
 from lockflight.insight.upgrade_trains import new_times
 from lockflight.policy.analysis.reach import LONG_RANGE
@@ -41,6 +42,7 @@ from lockflight.policy.terms.undone_text import describe_ways_on, waiting_reason
 from lockflight.policy.terms.versions import parse_chart_version
 from lockflight.policy.tools.objects import Site
 from lockflight.policy.tools.settings.judgment import Effect, Judgment, unreadable
+from lockflight.workflow.audit.rejections import rejected_tests_in_objects, with_rejections
 
 _CHART_LABEL: Final = "helm.sh/chart"
 _MAX_VALUES_FILE: Final = 1_048_576
@@ -102,6 +104,10 @@ class Installation:
     """The operator's namespace."""
     stored: Sequence[tuple[Manifest, AnyObject | str]]
     """Each object as it is stored, with its model, or why this version cannot read it."""
+    stack: str | None = None
+    """The one that was read; None for all."""
+    namespaces: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    """The target namespaces by stack, if they may be listed."""
     values_files: Mapping[tuple[str, str, str], str] = field(default_factory=dict)
     """The texts that environments take from ConfigMaps, by namespace, name, and key."""
     operator: Manifest | None = None
@@ -129,6 +135,7 @@ def findings(installation: Installation, version: str, now: datetime) -> list[Fi
         *_argo_cd(installation),
         *_operator(installation, version),
         *_tickets(installation),
+        *_wider_stops(installation, now),
     ]
     by_namespace: dict[str, list[AnyObject]] = {}
     for obj in installation.objects:
@@ -259,13 +266,22 @@ def _new_stops(stack: StackObjects) -> Iterator[Finding]:
         if s.release is None:
             continue
         promotion, known = s.promotion, {each.reason for each in s.promotion.status.gates}
-        inputs = stack.outlook(s.release, promotion.spec.environment_ref.name, promotion).snapshot
+        release = with_rejections(stack, s.release, rejected_tests_in_objects(stack, s.release))
+        inputs = stack.outlook(release, promotion.spec.environment_ref.name, promotion).snapshot
         for verdict in (each.verdict for each in evaluate_all(inputs, stack.now())):
             if verdict.reason in _STOPS - known and not verdict.open:
                 fix = (
                     f"nothing, if that is right; afterwards, see lockflight -n {s.stack} why {promotion.metadata.name}"
                 )
                 yield _about(promotion, Level.ATTENTION, verdict.reason, f"it will wait: {verdict.message}", fix)
+
+
+def _wider_stops(installation: Installation, now: datetime) -> Iterator[Finding]:
+    # Without these, right names would look wrong.
+    if not any(what in ("Environment", "Release", "ReleaseCalendar") for what, _ in installation.refused):
+        objects, is_all = installation.objects, installation.stack is None
+        for each in wider_stops(objects, installation.namespaces, installation.root, now, is_all=is_all):
+            yield _about(each.about, Level.ATTENTION, each.reason, each.message, each.fix)
 
 
 def _deciders(obj: AnyObject, persons: Persons) -> Iterator[Finding]:

@@ -78,6 +78,19 @@ async def test_a_second_promotion_and_another_signer_do_not_outvote_it(company):
     assert (await company.gate(SECOND, "Order"), await passed_uat(company)) == ("RejectionStands", False)
 
 
+async def test_a_rejection_before_the_start_outlasts_an_abort(company):
+    await company.build("payments", "1.1.0")
+    await company.run("quinn", f"sign-off {RELEASE}-system-test --role qa")
+    await company.run("jo", f"promote {RELEASE} --env uat")
+    assert await company.phase(FIRST) == "Waiting"
+    await company.run("bea", REJECT)
+    await company.run("jo", f"abort {FIRST}")
+    await company.run("jo", f"promote {RELEASE} --env uat")
+    assert await company.gate(SECOND, "Order") == "RejectionStands"
+    await company.run("bea", TAKE_BACK)
+    assert await company.gate(SECOND, "Order") == "Passed"
+
+
 async def test_each_command_names_the_rejecter_and_the_way_on(company):
     await rejected(company)
     for line in (

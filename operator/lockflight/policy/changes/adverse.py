@@ -23,6 +23,7 @@ from lockflight.policy.changes.pauses import PAUSES, pause_events, with_ends_els
 from lockflight.policy.environments.fates import Fate, State
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.builds import build_of, is_other_build
+from lockflight.policy.terms.companions import has_ended
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import short_digest
 from lockflight.policy.terms.status_text import join_names
@@ -85,7 +86,10 @@ def events_in_objects(
             yield adverse(change, rejection)
         yield from pause_events(change, release, adverse)
     for promotion in promotions:
-        is_deployment = promotion.spec.action is Action.DEPLOY and promotion.status.release_digest == digest
+        # A promotion gets its digest when it starts, and people can reject it before that.
+        is_waiting = promotion.status.release_digest is None and not has_ended(promotion)
+        is_of_digest = is_waiting or promotion.status.release_digest == digest
+        is_deployment = promotion.spec.action is Action.DEPLOY and is_of_digest
         tier = tiers.get(promotion.spec.environment_ref.name)
         if is_deployment and tier is not Tier.LOCAL:
             kinds = _IN_PRODUCTION if tier is Tier.PRODUCTION else _IN_PROMOTIONS

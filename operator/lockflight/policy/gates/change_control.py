@@ -21,7 +21,7 @@ from lockflight.policy.changes.bulk import why_not_approved
 from lockflight.policy.changes.change import current_uses, observed_approvals
 from lockflight.policy.changes.emergency import count_without_ratifiers, is_emergency, refuse_emergency
 from lockflight.policy.changes.hotfix import hotfix_approvals
-from lockflight.policy.changes.pause_steps import answer_steps, inherited_hold_steps
+from lockflight.policy.changes.pause_steps import held_or_deferred
 from lockflight.policy.changes.pauses import as_it_stops, without_inherited_pauses
 from lockflight.policy.changes.risk import change_base, effective_risk, running_base, target_risk, used_environments
 from lockflight.policy.changes.route import replacement_approvals
@@ -231,14 +231,7 @@ def _paused(inputs: GateInput, change: ChangeRequest, count: Count) -> Verdict |
     """Return a verdict if somebody has said "not yet" to a change that has its approvals, or to another one."""
     if count.unmet:
         return _condition_unmet(change, count)
-    holds, answers = list(inherited_hold_steps(change)), list(answer_steps(change))
-    if not (holds or answers) or not _is_planned_work(inputs, change):
-        return None
-    causes = [f"{each.why}: {each.command}" for each in holds]
-    causes += [f"change {change.metadata.name} waits for an answer ({each.why}): {each.command}" for each in answers]
-    people = [WaitingFor(who="requester", what=each.what) for each in (*holds, *answers)]
-    reason = reasons.OTHER_CHANGE_HELD if holds else reasons.CHANGE_DEFERRED
-    return waiting(reason, "; ".join(causes), waiting_for=people).opened_by(*holds, *answers)
+    return held_or_deferred(change) if _is_planned_work(inputs, change) else None
 
 
 def _condition_unmet(change: ChangeRequest, count: Count) -> Verdict:
