@@ -74,4 +74,5 @@
   calendar, a move that names no train, open conditions, deferrals, and holds of any change for the release, rejected
   sign-offs, submitted late fixes, incidents of what it requires, failed evidence, crashes in UAT, and a Helm test that
   found nothing to run. It has one stack, so no freeze is in a wrong namespace. It leaves open what stops a Config
-  release of what production runs, and lets a deferral end with any later decision of its author.
+  release of what production runs, and what a Config release or a late fix inherits from other changes. It lets a
+  deferral end with any later decision of its author.

@@ -172,11 +172,22 @@ class Reading:
         return {kind for kind, is_open in noes.items() if is_open}
 
     def inherited_noes(self, change: Change) -> set[str]:
-        """Those of its twins, and of the earlier changes of its release. Emergencies inherit nothing."""
-        others = (each for each in self.facts.changes_for(change.release) if each is not change)
+        """Those of the other changes of its release, its base, and its candidate. Emergencies inherit nothing."""
+        releases = (change.release, *(self._brought_along(change.release) if self.is_strict else ()))
+        others = (each for release in releases for each in self.facts.changes_for(release) if each is not change)
         if not self.is_strict:
             others = (each for each in others if each.is_removal == change.is_removal and not each.uses)
         return set() if change.type == "Emergency" else {kind for each in others for kind in self.open_noes(each)}
+
+    def _brought_along(self, release: Release) -> Iterator[Release]:
+        """The bases of a Config release, and the candidates of a late fix, as far as they have not gone live."""
+        facts = self.facts
+        names = {each.spec["replaces"]["release"] for each in facts.changes_for(release) if "replaces" in each.spec}
+        names |= {release.base} if release.spec.get("type") == "Config" else set()
+        for each in (facts.releases[name] for name in names):
+            if each.order < release.order and each not in facts.target(each, PRODUCTION).verified:
+                yield each
+                yield from self._brought_along(each)
 
     def _is_deferred(self, change: Change) -> bool:
         """Until the question is answered, or its author decides, which is what they have put off."""

@@ -789,9 +789,13 @@ class Case:
             yield Obstacle(30, f"an inherited {kind}", f"another change for {self.release.name} has an open {kind}")
         for what in reading.known_failures(self.release) if change.type == "Standard" else ():
             yield Obstacle(30, f"standard: {what}", f"it has {what}, and no person has decided")
-        # The docs leave open whether crashes still count once something else runs there.
-        upstream, crashed = self.facts.target(self.release, UAT), self.release.crashed
-        is_certain = upstream.crashes_since == crashed and not (self.promotion.is_removal or self.runs_already)
+        # Crashes still count once something else runs there, but perhaps not once it is deployed upstream again.
+        crashed, promotions = self.release.crashed, self.facts.promotions.values()
+        is_repeated = any(
+            each.release is self.release and each.started > crashed and each.environment != PRODUCTION
+            for each in promotions
+        )
+        is_certain = not (is_repeated or self.release.was_deleted or self.promotion.is_removal or self.runs_already)
         if crashed and (self.is_strict or is_certain) and not reading.is_approved_after(change, crashed):
             yield Obstacle(30, "crashes upstream", "it keeps crashing in UAT, and no person has decided since")
 
