@@ -38,7 +38,11 @@ def test_a_freeze_is_accepted_where_a_stack_may_see_it(world: World, namespace: 
 
 
 def test_a_freeze_is_refused_in_a_target_namespace(world: World) -> None:
-    assert f"is a target of stack {STACK}, and a freeze stops nothing there" in refusal(world, TARGET)
+    assert refusal(world, TARGET)
+    # There, the guard may answer first.
+    target, labels = f"{STACK}-unguarded", {STACK_LABEL: STACK, ENVIRONMENT_LABEL: "integration"}
+    world.send("admin", "POST", "/api/v1/namespaces", {"metadata": {"name": target, "labels": labels}}, again=True)
+    assert f"is a target of stack {STACK}, and a freeze stops nothing there" in refusal(world, target)
 
 
 def test_a_freeze_in_default_needs_a_stack_there_but_a_stored_one_can_be_lifted_and_deleted(world: World) -> None:
