@@ -101,6 +101,7 @@ async def train(people: People, company: Company):
     await people.run("dora", f"approve {change} --role cab --on-behalf-of {absent}")
     people.note_decision("approval.onBehalfOf", change, "dora", absent)
     await people.confirm(change)
+    await people.take_back_condition(change)
     await people.read(change, Channel.MINUTES)
 
     await company.until("2027-02-23")

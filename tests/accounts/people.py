@@ -332,6 +332,13 @@ class People:
         await self._decide(change, person := self.mark("member"), f"confirm {change} --role cab")
         self.note_decision("approval.confirms", change, person)
 
+    async def take_back_condition(self, change: str) -> None:
+        """A member approves with a condition, and then does without it."""
+        person = await self.approve(change, f"--condition {self.mark('text')}")
+        number = len(self._raw(change)["status"]["approvals"]) - 1
+        await self._decide(change, person, f"approve {change} --role cab --take-back {number}")
+        self.note_decision("approval.takesBack", change, person)
+
     async def withdraw(self, change: str, person: str) -> None:
         await self._decide(change, person, f"withdraw {change} --role cab --comment {(comment := self.mark('text'))}")
         self.note_decision("approval.Withdrawn", change, person)

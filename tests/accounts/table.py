@@ -216,6 +216,7 @@ DECISIONS = {
     "approval.objection": Row(DEMAND),
     "approval.condition": Row(OBJECTION, r"condition", denial=r"no conditions"),
     "approval.confirms": Row(DECISION, r"confirm", denial=r"not confirmed|unconfirmed"),
+    "approval.takesBack": Row(DECISION, r"tak(?:es|en|ing) back"),
     "approval.onBehalfOf": Row(DECISION, r"\bfor\b|behalf|deputy"),
     "approval.acceptsLossOf": Row(DECISION, r"accept"),
     "ratification": Row(DECISION, r"ratif", denial=r"nobody (?:has )?ratified"),
