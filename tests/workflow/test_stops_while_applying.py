@@ -4,10 +4,13 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
+from lockflight.workflow.change.bulk import reconcile as reconcile_bulk_change
+from tests.workflow import test_bulk as bulk
 from tests.workflow.test_deployers import ARGO_CD, TARGET, ToolWorld
+from tests.workflow.test_emergency import RULE
 from tests.workflow.test_metrics_with_deployers import FakeToolsWithFlux
 from tests.workflow.test_waves import approved, regions, versions
-from tests.workflow.world import INTEGRATION, PRODUCTION, SMOKE, FakeWorld
+from tests.workflow.world import INTEGRATION, PRODUCTION, ROOT, SMOKE, FakeWorld
 
 RELEASE, CHANGE, WHY = "payments-1.1.0", "chg-1.1.0", {"reason": "found in triage"}
 FREEZE = {"reason": "found in triage", "timeZone": "UTC", "start": "2020-01-01T00:00:00", "onRunning": "Abort"}
@@ -55,10 +58,67 @@ async def test_a_stop_has_the_same_effect_during_any_component(fake: FakeWorld, 
     assert await fake.running("production") == dict.fromkeys(components, "1.0.0")
 
 
-async def test_a_freeze_that_does_not_abort_lets_the_only_component_stay(fake: FakeWorld) -> None:
+async def hold_of_an_unknown_train(world: FakeWorld) -> None:
+    await world.create(
+        "FreezeWindow", "no-go", WHY | {"timeZone": "UTC", "start": FREEZE["start"], "train": {"name": "x"}}
+    )
+
+
+@pytest.mark.parametrize("stop", [FakeWorld.freeze, hold_of_an_unknown_train])
+async def test_what_only_stops_starts_lets_the_only_component_stay(fake: FakeWorld, stop: Stop) -> None:
     await fake.environment("production", PRODUCTION)
-    stop_during(fake, FakeWorld.freeze, "payments-production", "payments-app")
+    stop_during(fake, stop, "payments-production", "payments-app")
     assert await fake.phase(await deploy(fake, "1.0.0", ("app",), "Uninstall")) == "Succeeded"
+
+
+@pytest.mark.parametrize(
+    ("event", "phase"),
+    [
+        (lambda world: world.edit("Environment", "production", soak="1h"), "Succeeded"),
+        (lambda world: world.edit("Environment", "production", values={"replicaCount": 9}), "Succeeded"),
+        (lambda world: world.approve("inc", "erin", "Withdrawn", role="ecab"), "RolledBack"),
+        (lambda world: world.attest("payments-1.0.0", "unit-tests", "Failed"), "RolledBack"),
+    ],
+    ids=["other rules", "other values", "withdrawal", "failed evidence"],
+)
+async def test_what_an_emergency_has_skipped_does_not_stop_it_later(fake: FakeWorld, event: Stop, phase: str) -> None:
+    control = PRODUCTION["changeControl"] | {"emergency": RULE}
+    await fake.environment("production", PRODUCTION | {"entry": {"evidence": ["unit-tests"]}, "changeControl": control})
+    release = await fake.release("1.0.0", evidence=[])
+    await fake.emergency("inc", release)
+    promotion = await fake.promote(release, "production")
+    await fake.settle()
+    stop_during(fake, event, "payments-production", "payments-app")
+    await fake.approve("inc", "erin", role="ecab")
+    await fake.settle()
+    assert await fake.phase(promotion) == phase
+
+
+@pytest.mark.parametrize(
+    ("decision", "phase"), [(None, "Succeeded"), ("Withdrawn", "RolledBack"), ("Rejected", "RolledBack")]
+)
+async def test_a_new_plan_in_another_stack_of_the_change_is_no_stop(fake: FakeWorld, decision, phase: str) -> None:
+    for name in ("payments", "ledger"):
+        bulk.stack(fake, name)
+    bulk.raised(fake, "payments", "ledger")
+    bulk.promote(fake, "payments")
+    await fake.settle()
+
+    async def plan_ledger_again(world: FakeWorld) -> None:
+        raw, approved = world.cluster.raw("Environment", "ledger", "production"), bulk.whole(world)["planDigest"]
+        world.cluster.put({**raw, "spec": {**raw["spec"], "values": {"replicaCount": 9}}})
+        await world.watch()
+        await reconcile_bulk_change(world.process.deps, await world.cluster.get("ChangeRequest", ROOT, "cve"))
+        assert bulk.whole(world)["planDigest"] != approved
+        if decision:
+            raw = world.cluster.raw("ChangeRequest", ROOT, "cve")
+            (given,) = raw["status"]["approvals"]
+            raw["status"]["approvals"].append(given | {"decision": decision, "planDigest": raw["status"]["planDigest"]})
+            world.cluster.put(raw)
+
+    stop_during(fake, plan_ledger_again, "payments-production", "payments-app")
+    await bulk.approve(fake, "alice")
+    assert bulk.phase(fake, "payments") == phase
 
 
 async def test_a_stopped_release_is_not_verified_and_its_promotion_says_why(fake: FakeWorld) -> None:

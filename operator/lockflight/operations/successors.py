@@ -15,7 +15,7 @@ from lockflight.operations.session import Session
 from lockflight.operations.stacks import read_stack
 from lockflight.policy.changes.fixes.undoing import stands_in_for
 from lockflight.policy.changes.two_lines import is_on_its_way
-from lockflight.policy.gates import hold
+from lockflight.policy.gates.hold import inherited_hold
 from lockflight.policy.snapshot import ApplicationReleases
 from lockflight.policy.terms.companions import has_ended, is_open
 from lockflight.policy.terms.steps import name_of
@@ -47,7 +47,8 @@ def _successors(objects: StackObjects, release: Release) -> Iterator[str]:
         is_free = other.hold is None and (name in waiting or bool(other.status.bulk_changes))
         if last is not None and is_free and stands_in_for(other, held, releases, environment=last.name):
             s = replace(objects.outlook(other, last.name).snapshot, releases_by_name=releases)
-            if is_on_its_way(s, other) and name_of(held) not in hold.evaluate(s, objects.now()).blockers:
+            inherited = inherited_hold(s, other, objects.now())
+            if is_on_its_way(s, other) and (inherited is None or name_of(held) not in inherited.blockers):
                 yield name
 
 

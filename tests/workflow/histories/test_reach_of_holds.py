@@ -119,8 +119,10 @@ async def test_other_successors_do_not_inherit_a_hold(fake: FakeWorld, spec: dic
     assert await fake.gate(promotion, "Hold") == "Passed"
 
 
-async def test_a_hold_names_the_waiting_releases_that_contain_it_and_go_on(fake: FakeWorld) -> None:
+@pytest.mark.parametrize("production", [{}, {"hold": {"reason": "Outage"}}], ids=["open", "production is held"])
+async def test_a_hold_names_the_waiting_releases_that_contain_it_and_go_on(fake: FakeWorld, production: dict) -> None:
     await with_base(fake)
+    await fake.edit("Environment", "production", **production)
     await fake.release("1.3.0")
     for release in (await config_of(fake, BASE), await fake.release("1.0.5"), await fake.release("1.2.0")):
         await fake.change(f"chg-{release}", release, "HelmRollback")
@@ -168,6 +170,17 @@ async def test_a_request_that_is_on_hold_still_stops_the_candidate(company: Comp
     await company.run("jo", f"change hold {REQUEST} --reason 'Not sure yet'")
     await company.until("2027-02-23")
     assert await company.gate(CANDIDATE, "Hold") == "ReplacementRequested"
+
+
+async def test_a_request_stops_the_candidate_before_its_fix_is_built(tmp_path) -> None:
+    company = await live(tmp_path)
+    await candidate_approved(company)
+    await company.until("2027-02-22", 15)
+    await company.change(REQUEST, "payments-1.1.1", "HelmRollback", replaces={"release": BASE, "train": "2027.02"})
+    await company.until("2027-02-23")
+    assert await company.gate(CANDIDATE, "Hold") == "ReplacementRequested"
+    await Reader(company, BASE).follow(until=f"change cancel {REQUEST}")
+    assert await company.running("production") == {"app": "1.1.0"}
 
 
 async def test_a_request_stops_no_emergency_of_the_candidate(company: Company) -> None:

@@ -45,13 +45,18 @@ def requests_to_replace(s: Snapshot, release: Release) -> list[ChangeRequest]:
     if release.metadata.name in live:
         return []
     own = {each.metadata.name for each in (release, *config_bases(release, s.releases_by_name))} - live
-    requests = []
-    for change in s.replacement_requests:
-        fix, wanted = s.releases_by_name.get(change.spec.release), change.spec.replaces
-        if fix is not None and wanted and version_order(fix.spec.version) > version_order(release.spec.version):
-            replaced = (each.metadata.name for each in earlier_candidates(fix, wanted, s.releases_by_name))
-            requests += [] if own.isdisjoint(replaced) else [change]
-    return requests
+    return [each for each in s.replacement_requests if not own.isdisjoint(_replaced_by_request(s, each, release))]
+
+
+def _replaced_by_request(s: Snapshot, change: ChangeRequest, release: Release) -> list[str]:
+    """The releases whose place the change asks for; none if ``release`` is its fix, or comes after that."""
+    fix, wanted = s.releases_by_name.get(change.spec.release), change.spec.replaces
+    if wanted is None or (fix is not None and version_order(fix.spec.version) <= version_order(release.spec.version)):
+        return []
+    if fix is None:
+        # The fix is still being built, or its name is wrong. The "no" to the candidate counts all the same.
+        return [wanted.release]
+    return [each.metadata.name for each in earlier_candidates(fix, wanted, s.releases_by_name)]
 
 
 def _live_here(s: Snapshot) -> Iterator[Release]:

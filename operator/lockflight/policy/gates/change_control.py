@@ -9,7 +9,7 @@ from lockflight.api.changerequest import ChangePhase, ChangePlan, ChangeRequest
 from lockflight.api.common import ChangeType
 from lockflight.api.environment import ChangeControl, NormalChange
 from lockflight.api.promotion import Action, WaitingFor
-from lockflight.policy.approvals.conditions import describe_unmet, list_conditions
+from lockflight.policy.approvals.conditions import condition_of, describe_unmet, list_conditions
 from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.approvals.required import Count, lacks_submission, merge_role_counts
 from lockflight.policy.calendar.times import local_or_utc
@@ -311,7 +311,7 @@ def _approved(
     count = _count_approvals(inputs, change, rule, emergency, status.plan_digest if is_current else None, now)
     if count.rejected_by:
         return _rejected(change, count.rejected_by)
-    if not is_current:
+    if _only_plan_has_changed(inputs, change, is_current=is_current):
         return _plan_changed(change, count, is_planned=status.plan_digest is not None and environment in plans)
     lacking = _lacks_approvals(change, count) or _lacks_approvals_elsewhere(inputs, change)
     if (closed := lacking or _paused(inputs, change, count)) is not None:
@@ -319,6 +319,22 @@ def _approved(
     until = f", until {local_or_utc(count.until, zone_name(inputs.snapshot.calendar))}" if count.until else ""
     verdict = passed(f"change {name} is approved by {', '.join(count.people)}{until}", retry_at=count.until)
     return replace(verdict, approvals=count.counted, conditions=count.conditions)
+
+
+def _only_plan_has_changed(inputs: GateInput, change: ChangeRequest, *, is_current: bool) -> bool:
+    """Whether the approvals are for another plan, and nobody has said no to a deployment that is under way.
+
+    A new plan takes nothing back, even if another environment or stack of the change has caused it. A "no" does.
+    """
+    status, entries = inputs.snapshot.promotion.status, change.status.approvals
+    counted = status.authorization.approvals if status.authorization else None
+    if not counted or status.phase is None or not status.phase.executing:
+        return not is_current
+    last = max(each.index for each in counted)
+    is_edited = last >= len(entries) or entries[last].generation != change.metadata.generation
+    if is_edited or any(each.decision != "Approved" or condition_of(each) for each in entries[last + 1 :]):
+        return False
+    return not is_current or entries[last].plan_digest != change.status.plan_digest
 
 
 def _count_approvals(
