@@ -123,9 +123,11 @@ async def test_an_upgrade_deploys_nothing_and_records_nothing_again(stored: Stor
     assert world.helm.calls == []
     # An approval that has not begun may be asked for the impact on security, which format 1 did not require.
     moved = {name: phase for name, phase in _phases(world).items() if _phases(before).get(name, "new") != phase}
-    assert [
-        name for name, phase in moved.items() if (_phases(before).get(name), phase) != ("Authorize", "Assess")
-    ] == []
+    expected = [("Authorize", "Assess")]
+    if all(each["kind"] != "Environment" for each in stored["objects"]):
+        # A freeze that no stack can see is no longer shown as Active.
+        expected.append(("Active", "NoStack"))
+    assert [name for name, phase in moved.items() if (_phases(before).get(name), phase) not in expected] == []
     records, old = world.records(), before.records()
     assert [r for r in old if r not in records] == []
     # Format 1 did not record the start of activities, and formats 1 to 4 no adverse events.

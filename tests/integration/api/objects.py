@@ -139,6 +139,7 @@ def full(kind: str) -> list[Json]:
             add_on = {
                 "spec.changeControl.changeSystemRef": {"name": "servicenow"},
                 "spec.drift.additions": {name: ["a*"] for name in (*additions, "annotations", "managers")},
+                "spec.applications.loans": {"hold": {"reason": "Not licensed yet", "future": True}},
                 "spec.canary": {"role": "sre", "resumeWithin": "2h"},
                 "spec.entry.images.registries": ["released.example/shop"],
                 "spec.helm": {"unknownFields": "Ignore", "noWaitFor": ["Deployment/worker-*"]},
