@@ -33,3 +33,13 @@ async def test_a_rejection_that_another_signer_has_outvoted_is_listed(tmp_path, 
         await WAYS_AROUND["another_signer"][0](company)
     said = await company.run("petra", "upgrade check", exit_code=1)
     assert f"Promotion {PROMOTION} in payments (RejectionStands)" in said
+
+
+async def test_the_hold_of_a_twin_is_listed_until_the_operator_knows_it(tmp_path):
+    company = await before_the_stop(tmp_path)
+    unaware = (await company.status("Promotion", PROMOTION))["gates"]
+    await company.ask("chg-3", "payments-1.1.0", "HelmRollback", hold={"reason": "Unsafe"})
+    await company.write_status("Promotion", PROMOTION, {"gates": unaware})
+    await company.write_status("ChangeRequest", "chg-2", {"inheritedPauses": None})
+    finding = f"Promotion {PROMOTION} in payments (OtherChangeHeld)"
+    assert finding in await company.run("petra", "upgrade check", exit_code=1)

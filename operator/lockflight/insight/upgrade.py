@@ -19,8 +19,9 @@ from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.stack_objects import StackObjects
+from lockflight.insight.upgrade_failures import failure_concerns
 from lockflight.insight.upgrade_fixes import waiting_releases
-from lockflight.insight.upgrade_stops import wider_stops
+from lockflight.insight.upgrade_stops import WiderStop, new_waits, wider_stops
 from lockflight.insight.upgrade_tickets import ticket_concerns
 from lockflight.insight.upgrade_trains import new_times
 from lockflight.policy.analysis.reach import LONG_RANGE
@@ -31,7 +32,6 @@ from lockflight.policy.changes.lifecycle import missing_statements
 from lockflight.policy.changes.route_status import held_candidates
 from lockflight.policy.changes.standard import is_unfit
 from lockflight.policy.environments.effective import baseline_problems
-from lockflight.policy.gates import evaluate_all
 from lockflight.policy.gates.bypass import earlier_sign_offs
 from lockflight.policy.plans.definitions import goes_back
 from lockflight.policy.plans.stand_ins import scalars
@@ -42,32 +42,12 @@ from lockflight.policy.terms.undone_text import describe_ways_on, waiting_reason
 from lockflight.policy.terms.versions import parse_chart_version
 from lockflight.policy.tools.objects import Site
 from lockflight.policy.tools.settings.judgment import Effect, Judgment, unreadable
-from lockflight.workflow.audit.rejections import rejected_tests_in_objects, with_rejections
 
 _CHART_LABEL: Final = "helm.sh/chart"
 _MAX_VALUES_FILE: Final = 1_048_576
 _LATER_KINDS: Final = frozenset({"ChangeSystem", "Cluster", "Notifier"})
 """The API server also refuses these if the installed version does not have them. They hold no decisions."""
 _END: Final = "end-of-the-file"
-_STOPS: Final = frozenset(
-    {
-        reasons.CHANGE_DEFERRED,
-        reasons.CONDITION_UNMET,
-        reasons.CRASHES_UNSEEN,
-        reasons.EVIDENCE_FAILED,
-        reasons.FREEZE_ACTIVE,
-        reasons.INCIDENT_GOES_FIRST,
-        reasons.MOVED_TRAIN_UNKNOWN,
-        reasons.OTHER_CHANGE_HELD,
-        reasons.POSTPONEMENT_PENDING,
-        reasons.REJECTION_STANDS,
-        reasons.RELEASE_HELD,
-        reasons.REPLACEMENT_REQUESTED,
-        reasons.TEST_IN_PROGRESS,
-        reasons.WOULD_DISPLACE,
-    }
-)
-"""The reasons that an earlier version did not have, or gave in fewer cases."""
 
 
 class Level(StrEnum):
@@ -150,7 +130,8 @@ def findings(installation: Installation, version: str, now: datetime) -> list[Fi
             found += _invalid_environments(stack)
             found += _skipped_sign_offs(stack) if namespace != root else ()
             found += _undone_fixes(namespace, root, [*objects, *shared], now) if namespace != root else ()
-            found += _new_stops(StackObjects(namespace, root, [*objects, *shared], now))
+            whole = StackObjects(namespace, root, [*objects, *shared], now)
+            found += map(_needs_attention, (*new_waits(whole), *failure_concerns(whole)))
         found += _older_stack_chart(namespace, objects, root, version)
         found += _standing_failures(objects)
         found += _exchanged_changes(namespace, objects, shared)
@@ -169,6 +150,10 @@ def findings(installation: Installation, version: str, now: datetime) -> list[Fi
 
 def _about(obj: AnyObject, level: Level, reason: str, message: str, fix: str) -> Finding:
     return Finding(level, reason, obj.metadata.namespace, f"{obj.kind} {obj.metadata.name}", message, fix)
+
+
+def _needs_attention(stop: WiderStop) -> Finding:
+    return _about(stop.about, Level.ATTENTION, stop.reason, stop.message, stop.fix)
 
 
 def _not_checked(installation: Installation) -> Iterator[Finding]:
@@ -260,28 +245,12 @@ def _train_times(objects: Sequence[AnyObject], shared: Sequence[AnyObject], now:
         yield _about(each.release, Level.ATTENTION, reasons.TRAIN_TIMES_CHANGE, each.message, fix)
 
 
-def _new_stops(stack: StackObjects) -> Iterator[Finding]:
-    """The promotions that this version's gates stop for a reason that the installed operator has not given."""
-    for s in stack.waiting_promotions():
-        if s.release is None:
-            continue
-        promotion, known = s.promotion, {each.reason for each in s.promotion.status.gates}
-        release = with_rejections(stack, s.release, rejected_tests_in_objects(stack, s.release))
-        inputs = stack.outlook(release, promotion.spec.environment_ref.name, promotion).snapshot
-        for verdict in (each.verdict for each in evaluate_all(inputs, stack.now())):
-            if verdict.reason in _STOPS - known and not verdict.open:
-                fix = (
-                    f"nothing, if that is right; afterwards, see lockflight -n {s.stack} why {promotion.metadata.name}"
-                )
-                yield _about(promotion, Level.ATTENTION, verdict.reason, f"it will wait: {verdict.message}", fix)
-
-
 def _wider_stops(installation: Installation, now: datetime) -> Iterator[Finding]:
     # Without these, right names would look wrong.
     if not any(what in ("Environment", "Release", "ReleaseCalendar") for what, _ in installation.refused):
         objects, is_all = installation.objects, installation.stack is None
-        for each in wider_stops(objects, installation.namespaces, installation.root, now, is_all=is_all):
-            yield _about(each.about, Level.ATTENTION, each.reason, each.message, each.fix)
+        found = wider_stops(objects, installation.namespaces, installation.root, now, is_all=is_all)
+        yield from map(_needs_attention, found)
 
 
 def _deciders(obj: AnyObject, persons: Persons) -> Iterator[Finding]:

@@ -1,8 +1,9 @@
-"""The freezes, holds, and critical dates that earlier versions applied to less, even if no promotion waits yet."""
+"""The promotions that will newly wait, and the freezes, holds, and critical dates that will stop more."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
+from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.common import STACK_LABEL, listed
@@ -10,6 +11,8 @@ from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.in_force import as_approved
 from lockflight.api.kinds import AnyObject
+from lockflight.api.release import Release
+from lockflight.api.release_record import AdverseEvent
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.insight.stack_objects import StackObjects
 from lockflight.policy.access.guard import TargetNamespace
@@ -18,21 +21,72 @@ from lockflight.policy.calendar.freezes import freezes_for_target
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.unplaced import Stop, unplaced
 from lockflight.policy.calendar.windows import Target, critical_freezes
+from lockflight.policy.changes.adverse import standing_events
+from lockflight.policy.changes.pauses import forerunners, passed_on_by
+from lockflight.policy.gates import evaluate_all
 from lockflight.policy.gates.unplaced import remedies
+from lockflight.policy.snapshot import Snapshot
+from lockflight.workflow.audit.adverse_events import shown_events
+from lockflight.workflow.audit.rejections import rejected_tests_in_objects, with_rejections
 from lockflight.workflow.gather.rule_lookup import calendar_of, tier_calendars
 from lockflight.workflow.gather.snapshot import effective_environment
 from lockflight.workflow.gather.unplaced import names_for
 from lockflight.workflow.runtime.context import ReadContext
 
+_STOPS: Final = frozenset(
+    {
+        reasons.CHANGE_DEFERRED,
+        reasons.CONDITION_UNMET,
+        reasons.CRASHES_UNSEEN,
+        reasons.EVIDENCE_FAILED,
+        reasons.FREEZE_ACTIVE,
+        reasons.INCIDENT_GOES_FIRST,
+        reasons.MOVED_TRAIN_UNKNOWN,
+        reasons.OTHER_CHANGE_HELD,
+        reasons.POSTPONEMENT_PENDING,
+        reasons.REJECTION_STANDS,
+        reasons.RELEASE_HELD,
+        reasons.REPLACEMENT_REQUESTED,
+        reasons.TEST_IN_PROGRESS,
+        reasons.WOULD_DISPLACE,
+    }
+)
+"""The reasons that an earlier version did not have, or gave in fewer cases."""
+
 
 @dataclass(frozen=True, slots=True)
 class WiderStop:
-    """Something that will stop more."""
+    """Something that will stop more, or be stopped."""
 
     about: AnyObject
     reason: str
     message: str
     fix: str
+
+
+def new_waits(stack: StackObjects) -> Iterator[WiderStop]:
+    """The promotions that this version's gates stop for a reason that the installed operator has not given."""
+    for s in stack.waiting_promotions():
+        if s.release is None:
+            continue
+        promotion, known = s.promotion, {each.reason for each in s.promotion.status.gates}
+        # The installed operator has not put rejections and inherited stops into any status.
+        release = with_rejections(stack, s.release, rejected_tests_in_objects(stack, s.release))
+        inputs = stack.outlook(release, promotion.spec.environment_ref.name, promotion).snapshot
+        inputs = replace(inputs, adverse_events=tuple(_events_for_change(stack, inputs, release)))
+        fix = f"nothing, if that is right; afterwards, see lockflight -n {s.stack} why {promotion.metadata.name}"
+        for verdict in (each.verdict for each in evaluate_all(inputs, stack.now())):
+            if verdict.reason in _STOPS - known and not verdict.open:
+                yield WiderStop(promotion, verdict.reason, f"it will wait: {verdict.message}", fix)
+
+
+def _events_for_change(stack: StackObjects, s: Snapshot, release: Release) -> Iterator[AdverseEvent]:
+    """What the change will inherit from the changes that still exist. Only the audit trail knows of deleted ones."""
+    if s.change is None:
+        return
+    yield from standing_events(release, {}, shown_events(stack, release, s.change))
+    for each in forerunners(release, s.change.spec.replaces, s.releases_by_name):
+        yield from passed_on_by(each, standing_events(each, {}, shown_events(stack, each, s.change)))
 
 
 def wider_stops(

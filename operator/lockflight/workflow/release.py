@@ -640,7 +640,7 @@ async def _matching_standard_change(
     if control is None or control.standard is None:
         return None
     release, events = assessment.release, await adverse_events(deps, assessment.release, None)
-    if standard_objection(events, release, effective, None, lambda name: deps.store.get(Release, stack, name)):
+    if standard_objection(events, release, effective, None, deps.store.siblings(stack, release.spec.application)):
         return None
     names = {
         s.metadata.name

@@ -3,7 +3,7 @@
 The audit trail keeps these events, so that deleting an object removes none of them. See ADR 0270.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Final
 
@@ -13,11 +13,12 @@ from lockflight.api.common import Tier
 from lockflight.api.failures import MAX_KNOWN_FAILURES, EarlierEvents
 from lockflight.api.history import EventType, HistoryEvent
 from lockflight.api.promotion import Action, Promotion
-from lockflight.api.release import Release, ReleaseType
+from lockflight.api.release import Release
 from lockflight.api.release_record import UNKNOWN, UNKNOWN_DIGEST, AdverseEvent
 from lockflight.policy.approvals.failures import failed_evidence
 from lockflight.policy.approvals.lasting import digest_subject
 from lockflight.policy.audit.chain import AuditEntry
+from lockflight.policy.changes.base_failures import bases_brought
 from lockflight.policy.changes.past import decision_events, promotion_events, rollback_event
 from lockflight.policy.changes.pauses import PAUSES, pause_events, with_ends_elsewhere, with_open_holds
 from lockflight.policy.environments.fates import Fate, State
@@ -177,7 +178,7 @@ def standard_objection(
     release: Release,
     effective: EffectiveEnvironment,
     change: ChangeRequest | None,
-    find_release: Callable[[str], Release | None],
+    releases: Mapping[str, Release],
 ) -> str:
     """Why people have to decide about the release in that environment, such as "a release that failed in uat".
 
@@ -194,24 +195,12 @@ def standard_objection(
             details = {"change": each.event.change, "environment": each.environments[0], "comment": each.event.comment}
             return f"a release {_DESCRIPTIONS[kind].format(**details)}"
     # A failure may be the very reason to try a release in a test environment.
-    for build in _same_builds(release, environment, find_release) if effective.spec.tier is Tier.PRODUCTION else ():
+    builds = (release, *bases_brought(release, releases, [environment]))
+    for build in builds if effective.spec.tier is Tier.PRODUCTION else ():
         if kinds := join_names(each.type for each in failed_evidence(build)):
             where = "" if build is release else f" in its base {build.metadata.name}"
             return f"a release with failed evidence{where} ({kinds})"
     return ""
-
-
-def _same_builds(release: Release, environment: str, find: Callable[[str], Release | None]) -> list[Release]:
-    """The release, and the bases of which it only changes the values, unless the environment has had them."""
-    builds = [release]
-    while (spec := builds[-1].spec).type is ReleaseType.CONFIG and spec.based_on is not None:
-        base = find(spec.based_on.name)
-        if base is None or any(each.metadata.name == base.metadata.name for each in builds):
-            break
-        if any(each.name == environment and each.verified_at for each in base.status.environments):
-            break
-        builds.append(base)
-    return builds
 
 
 def was_deployed_since(release: Release, environment: str, instant: datetime | None) -> bool:

@@ -49,7 +49,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             inputs.release,
             inputs.effective,
             change,
-            inputs.snapshot.releases_by_name.get,
+            inputs.snapshot.releases_by_name,
         ),
     )
     approvals = pattern_approvals(standard, control.standard.catalog, inputs.snapshot.stack, inputs.effective)

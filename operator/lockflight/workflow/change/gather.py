@@ -572,8 +572,8 @@ async def _evaluate_standard_change(
             ballot = pattern_approvals(standard, rule.catalog, change.metadata.namespace, effective_environments[name])
             count = ballot.count(await ask_rights(deps, ballot.questions(), fresh=False))
             events = await adverse_events(deps, assessment.release, change)
-            find = partial(deps.store.get, Release, change.metadata.namespace)
-            objection = standard_objection(events, assessment.release, effective_environments[name], change, find)
+            siblings = deps.store.siblings(change.metadata.namespace, assessment.release.spec.application)
+            objection = standard_objection(events, assessment.release, effective_environments[name], change, siblings)
             targets = (replace(each, objection=objection) for each in assessment.targets)
             verdicts += [
                 judge_standard_change(standard, rule, count, uses, target, now, asking=own_promotion)

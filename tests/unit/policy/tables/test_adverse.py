@@ -64,7 +64,7 @@ def event(kind, environment="production", source="uid-other", **given):
 
 def objection(happened, made, target, own_change):
     effective = replace(patch_world().effective, name=target)
-    return adverse.standard_objection([happened], made, effective, own_change, {}.get)
+    return adverse.standard_objection([happened], made, effective, own_change, {})
 
 
 @pytest.mark.parametrize(
