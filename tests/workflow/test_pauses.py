@@ -5,6 +5,7 @@ import json
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
+from lockflight.api.common import EDITORS_ANNOTATION, LAST_EDIT_ANNOTATION
 from tests.workflow import test_bulk as bulk
 from tests.workflow.company import live
 from tests.workflow.fixes import candidate_approved, replacement
@@ -447,3 +448,23 @@ async def test_a_deputys_withdrawal_stands_when_the_delegation_is_deleted(tmp_pa
     company.cluster.delete("Delegation", "payments", "away")
     await company.settle()
     assert (await company.status("ChangeRequest", "chg-2"))["approvalsSummary"] == "1/2 cab"
+
+
+@pytest.mark.parametrize("is_edited_unseen", [False, True])
+async def test_the_end_of_a_hold_names_only_a_person_whose_edit_is_known_to_have_ended_it(fake, is_edited_unseen):
+    async def edit(person, **fields):
+        raw = await fake.raw("ChangeRequest", "old")
+        meta, spec = raw["metadata"], {key: value for key, value in (raw["spec"] | fields).items() if value is not None}
+        stamps = {EDITORS_ANNOTATION: "lena", LAST_EDIT_ANNOTATION: f"{meta['uid']}/{meta['generation'] + 1} {person}"}
+        await fake.write({**raw, "metadata": meta | {"annotations": meta["annotations"] | stamps}, "spec": spec})
+
+    await paused(fake, "hold")
+    await edit("jo", title="Edited while on hold")
+    await fake.settle()
+    await edit("lena", hold=None)
+    if is_edited_unseen:
+        await edit("jo", title="Edited afterward")
+    await fake.restart()
+
+    events = (each.spec.facts["adverseEvent"] for each in fake.records(AuditAction.ADVERSE_EVENT))
+    assert [each.get("liftedBy") for each in events if each["lifted"]] == [None if is_edited_unseen else "lena"]

@@ -68,7 +68,7 @@ class AdverseEvent(Schema):
     lifted: bool = False
     """Whether the hold, the condition, or the deferral has ended."""
     lifted_by: ObjectName | None = None
-    """Who has ended it. The audit record says when."""
+    """Who has ended it, if that is known. The audit record says when."""
     lifted_in: Uid | None = None
     """The change in which they did, if that has only inherited it."""
     open_in: str | None = Field(None, exclude=True)

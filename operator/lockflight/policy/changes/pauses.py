@@ -57,7 +57,16 @@ def _own_hold(change: ChangeRequest) -> _Shown:
         state = {"lifted": is_moot, "open_in": None if _is_over(change) else meta.namespace}
         yield event.with_fields(comment=hold.reason), None, dict(state)
     elif meta.generation > 1:
-        yield event, None, {"lifted": True, "lifted_by": stamped(meta.last_editor)}
+        # Only the last edit has a known author, and any earlier one that the status does not show may have ended it.
+        is_only_edit = has_unseen_end_of_hold(change) and change.status.observed_generation == meta.generation - 1
+        yield event, None, {"lifted": True, "lifted_by": stamped(meta.last_editor) if is_only_edit else None}
+
+
+def has_unseen_end_of_hold(change: ChangeRequest) -> bool:
+    """Whether its status still shows a hold of its own that an edit has ended since."""
+    history, name = change.status.history, change.metadata.name
+    holds = (each for each in (history.events if history else ()) if each.type is EventType.HELD)
+    return change.spec.hold is None and any(each.change == name and not each.ended for each in holds)
 
 
 def _own_conditions(change: ChangeRequest) -> _Shown:

@@ -473,8 +473,7 @@ async def seal_promotion(deps: Deps, obj: Promotion, *, only: Container[EntryKey
 async def seal_change(deps: Deps, obj: ChangeRequest, *, only: Container[EntryKey] | None = None) -> None:
     """Record what is due for a change as it was last written, or ``only`` these entries. Raises PortError."""
     stack, uid = obj.metadata.namespace, obj.metadata.uid
-    for namespace, name in _releases_of(deps, obj):
-        await seal_adverse_events(deps, namespace, [name])
+    await seal_events_of_change(deps, obj)
     for entry in _selected(change_entries(obj), only):
         rejects_release = is_rejection(entry) and not obj.spec.removes
         if rejects_release and not await deps.audit.sealed(stack, uid, entry.action, entry.key):
@@ -485,6 +484,12 @@ async def seal_change(deps: Deps, obj: ChangeRequest, *, only: Container[EntryKe
 
 def _selected(entries: Iterable[AuditEntry], only: Container[EntryKey] | None) -> Iterator[AuditEntry]:
     return (entry for entry in entries if only is None or (entry.action, entry.key) in only)
+
+
+async def seal_events_of_change(deps: Deps, change: ChangeRequest) -> None:
+    """Record the adverse events of its releases, and their ends. Raises PortError."""
+    for namespace, name in _releases_of(deps, change):
+        await seal_adverse_events(deps, namespace, [name])
 
 
 def _releases_of(deps: Deps, change: ChangeRequest) -> list[tuple[str, str]]:

@@ -25,6 +25,7 @@ from lockflight.policy.changes.change import (
 from lockflight.policy.changes.emergency import (
     add_debts,
 )
+from lockflight.policy.changes.pauses import has_unseen_end_of_hold
 from lockflight.policy.promotion.change_decision import ChangeDecision, decide_change
 from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
@@ -95,6 +96,9 @@ def _postponed_until(deps: Deps, change: ChangeRequest) -> datetime | None:
 
 async def write_change(deps: Deps, change: ChangeRequest, decision: ChangeDecision) -> datetime | None:
     """Write the status, record it in the audit trail, and return when to reconcile again. Raises PortError."""
+    if has_unseen_end_of_hold(change):
+        # Only the status before this write tells whether the last edit has ended it.
+        await trail.seal_events_of_change(deps, change)
     status = with_next_steps(deps, change, await with_past(deps, change, decision.status))
     written = await write_unless_used(deps, change, status)
     if written is None:
