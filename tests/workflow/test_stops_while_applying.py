@@ -58,6 +58,23 @@ async def test_a_stop_has_the_same_effect_during_any_component(fake: FakeWorld, 
     assert await fake.running("production") == dict.fromkeys(components, "1.0.0")
 
 
+@pytest.mark.parametrize(
+    ("person", "decision", "phase"),
+    [("bob", "Rejected", "RolledBack"), ("alice", "Withdrawn", "RolledBack"), ("bob", "Withdrawn", "Succeeded")],
+    ids=["rejection", "withdrawal", "withdrawal of nothing"],
+)
+@pytest.mark.parametrize("components", [("app",), ("app", "web")], ids=["only", "first"])
+async def test_a_no_counts_although_no_plan_can_be_made_after_it(fake: FakeWorld, components, person, decision, phase):
+    async def decide_and_break_the_plan(world: FakeWorld) -> None:
+        await world.approve(CHANGE, person, decision)
+        await world.edit("Environment", "production", valuesFrom=[{"kind": "ConfigMap", "name": "gone"}])
+
+    await fake.environment("production", PRODUCTION)
+    await deploy(fake, "1.0.0", components, "Uninstall")
+    stop_during(fake, decide_and_break_the_plan, "payments-production", "payments-app")
+    assert await fake.phase(await deploy(fake, "1.1.0", components, "HelmRollback")) == phase
+
+
 async def hold_of_an_unknown_train(world: FakeWorld) -> None:
     await world.create(
         "FreezeWindow", "no-go", WHY | {"timeZone": "UTC", "start": FREEZE["start"], "train": {"name": "x"}}

@@ -295,11 +295,12 @@ def _approved(
 ) -> Verdict:
     name, status, plan = change.metadata.name, change.status, inputs.snapshot.plan
     environment = inputs.effective.name
-    if not isinstance(plan, Plan):
-        return waiting(reasons.PLAN_MISSING, "there is no plan that people could approve: see gate Binding")
     needs_risk = emergency is None and inputs.snapshot.promotion.spec.action is not Action.REMOVE
-    if needs_risk and isinstance(inputs.snapshot.running_footprints, PlanProblem):
-        return waiting(reasons.PLAN_MISSING, "it is not known what runs there, so the risk is unknown: see gate Risk")
+    if not isinstance(plan, Plan) or (needs_risk and isinstance(inputs.snapshot.running_footprints, PlanProblem)):
+        unknown = "it is not known what runs there, so the risk is unknown: see gate Risk"
+        if not isinstance(plan, Plan):
+            unknown = "there is no plan that people could approve: see gate Binding"
+        return _taken_back(inputs, change, rule, emergency, now) or waiting(reasons.PLAN_MISSING, unknown)
     if any(each.environment == environment and each.base is not None for each in status.plans):
         # An approval that the operator has not seen yet was given for the risk in the status, too.
         change = change.with_fields(status=status.with_fields(observed=observed_approvals(change, now)))
@@ -326,15 +327,40 @@ def _only_plan_has_changed(inputs: GateInput, change: ChangeRequest, *, is_curre
 
     A new plan takes nothing back, even if another environment or stack of the change has caused it. A "no" does.
     """
-    status, entries = inputs.snapshot.promotion.status, change.status.approvals
-    counted = status.authorization.approvals if status.authorization else None
-    if not counted or status.phase is None or not status.phase.executing:
+    last = _last_approval_of_start(inputs)
+    if last is None:
         return not is_current
-    last = max(each.index for each in counted)
-    is_edited = last >= len(entries) or entries[last].generation != change.metadata.generation
-    if is_edited or any(each.decision != "Approved" or condition_of(each) for each in entries[last + 1 :]):
+    if _has_objection_since(change, last):
         return False
-    return not is_current or entries[last].plan_digest != change.status.plan_digest
+    return not is_current or change.status.approvals[last].plan_digest != change.status.plan_digest
+
+
+def _taken_back(
+    inputs: GateInput, change: ChangeRequest, rule: NormalChange, emergency: EmergencyTerms | None, now: datetime
+) -> Verdict | None:
+    """Return a verdict if a "no" stops a deployment that is under way. That needs no plan but the one it began with."""
+    last, entries = _last_approval_of_start(inputs), change.status.approvals
+    if last is None or not _has_objection_since(change, last):
+        return None
+    began_with = entries[last].plan_digest if last < len(entries) else None
+    count = _count_approvals(inputs, change, rule, emergency, change.status.plan_digest or began_with, now)
+    if count.rejected_by:
+        return _rejected(change, count.rejected_by)
+    return _lacks_approvals(change, count) or _paused(inputs, change, count)
+
+
+def _last_approval_of_start(inputs: GateInput) -> int | None:
+    """The index of the last approval that has permitted the deployment, if that is under way."""
+    status = inputs.snapshot.promotion.status
+    counted = status.authorization.approvals if status.authorization else None
+    return max(each.index for each in counted) if counted and status.phase and status.phase.executing else None
+
+
+def _has_objection_since(change: ChangeRequest, index: int) -> bool:
+    """Whether somebody has edited the change after that approval, or has written anything but a plain approval."""
+    entries = change.status.approvals
+    is_edited = index >= len(entries) or entries[index].generation != change.metadata.generation
+    return is_edited or any(each.decision != "Approved" or condition_of(each) for each in entries[index + 1 :])
 
 
 def _count_approvals(
