@@ -8,7 +8,7 @@ import pytest
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.live.compare import compare_targets
 from tests.fakes import FakeHelm
-from tests.workflow.measured import ERRORS, WATCH, MeasuredWorld, verified
+from tests.workflow.measured import EMERGENCIES, ERRORS, WATCH, MeasuredWorld, verified
 from tests.workflow.terminal import run_as, type_in
 from tests.workflow.world import INTEGRATION, PRODUCTION, SMOKE
 
@@ -169,8 +169,10 @@ async def test_a_rejection_counts_whatever_runs(world):
     assert await world.phase(promotion) == "Rejected"
 
 
-async def test_a_sign_off_waits_for_its_cluster(world):
+@pytest.mark.parametrize("is_emergency", [False, True])
+async def test_a_sign_off_waits_for_its_cluster_except_in_an_emergency(world, is_emergency):
     promotion = await awaiting_sign_off(world)
+    await world.environment("production", PRODUCTION | EMERGENCIES | {"promotesFrom": ["integration"]})
 
     def unreachable(_):
         raise UnreachableError("connection refused")
@@ -178,9 +180,13 @@ async def test_a_sign_off_waits_for_its_cluster(world):
     reach, world.helm.reach = world.helm.reach, unreachable
     await sign_off(world, promotion)
     assert "once it is known that the release still runs" in (await world.status("Promotion", promotion))["waitsFor"]
-    world.helm.reach = reach
+    if is_emergency:
+        await world.emergency("inc", "payments-1.1.0")
+    else:
+        world.helm.reach = reach
     await world.minutes(1)
     assert await world.phase(promotion) == "Succeeded"
+    assert ("it is not known whether the release still ran" in await world.succeeded_message(promotion)) == is_emergency
 
 
 # Watch periods

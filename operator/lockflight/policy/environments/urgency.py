@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
-from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType
 from lockflight.api.promotion import Action, Outcome, Promotion
 from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
@@ -17,6 +17,12 @@ _OPEN = (Outcome.PASSED, Outcome.NOT_APPLICABLE)
 def is_emergency(change: ChangeRequest) -> bool:
     """Return whether this is an emergency change, as opposed to the record of an unauthorized change."""
     return change.spec.type is ChangeType.EMERGENCY and change.spec.unauthorized is None
+
+
+def has_emergency_ahead(s: Snapshot) -> bool:
+    """Return whether the release has an emergency change that has yet to be carried out, here or further on."""
+    changes = (*s.changes, *s.route_changes)
+    return any(is_emergency(each) and each.status.phase is not ChangePhase.REVIEW for each in changes)
 
 
 def goes_ahead_of_verification(promotion: Promotion, changes: Iterable[ChangeRequest]) -> bool:

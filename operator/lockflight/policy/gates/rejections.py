@@ -4,14 +4,13 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from lockflight.api import reasons
-from lockflight.api.changerequest import ChangePhase
 from lockflight.api.common import Tier
 from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction, StepObject
 from lockflight.api.promotion import Action, WaitingFor
 from lockflight.api.rejections import SignOffRejection
 from lockflight.api.release import Release
 from lockflight.policy.changes.asked import roles_to_accept_rejections, why_approval_is_useless
-from lockflight.policy.environments.urgency import is_emergency
+from lockflight.policy.environments.urgency import has_emergency_ahead, is_emergency
 from lockflight.policy.snapshot import PLANNED_UID, GateInput
 from lockflight.policy.terms.commands import create_release_command
 from lockflight.policy.terms.kubectl import append_command
@@ -73,8 +72,7 @@ def _is_urgent(inputs: GateInput) -> bool:
     s = inputs.snapshot
     if inputs.effective.spec.tier is Tier.PRODUCTION:
         return any(map(is_emergency, s.changes))
-    changes = (*s.changes, *s.route_changes)
-    return any(is_emergency(each) and each.status.phase is not ChangePhase.REVIEW for each in changes)
+    return has_emergency_ahead(s)
 
 
 def _taking_back(inputs: GateInput, rejections: Sequence[SignOffRejection]) -> Iterator[NextStep]:

@@ -6,7 +6,7 @@ result or the time is up.
 
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from itertools import chain
 from typing import Final
@@ -41,6 +41,7 @@ from lockflight.policy.approvals.external import (
 from lockflight.policy.approvals.failures import deciding_result
 from lockflight.policy.calendar.times import local_or_utc
 from lockflight.policy.calendar.windows import zone_name
+from lockflight.policy.environments.urgency import has_emergency_ahead
 from lockflight.policy.promotion.decision import Finish, sign_offs
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.commands import promote_command
@@ -315,9 +316,12 @@ async def reconcile_sign_off(deps: Deps, promotion: Promotion) -> datetime | Non
         try:
             replacement = await _find_replacement(deps, snapshot)
         except PortError as error:
-            message = f"the sign-off counts once it is known that the release still runs: {error}"
-            await _show_awaiting_sign_off(deps, snapshot.promotion, snapshot.promotion.status, message)
-            return deps.clock.now() + RECHECK_INTERVAL
+            if not has_emergency_ahead(snapshot):
+                message = f"the sign-off counts once it is known that the release still runs: {error}"
+                await _show_awaiting_sign_off(deps, snapshot.promotion, snapshot.promotion.status, message)
+                return deps.clock.now() + RECHECK_INTERVAL
+            unknown = f"it is not known whether the release still ran, and an emergency does not wait for that: {error}"
+            replacement, ended = None, ended and replace(ended, message=f"{ended.message}; {unknown}")
         if replacement is not None:
             ended, status = _without_sign_offs(snapshot.promotion, status, replacement)
     if ended is None:
