@@ -109,6 +109,10 @@ async def test_a_release_that_is_replaced_while_others_test_it_is_not_verified(w
 # Sign-offs
 
 
+POD = {"containers": [{"name": "task", "image": "registry.example/task:1"}]}
+HOOK = {"helm.sh/hook": "post-upgrade"}
+
+
 async def awaiting_sign_off(world, count=1):
     return await world.upgrade("integration", {"exit": {"signOffs": [{"role": "qa", "count": count}]}})
 
@@ -128,13 +132,21 @@ async def restart(world):
     with_kubectl(world, lambda spec: spec["template"].setdefault("metadata", {}).update(annotations=annotations))
 
 
+async def delete_workload(world):
+    world.helm.gone = {("apps", "Deployment")}
+
+
+async def scale_to_zero(world):
+    with_kubectl(world, lambda spec: spec.update(replicas=0))
+
+
 async def inject_sidecar(world):
     sidecar = {"name": "istio-proxy", "image": "registry.example/proxy:1"}
     with_kubectl(world, lambda spec: spec["template"]["spec"]["containers"].insert(0, sidecar))
 
 
 @pytest.mark.parametrize("count", [1, 2])
-@pytest.mark.parametrize("by_hand", [upgrade_with_another_image, rollout_undo, uninstall])
+@pytest.mark.parametrize("by_hand", [upgrade_with_another_image, rollout_undo, uninstall, delete_workload])
 async def test_a_sign_off_of_something_else_does_not_count_and_promoting_again_repairs_that(world, by_hand, count):
     promotion = await awaiting_sign_off(world, count)
     await by_hand(world)
@@ -145,7 +157,7 @@ async def test_a_sign_off_of_something_else_does_not_count_and_promoting_again_r
     assert "Not counted" in (await run_as(world, "jo", ["why", promotion], "payments")).output
     assert "passed" not in await world.status("Release", "payments-1.1.0")
 
-    world.helm.mutate = lambda obj: obj
+    world.helm.mutate, world.helm.gone = lambda obj: obj, set()
     await type_in(world, result.output.partition("again, run ")[2].split(), "jo")
     await world.settle()
     for person in ("quinn", "quentin")[:count]:
@@ -153,10 +165,28 @@ async def test_a_sign_off_of_something_else_does_not_count_and_promoting_again_r
     assert (await world.status("Release", "payments-1.1.0"))["passed"] == "integration"
 
 
-@pytest.mark.parametrize("by_hand", [scale, restart, inject_sidecar, apply_again])
+@pytest.mark.parametrize("by_hand", [scale, scale_to_zero, restart, inject_sidecar, apply_again])
 async def test_a_sign_off_counts_after_a_change_that_leaves_the_release_in_place(world, by_hand):
     promotion = await awaiting_sign_off(world)
     await by_hand(world)
+    assert (await sign_off(world, promotion)).exit_code == 0
+    assert await world.phase(promotion) == "Succeeded"
+
+
+@pytest.mark.parametrize(
+    "finished",
+    [
+        {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "migrate"}, "spec": {"template": {"spec": POD}}},
+        {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "once"}, "spec": POD | {"restartPolicy": "Never"}},
+        {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "hook", "annotations": HOOK}, "spec": POD},
+    ],
+    ids=["job", "pod that ends", "hook"],
+)
+async def test_a_sign_off_counts_after_something_was_deleted_that_is_not_meant_to_keep_running(world, finished):
+    promotion = await awaiting_sign_off(world)
+    applied, live = world.helm._applied, world.helm.live("payments-integration")
+    world.helm._applied, world.cluster.lives = lambda job: (*applied(job), finished), lambda _: live
+    await world.restart()
     assert (await sign_off(world, promotion)).exit_code == 0
     assert await world.phase(promotion) == "Succeeded"
 

@@ -54,7 +54,7 @@ class Workloads:
 
 def workloads_among(expected: Sequence[ExpectedObject], namespace: str) -> Workloads:
     """The workloads, without Jobs and hooks."""
-    own = {ref_of(obj.manifests[0], namespace): obj for obj in expected if _runs_always(obj.manifests[0])}
+    own = {ref_of(obj.manifests[0], namespace): obj for obj in expected if runs_always(obj.manifests[0])}
     copies = (ref for ref in possible_copies([obj.manifests[0] for obj in expected]) if ref.kind == "Deployment")
     return Workloads(
         required=tuple(ref for ref, obj in own.items() if not obj.may_be_missing),
@@ -248,7 +248,8 @@ def _births(pods: Iterable[Manifest]) -> list[datetime]:
     return times(*(at(pod, "metadata", "creationTimestamp") for pod in pods))
 
 
-def _runs_always(obj: Manifest) -> bool:
+def runs_always(obj: Manifest) -> bool:
+    """Whether it is a workload whose pods should always run, unlike those of a Job or a hook."""
     kind = str(obj.get("apiVersion")).rpartition("/")[0], obj.get("kind")
     may_end = at(obj, "spec", "restartPolicy") in ("Never", "OnFailure")
     return (kind in _KINDS or is_rollout(obj)) and not may_end and not is_temporary(obj)

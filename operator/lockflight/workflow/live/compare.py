@@ -18,6 +18,7 @@ from lockflight.policy.environments.settings import image_registries
 from lockflight.policy.live.canary_objects import is_canary
 from lockflight.policy.live.expected import ExpectedObject, closest_manifests
 from lockflight.policy.live.facts import has_pods, ref_of
+from lockflight.policy.live.health import runs_always
 from lockflight.policy.live.manifest_comparison import (
     Difference,
     affects_pods,
@@ -89,17 +90,17 @@ async def compare_applied(run: PlannedRun) -> Failure | None:
     )
 
 
-async def compare_images(
+async def compare_what_runs(
     deps: Deps, effective: EffectiveEnvironment, namespace: str, applied: Iterable[Mapping[str, Any]]
 ) -> tuple[Difference, ...]:
-    """The images of workloads that are not those that were applied. Raises PortError."""
+    """The images that are not those that were applied, and the missing workloads that should run. Raises PortError."""
     workloads = [obj for obj in applied if has_pods(obj) and not is_hook(obj)]
     if not workloads:
         return ()
     live = await deps.target.live(namespace, tuple(ref_of(obj, namespace) for obj in workloads), pods=False)
-    return tuple(
-        each for each in workload_differences(deps, workloads, live, effective, namespace) if is_image(each.path)
-    )
+    deleted = {ref_of(obj, namespace) for obj in workloads if runs_always(obj)} - set(live.objects)
+    differences = workload_differences(deps, workloads, live, effective, namespace)
+    return tuple(each for each in differences if is_image(each.path) or each.ref in deleted)
 
 
 async def _applied_objects(run: PlannedRun) -> tuple[Mapping[str, Any], ...]:

@@ -20,7 +20,7 @@ from lockflight.policy.tools.pins import pin_differences
 from lockflight.ports.errors import PortError
 from lockflight.workflow.gather.clusters import observe_tool
 from lockflight.workflow.gather.live_objects import read_revisions
-from lockflight.workflow.live.compare import compare_images
+from lockflight.workflow.live.compare import compare_what_runs
 from lockflight.workflow.runtime.deps import Deps
 
 
@@ -67,7 +67,7 @@ async def _find_in_target(
         if repinned := await _compare_pin(deps, stack, effective.name, namespace, running):
             return str(repinned)
         applied += recorded.applied
-    return next(map(str, await compare_images(deps, effective, namespace, applied)), None)
+    return next(map(str, await compare_what_runs(deps, effective, namespace, applied)), None)
 
 
 async def _compare_pin(

@@ -10,10 +10,10 @@ from lockflight.ports.errors import ConflictError, UnreachableError
 from lockflight.workflow.live.compare import (
     _write_condition,
     compare_applied,
-    compare_images,
     compare_namespace,
     compare_soon,
     compare_targets,
+    compare_what_runs,
     keep_comparing,
 )
 from lockflight.workflow.runtime.keys import key_of
@@ -65,7 +65,7 @@ async def test_the_comparison_of_images(metadata, spec, count):
     scene, applied = Scene(), workload()
     applied["metadata"] |= metadata
     scene.edit(applied, metadata=metadata, spec=spec)
-    assert len(await compare_images(scene.deps, scene.effective, API, [applied, config()])) == count
+    assert len(await compare_what_runs(scene.deps, scene.effective, API, [applied, config()])) == count
 
 
 @cases(
