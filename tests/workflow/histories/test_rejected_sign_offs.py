@@ -297,6 +297,13 @@ async def test_an_emergency_goes_live_with_any_new_sign_off_and_the_release_then
     assert await company.running("production") == {"app": "1.1.0"}
     assert "rejections" not in await company.status("Release", RELEASE)
 
+    (event,) = (each.spec.facts["adverseEvent"] for each in company.records(AuditAction.ADVERSE_EVENT))
+    assert (event["lifted"], "rejections" in event) == (False, False)
+    record = await company.run("jo", "report change inc")
+    assert "Sign-off rejected by bea" in record.partition("Exceptions")[2].partition("Who did what")[0]
+    for account in (record, await company.run("jo", f"report release {RELEASE}")):
+        assert [word for word in ("taken back", "accepted", "lifted") if word in account] == []
+
 
 async def test_a_rollback_returns_to_a_release_that_was_rejected_after_it_went_live(company):
     await company.sign_off("payments-1.0.0-uat", "bea", decision="Rejected")
