@@ -1407,6 +1407,13 @@ spec:
                 description: The rejections, failed deployments, and rollbacks from before the change. Later ones are
                   among knownFailures.
                 properties:
+                  baseFailures:
+                    description: IDs of the failed evidence that the bases of its Config releases had at that time.
+                    items:
+                      maxLength: 253
+                      type: string
+                    maxItems: 1024
+                    type: array
                   ids:
                     description: Their IDs.
                     items:

@@ -1224,6 +1224,11 @@ spec:
                         type: string
                       maxItems: 256
                       type: array
+                    crashingSince:
+                      description: Since when it keeps crashing in a cluster, or kept crashing there until it was replaced.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
                     deployedAt:
                       description: When Helm had deployed it.
                       format: date-time

@@ -38,6 +38,17 @@ class Running(FakeWorld):
             objects[ref] = {**obj, "status": {"readyReplicas": int(pod.container(self.clock.now())["ready"])}}
         return Live(objects, tuple(reported) if pods else ())
 
+    async def integration_in_two_clusters(self):
+        self.cluster.configs["Secret", ROOT, "kubeconfig", "value"] = text(kubeconfig())
+        for name in ("eu", "us"):
+            self.clusters.clusters[name] = OtherCluster()
+            cluster = {"apiVersion": API_VERSION, "kind": "Cluster", "metadata": {"name": name, "namespace": ROOT}}
+            self.cluster.put(cluster | {"spec": {"kubeconfigSecretRef": {"name": "kubeconfig", "key": "value"}}})
+            self.cluster.put_namespace(
+                f"{name}/{HERE}", stack="payments", environment="integration", tier="Integration"
+            )
+        await self.create("Environment", "integration", INTEGRATION | {"target": {"clusters": ["eu", "us"]}})
+
     def crash(self, runs=None, namespace=HERE):
         self.pods[namespace] = Pod(self.clock.now(), runs or repeat(60), exit_code=137, reason="OOMKilled")
 
@@ -249,13 +260,7 @@ async def test_health_is_known_after_the_promotion_was_deleted(world):
 
 async def test_crashes_in_one_of_two_clusters_stop_the_soak():
     world = Running()
-    world.cluster.configs["Secret", ROOT, "kubeconfig", "value"] = text(kubeconfig())
-    for name in ("eu", "us"):
-        world.clusters.clusters[name] = OtherCluster()
-        cluster = {"apiVersion": API_VERSION, "kind": "Cluster", "metadata": {"name": name, "namespace": ROOT}}
-        world.cluster.put(cluster | {"spec": {"kubeconfigSecretRef": {"name": "kubeconfig", "key": "value"}}})
-        world.cluster.put_namespace(f"{name}/{HERE}", stack="payments", environment="integration", tier="Integration")
-    await world.create("Environment", "integration", INTEGRATION | {"target": {"clusters": ["eu", "us"]}})
+    await world.integration_in_two_clusters()
     await world.environment("uat", UAT | AFTER_SOAK)
     promotion = await world.soaking()
     world.crash(namespace=f"us/{HERE}")

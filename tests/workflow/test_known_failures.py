@@ -256,6 +256,37 @@ async def test_the_fix_that_replaces_it_upstream_does_not_send_the_crashing_rele
     assert await world.phase(promotion) == "Succeeded"
 
 
+@pytest.mark.parametrize("crashes", ["go on", "have stopped"])
+async def test_a_cluster_in_which_it_is_gone_does_not_hide_that_it_crashed_in_another_until_it_was_replaced(crashes):
+    world = Running()
+    await world.integration_in_two_clusters()
+    await world.environment("production", PRODUCTION | {"promotesFrom": ["integration"]})
+    release = await in_integration(world, "1.0.0")
+    await world.change("chg", release)
+    read = world._read
+
+    async def nothing_in_eu(namespace, refs, *, pods):
+        return await read(namespace, () if namespace == f"eu/{HERE}" else refs, pods=pods)
+
+    world._read = nothing_in_eu
+    await world.minutes(2)
+    await world.approve("chg")
+    await world.minutes(1)
+    world.crash(namespace=f"us/{HERE}")
+    await world.minutes(8)
+    assert [each["state"] for each in await world.health()] == ["Gone", "Crashing"]
+    world.pods.clear()
+    await world.minutes(15 if crashes == "have stopped" else 0)
+    world._read = read
+    await in_integration(world, "1.0.1")
+    await world.minutes(2)
+
+    promotion = await world.promote(release, "production")
+    await world.advance(minutes=1)
+    assert (await world.gate(promotion, "Soak") == "CrashesUnseen") == (crashes == "go on")
+    assert await world.running("production") == ({} if crashes == "go on" else {"app": "1.0.0"})
+
+
 async def test_a_release_that_was_verified_upstream_after_it_was_replaced_needs_no_further_approval():
     world = Running()
     await world.environment("integration", INTEGRATION)

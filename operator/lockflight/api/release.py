@@ -572,6 +572,9 @@ class Passage(Schema):
     interruptions: Interruptions | None = Field(
         None, description="Times since its deployment that do not count as soak, because of the health of its pods."
     )
+    crashing_since: Time | None = Field(
+        None, description="Since when it keeps crashing in a cluster, or kept crashing there until it was replaced."
+    )
     replaced_at: Time | None = Field(
         None, description="While it does not run: when a promotion last began to replace or remove it."
     )

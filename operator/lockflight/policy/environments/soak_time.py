@@ -6,6 +6,7 @@ serve, or a ready database could hide a dead API.
 
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
+from typing import Final
 
 from lockflight.api.common import duration_field, parse_duration
 from lockflight.api.environment import Environment
@@ -13,6 +14,9 @@ from lockflight.api.health import HealthState, Interruption, InterruptionCause, 
 from lockflight.api.release import Passage
 from lockflight.policy.live.interruptions import merge_interruptions
 from lockflight.policy.terms.progress import RunningPeriod
+
+_MAX_PAUSE: Final = timedelta(hours=1)
+"""The longest time between two crashes of one series."""
 
 
 def soaked_time(passage: Passage, now: datetime) -> timedelta:
@@ -55,6 +59,19 @@ def interruptions_of(health: TargetHealth) -> Iterator[Interruption]:
         yield Interruption(cause=InterruptionCause(health.state.value), since=health.since)
 
 
+def crashing_since(health: TargetHealth) -> datetime | None:
+    """When a series of crashes began in one target, unless it was seen to end."""
+    if health.crashes is not None and health.crashes.is_lasting:
+        return health.crashes.since
+    return crashing_until_gone(health.interruptions, health.since) if health.state is HealthState.GONE else None
+
+
+def crashing_until_gone(interruptions: Iterable[Interruption], gone_at: datetime) -> datetime | None:
+    """Scaling down or deleting what keeps crashing does not show that it would have stopped."""
+    series = (each for each in interruptions if each.cause is InterruptionCause.CRASHING)
+    return max((each.since for each in series if each.until and gone_at - each.until < _MAX_PAUSE), default=None)
+
+
 def with_soak(passage: Passage, periods: Sequence[RunningPeriod], environment: Environment | None) -> Passage:
     """The proof with the periods in which the release ran, and with its health in all clusters."""
     rows = [each for each in (environment.status.health or () if environment else ()) if each.digest == passage.digest]
@@ -72,8 +89,11 @@ def with_soak(passage: Passage, periods: Sequence[RunningPeriod], environment: E
         kept += (each for row in current if row in rows for each in interruptions_of(row))
     # Those of earlier deployments are in the longest soak.
     interruptions = merge_interruptions(each for each in kept if each.until is None or each.until > passage.deployed_at)
+    # Its health is forgotten cluster by cluster when it is replaced.
+    crashes = (*map(crashing_since, rows), passage.crashing_since if running_since is None else None)
     return passage.with_fields(
         running_since=running_since,
+        crashing_since=max(filter(None, crashes), default=None),
         replaced_at=periods[-1].until if periods else passage.replaced_at,
         longest_soak=duration_field(longest),
         interruptions=interruptions or None,

@@ -5,12 +5,12 @@ the gate opens without it when they stop.
 """
 
 from collections.abc import Iterable, Iterator
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.common import ChangeType, Tier
-from lockflight.api.health import HealthState, Interruption, InterruptionCause, TargetHealth
+from lockflight.api.health import InterruptionCause
 from lockflight.api.next_steps import StepAction
 from lockflight.api.promotion import WaitingFor
 from lockflight.api.release import Passage
@@ -18,7 +18,7 @@ from lockflight.policy.approvals.decisions import change_approvals_for_target, h
 from lockflight.policy.approvals.required import barred_from_approving
 from lockflight.policy.changes.fixes.acceptance import accepting_roles
 from lockflight.policy.changes.leaving import normal_change_step
-from lockflight.policy.environments.soak_time import current_interruption
+from lockflight.policy.environments.soak_time import crashing_since, crashing_until_gone, current_interruption
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.snapshot import GateInput
 from lockflight.policy.terms.steps import step
@@ -26,8 +26,6 @@ from lockflight.policy.terms.verdicts import Verdict, format_utc, passed, waitin
 from lockflight.policy.upstream import find_passage
 
 _LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
-_MAX_PAUSE: Final = timedelta(hours=1)
-"""The longest time between two crashes of one series."""
 
 
 def with_crashes(soaked: Verdict, inputs: GateInput, now: datetime) -> Verdict:
@@ -94,29 +92,20 @@ def _crashes_upstream(inputs: GateInput) -> Iterator[tuple[datetime, str]]:
             found = [_crashing_until_replaced(passage, last_verified)]
         elif current_interruption(passage) and (environment := shared[passage.name]) is not None:
             targets = (each for each in environment.status.targets if each.release == release)
-            found = map(_crashing_since, filter(None, map(environment.health_of, targets)))
+            found = map(crashing_since, filter(None, map(environment.health_of, targets)))
         yield from ((since, passage.name) for since in found if since is not None)
-
-
-def _crashing_since(health: TargetHealth) -> datetime | None:
-    if health.crashes is not None and health.crashes.is_lasting:
-        return health.crashes.since
-    return _crashing_until_gone(health.interruptions, health.since) if health.state is HealthState.GONE else None
-
-
-def _crashing_until_gone(interruptions: Iterable[Interruption], gone_at: datetime) -> datetime | None:
-    """Scaling down or deleting what keeps crashing does not show that it would have stopped."""
-    series = (each for each in interruptions if each.cause is InterruptionCause.CRASHING)
-    return max((each.since for each in series if each.until and gone_at - each.until < _MAX_PAUSE), default=None)
 
 
 def _crashing_until_replaced(passage: Passage, last_verified: datetime) -> datetime | None:
     """Nor does a rollback, or the deployment of its fix. A later test in any upstream environment takes over."""
-    if not passage.interruptions or passage.replaced_at is None or passage.replaced_at < last_verified:
+    if passage.replaced_at is None or passage.replaced_at < last_verified:
         return None
+    if passage.crashing_since is not None or not passage.interruptions:
+        return passage.crashing_since
+    # A proof from before version 0.6.0 only has its interruptions, in which those of all clusters are joined.
     last = passage.interruptions[-1]
     if last.until is not None and last.until < passage.replaced_at:
         return None
     if last.cause is InterruptionCause.GONE:
-        return _crashing_until_gone(passage.interruptions, last.since)
+        return crashing_until_gone(passage.interruptions, last.since)
     return last.since if last.cause is InterruptionCause.CRASHING else None
