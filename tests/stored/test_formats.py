@@ -136,7 +136,9 @@ async def test_an_upgrade_deploys_nothing_and_records_nothing_again(stored: Stor
     # Nor did they record openings. One that lasts needs its record, so that its writes are listed when it closes.
     still_open = [each["name"] for each in stored["namespaces"] if each["breakGlass"]]
     if stored.format in SINCE_FORMAT_5:
-        assert new == []
+        # Up to format 7, no adverse event said that a change was deferred, or that its condition was confirmed.
+        is_unrecorded = stored.name in ("candidate deferred", "condition confirmed")
+        assert [action for action, _ in new] == ["AdverseEvent"] * is_unrecorded
     else:
         assert [key.partition("/")[0] for action, key in new if action == "GuardOpened"] == still_open
     if new:

@@ -46,11 +46,12 @@ def test_make_test_names_every_gate_in_a_scenario() -> None:
 
 
 WITHOUT_ATTACK = {
+    "freeze-place": "test_freeze_place.py",
     "guard-changes": "test_guard.py",
     "null-values": "test_null_values.py",
     "releases": "test_strict_clients.py",
 }
-"""Where a policy is tested that only warns, or that has nothing to refuse while the API server stamps."""
+"""Where a policy is tested that warns, guards against a slip, or has nothing to refuse while the API server stamps."""
 
 
 @pytest.mark.parametrize("policy", [name.removesuffix(".yaml") for name in policies()])

@@ -32,7 +32,7 @@ class Suite:
 
 
 _SHARDS = 3
-_PARTLY_SLOW = ("test-integration", "test-e2e", "test-tickets", "test-pasts", "test-examples")
+_PARTLY_SLOW = ("test-integration", "test-e2e", "test-tickets", "test-pasts", "test-stops", "test-examples")
 _IMAGE_PYTHON = "3.13"
 _PROMETHEUS = (needs.program("prometheus"), needs.program("promtool"))
 _NODE_PACKAGES = ("libseccomp-dev", "nftables")

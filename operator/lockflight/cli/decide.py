@@ -346,7 +346,7 @@ reject = _on_changes("reject", "Rejected", "Reject changes, with a reason; a rej
 withdraw = _on_changes(
     "withdraw",
     "Withdrawn",
-    "Withdraw your approval or your deferral of changes. Your conditions stay, unless you name them.",
+    "Withdraw your approval or your deferral of changes.\n\nYour conditions stay, unless you name them.",
 )
 
 

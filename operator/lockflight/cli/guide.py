@@ -149,7 +149,7 @@ def advise_on_command(ctx: click.Context, args: Sequence[str]) -> str:
         return listing
     if meant := list(_meant_commands(root, typed, is_in_group=bool(group))):
         return f"Did you mean: {', or '.join(f'{root.command_path} {command}' for command in meant)}"
-    if similar := get_close_matches(word, names, n=2):
+    if similar := get_close_matches(word, names, n=2, cutoff=0.65):
         return f"Did you mean {' or '.join(map(repr, similar))}?"
     return f"Choose one of: {', '.join(names)}." if len(names) <= MAX_CHOICES else ""
 

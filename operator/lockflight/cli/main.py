@@ -54,7 +54,7 @@ ENTRIES = {
     "approve": _own("decide", "approve", "Approve changes, or ratify emergencies."),
     "confirm": _own("decide", "confirm_conditions", "Confirm that the conditions of a change's approvals are met."),
     "reject": _own("decide", "reject", "Reject changes, with a reason; a rejection is final."),
-    "withdraw": _own("decide", "withdraw", "Withdraw your approval of changes."),
+    "withdraw": _own("decide", "withdraw", "Withdraw your approval or your deferral of changes."),
     "rule": _own(
         "decide",
         "rule",
@@ -71,7 +71,7 @@ ENTRIES = {
     "values": _own("values", "values", "Show where each Helm value of a release in an environment comes from."),
     "compare": _own("values", "compare", "Compare two environments: what runs there, and with which values."),
     "drift": _own("drift", "drift", "Show drift, which is any difference from what was last promoted, and resolve it."),
-    "freeze": _own("freeze", "freeze", "Declare and lift freezes."),
+    "freeze": _own("freeze", "freeze", "Declare, correct, and lift freezes."),
     "guard": _own("guard", "guard", "Show who is denied access to a guarded namespace, and grant break-glass access."),
     "calendar": _own(
         "calendar",

@@ -35,7 +35,8 @@ from lockflight.operations.reading import (
     releases_behind,
     zone_of_stack,
 )
-from lockflight.policy.changes.route_status import route_lines, route_warnings
+from lockflight.policy.changes.route_status import route_lines
+from lockflight.policy.changes.route_warnings import route_warnings
 from lockflight.policy.environments.fates import Fates
 from lockflight.policy.environments.health_text import health_lines
 from lockflight.policy.terms.companions import has_ended

@@ -286,6 +286,10 @@ def environment(name: str, tier: str, runs: str | None = None, **spec: Any) -> M
     return obj("Environment", name, {"tier": tier, **spec}, {"targets": targets if runs else []})
 
 
+def freeze(name: str, **spec: Any) -> Manifest:
+    return obj("FreezeWindow", name, {"reason": "audit", "timeZone": "UTC", "start": "2026-11-01T00:00:00", **spec})
+
+
 def target(environment: str, tier: str) -> Manifest:
     """The target namespace of payments, bound to its environment."""
     labels = {"stack": STACK, "environment": environment, "tier": tier}

@@ -6,6 +6,7 @@ import pytest
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Promotion
+from tests.unit.cli import fakes
 from tests.unit.cli.fakes import DIGEST, OTHER, STACK, Clock, FakeApi, data, environment, promotion, proof, release, run
 
 CONTROL = {
@@ -94,7 +95,7 @@ def test_waiting_for_the_operator_has_a_timeout() -> None:
 
 
 def test_deploy_promotes_an_existing_release() -> None:
-    server = api(release("2.4.1"))
+    server = api(release("2.4.1"), fakes.freeze("year-end"))
     name = "inc-77-payments-2.4.1-production"
     arguments = ("--reason", "refunds are paid twice", "--past-freeze", "year-end")
     result = run(server, *DEPLOY, *arguments, clock=assessed(server, name))
@@ -191,7 +192,7 @@ def test_a_severity_that_is_not_allowed_writes_nothing() -> None:
 
 
 def test_a_freeze_is_named_at_once_with_a_command_that_asks_to_override_it() -> None:
-    server = api()
+    server = api(fakes.freeze("year-end"))
     freeze = {"namespace": "lockflight-system", "name": "year-end", "reason": "audit", "override": [{"role": "cto"}]}
     gate = {"environment": "production", "gate": "Freeze", "reason": "FreezeActive", "message": "", "freezes": [freeze]}
 

@@ -172,7 +172,7 @@ def test_output_can_be_yaml() -> None:
     ("arguments", "advice"),
     [
         (("chnage",), "No such command 'chnage'. Did you mean 'change'?"),
-        (("freeze", "create"), "No such command 'create'. Choose one of: lift, now."),
+        (("freeze", "create"), "No such command 'create'. Choose one of: correct, lift, now."),
     ],
 )
 def test_an_unknown_command_gets_a_suggestion(arguments: tuple[str, ...], advice: str) -> None:

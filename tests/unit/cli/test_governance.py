@@ -5,18 +5,19 @@ from typing import Any
 
 import pytest
 
-from tests.unit.cli.fakes import STACK, FakeApi, run
+from tests.unit.cli.fakes import STACK, FakeApi, environment, run
 
 CHANGE = (
     *("change", "create", "--release", "payments-2.4.0", "--env", "production"),
     *("--title", "Payments 2.4.0", "--reason", "Refund limits"),
 )
 
+PRODUCTION = environment("production", "Production")
 NOW_ = ("freeze", "now", "--reason", "x", "--time-zone", "UTC")
 
 
 def _only(api: FakeApi) -> dict[str, Any]:
-    (found,) = api.objects.values()
+    (found,) = (each for each in api.objects.values() if each["kind"] != "Environment")
     return found
 
 
@@ -74,7 +75,7 @@ def test_contradictory_options_of_a_change_are_invalid_usage(arguments: tuple[st
 
 
 def test_a_freeze_begins_now_in_its_time_zone() -> None:
-    api = FakeApi()
+    api = FakeApi(PRODUCTION)
     result = run(api, "freeze", "now", "--reason", "Sev 1", "--tier", "Production", "--time-zone", "Europe/Berlin")
     assert result.stdout == (
         "freezewindows.lockflight.dev/freeze-20261124-120000 created, in force until lifted: "
@@ -98,19 +99,19 @@ def test_a_freeze_begins_now_in_its_time_zone() -> None:
     ],
 )
 def test_a_freeze_ends_after_a_duration_or_at_a_time(end: str, wall: str) -> None:
-    api = FakeApi()
+    api = FakeApi(PRODUCTION)
     run(api, "freeze", "now", "--reason", "x", "--end", end, "--time-zone", "Europe/Berlin", "--exempt", "Emergency")
     assert _only(api)["spec"]["end"] == wall
     assert _only(api)["spec"]["exempt"] == {"changeTypes": ["Emergency"]}
 
 
 def test_the_end_of_a_new_freeze_is_shown_in_its_time_zone_and_in_utc() -> None:
-    result = run(FakeApi(), "freeze", "now", "--reason", "x", "--end", "4h", "--time-zone", "Europe/Berlin")
+    result = run(FakeApi(PRODUCTION), "freeze", "now", "--reason", "x", "--end", "4h", "--time-zone", "Europe/Berlin")
     assert "in force until 2026-11-24 17:00 CET (2026-11-24 16:00 UTC)" in result.stdout
 
 
 def test_a_freeze_can_have_an_override_and_abort_running_promotions() -> None:
-    api = FakeApi()
+    api = FakeApi(PRODUCTION)
     run(api, *NOW_, "--abort", "--override", "cab=2", "--override-emergency", "ecab")
     assert _only(api)["spec"] | {"start": ""} == {
         "applications": [],
@@ -124,7 +125,7 @@ def test_a_freeze_can_have_an_override_and_abort_running_promotions() -> None:
 
 @pytest.mark.parametrize("wrong", [("--override", "cab=0"), ("--override", "=2"), ("--override-emergency", "ecab")])
 def test_an_invalid_override_is_invalid_usage(wrong: tuple[str, ...]) -> None:
-    api = FakeApi()
+    api = FakeApi(PRODUCTION)
     assert run(api, *NOW_, *wrong).exit_code == 2
     assert not api.writes
 
@@ -133,21 +134,21 @@ def test_an_invalid_override_is_invalid_usage(wrong: tuple[str, ...]) -> None:
     "arguments", [("--end", "whenever"), ("--time-zone", "Mars/Base"), ("--time-zone", "../etc"), ("--tier", "Prod")]
 )
 def test_an_invalid_freeze_is_invalid_usage(arguments: tuple[str, ...]) -> None:
-    api = FakeApi()
+    api = FakeApi(PRODUCTION)
     assert run(api, "freeze", "now", "--reason", "x", *arguments).exit_code == 2
     assert not api.writes
 
 
 def test_an_end_time_needs_a_known_time_zone(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TZ", "XYZ-1")
-    api = FakeApi()
+    api = FakeApi(PRODUCTION)
     assert "--time-zone" in run(api, "freeze", "now", "--reason", "x", "--end", "2026-12-24T18:00").stderr
     assert run(api, "freeze", "now", "--reason", "x").exit_code == 0
     assert _only(api)["spec"]["timeZone"] == "UTC"
 
 
 def test_a_lifted_freeze_keeps_its_reason() -> None:
-    api = FakeApi()
+    api = FakeApi(PRODUCTION)
     run(api, "freeze", "now", "--reason", "x", "--name", "f", "--time-zone", "UTC")
     assert run(api, "freeze", "lift", "f", "--reason", "over").stdout.endswith("lifted\n")
     assert run(api, "freeze", "lift", "f", "--reason", "again").stdout.endswith("unchanged\n")
@@ -166,7 +167,7 @@ def test_a_lifted_freeze_keeps_its_reason() -> None:
 def test_a_lift_says_who_has_to_approve_it_and_how(
     options: tuple[str, ...], *, is_governed: bool, said: str, roles: list[str]
 ) -> None:
-    api = FakeApi()
+    api = FakeApi(PRODUCTION)
     run(api, *NOW_, "--name", "f", *options)
     if is_governed:
         _only(api)["status"] = {"governance": {"approvals": [{"role": "cab", "count": 2}]}}
@@ -179,7 +180,7 @@ def test_a_lift_says_who_has_to_approve_it_and_how(
 
 
 def test_a_rejected_lift_can_be_asked_for_again_with_another_reason() -> None:
-    api, digest = FakeApi(), "sha256:" + "a" * 64
+    api, digest = FakeApi(PRODUCTION), "sha256:" + "a" * 64
     run(api, *NOW_, "--name", "f")
     approved = json.dumps(_only(api)["spec"])
     run(api, "freeze", "lift", "f", "--reason", "over")

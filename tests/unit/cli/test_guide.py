@@ -10,7 +10,7 @@ from lockflight.cli.guide import AUDIENCES, LISTS, MEANT_COMMANDS
 from lockflight.cli.main import ENTRIES, cli
 from tests.documents import ROOT
 from tests.printed import problem_of
-from tests.unit.cli.fakes import FakeApi, change, data, run
+from tests.unit.cli.fakes import FakeApi, change, data, environment, run
 
 
 def test_every_command_is_in_exactly_one_group() -> None:
@@ -99,7 +99,9 @@ def test_why_points_to_diff_for_a_change() -> None:
 
 
 def test_a_choice_is_accepted_in_any_case_and_stored_in_its_own() -> None:
-    result = run(FakeApi(), "freeze", "now", "--reason", "outage", "--tier", "uat", "-o", "json")
+    result = run(
+        FakeApi(environment("uat", "UAT")), "freeze", "now", "--reason", "outage", "--tier", "uat", "-o", "json"
+    )
     assert data(result)["spec"]["environments"]["tiers"] == ["UAT"]
 
 

@@ -12,7 +12,19 @@ from lockflight.cli.main import cli
 from lockflight.policy.terms.placeholders import PLACEHOLDERS
 from tests.documents import ROOT as REPOSITORY
 from tests.unit.cli import test_attest, test_attest_release, test_emergency
-from tests.unit.cli.fakes import DIGEST, STACK, FakeApi, change, environment, obj, promotion, proof, release, run
+from tests.unit.cli.fakes import (
+    DIGEST,
+    STACK,
+    FakeApi,
+    change,
+    environment,
+    freeze,
+    obj,
+    promotion,
+    proof,
+    release,
+    run,
+)
 from tests.unit.cli.test_process import WAITING
 from tests.workflow.world import ROOT
 
@@ -39,8 +51,9 @@ TRIED = {
     "delegate to dan --role cab --reason a --end 2d": "--role ecab | --reason x | --end 3d | --name x | "
     "--start 2026-12-01T00:00:00Z",
     "freeze now --reason a": "--reason x | --tier UAT | --env uat | --application x | --exempt Emergency | --end 4h | "
-    "--time-zone Asia/Tokyo | --abort | --override cab | --override-emergency ecab | --name x",
-    "hold --env production --reason a": "--env uat | --application x | --reason x",
+    "--time-zone Asia/Tokyo | --abort | --override cab | --override-emergency ecab | --name x | --future x",
+    "freeze correct misspelled --replace prod=production": "--replace prod=uat | --future x",
+    "hold --env production --reason a": "--env uat | --application x | --reason x | --future | --instead-of x",
     "unhold --env held": "--env uat | --application x",
 }
 """Command lines that write something, each with options that have to change what it writes, or be refused."""
@@ -141,6 +154,8 @@ def api() -> FakeApi:
         step,
         test_attest_release.release(),
         promotion("2.4.0", "uat", "AwaitingSignOff", plan=plan),
+        freeze("a"),
+        freeze("misspelled", environments={"names": ["prod"]}),
         change(submissions=[]),
         change("conditional", unmetConditions=[condition], phase="Scheduled"),
         change("done", phase="Review", review=[]),

@@ -149,12 +149,16 @@ def test_only_reading_leaves_the_namespace_that_the_context_names() -> None:
     assert "namespace loans is not one of your stacks: use -n payments (forbidden in loans)" in written.stderr
 
 
-@pytest.mark.parametrize(
-    ("stacks", "root"), [(("default", "payments"), DEFAULT_ROOT), (("payments",), "default"), ((), DEFAULT_ROOT)]
-)
+@pytest.mark.parametrize(("stacks", "root"), [(("default", "payments"), DEFAULT_ROOT), (("payments",), "default")])
 def test_namespace_default_stays_if_it_can_be_meant(stacks: tuple[str, ...], root: str) -> None:
     api = Company(*stacks, root=root)
     assert (freeze(api).exit_code, api.frozen()) == (0, ["default"])
+
+
+def test_without_any_stack_a_freeze_in_namespace_default_is_refused() -> None:
+    refused = freeze(api := Company())
+    assert (refused.exit_code, api.frozen()) == (2, [])
+    assert "default has no environments, so it is no stack" in refused.stderr
 
 
 def test_an_account_that_may_only_write_in_namespace_default_stays_there() -> None:
@@ -166,11 +170,11 @@ def test_an_account_that_may_only_write_in_namespace_default_stays_there() -> No
 @pytest.mark.parametrize(("context", "more"), [("payments", ()), ("default", ("-n", "payments"))])
 def test_a_stack_that_is_right_costs_no_search(context: str, more: tuple[str, ...]) -> None:
     api = Company("loans", "payments", member_of=["loans", "payments"], context=context)
-    assert run(api, "hold", "payments-2.4.0", "--reason", "wait", *more).exit_code == 0
     assert run(api, "board", "--root-namespace", DEFAULT_ROOT, *more).exit_code == 0
     assert api.searches == []
-    assert run(api, "board", *more).exit_code == 0
-    assert api.searches == [f"rules in {DEFAULT_ROOT}"], "one request, for the operator's namespace"
+    for line in (("board",), ("hold", "payments-2.4.0", "--reason", "wait")):
+        assert run(api, *line, *more).exit_code == 0
+    assert api.searches == [f"rules in {DEFAULT_ROOT}"] * 2, "one request each, for the operator's namespace"
 
 
 def test_an_error_within_a_stack_stays_as_it_is() -> None:

@@ -8,7 +8,7 @@ from lockflight.api.common import (
     LAST_EDIT_ANNOTATION,
 )
 from lockflight.cli.objects import SIGNED
-from tests.unit.cli.fakes import STACK, FakeApi, release, run
+from tests.unit.cli.fakes import STACK, FakeApi, environment, release, run
 
 
 def _annotations(api: FakeApi, name: str = "payments-2.4.0") -> dict[str, str]:
@@ -56,7 +56,7 @@ def test_an_edit_without_changes_is_not_sent() -> None:
 
 
 def test_a_freeze_has_its_creator() -> None:
-    api = FakeApi()
+    api = FakeApi(environment("uat", "UAT"))
     run(api, "freeze", "now", "--reason", "x", "--name", "f", "--time-zone", "UTC")
     assert api.objects["FreezeWindow", STACK, "f"]["metadata"]["annotations"] == {CREATOR_ANNOTATION: "alice"}
 

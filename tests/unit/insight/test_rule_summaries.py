@@ -65,6 +65,7 @@ OMITTED = {
         (STATUS, PICTURE),
         "entry.repositories data.allowed hold.reason applications.*.hold.reason",
     ),
+    "It only says that a name is no mistake.": (SUMMARIES, "applications.*.hold.future"),
     "A regular release passes without it.": (
         (STATUS, PICTURE),
         "changeControl.emergency.bypass watch.{duration,metrics.*.name} onFailure",

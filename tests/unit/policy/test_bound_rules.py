@@ -60,7 +60,7 @@ NOT_BOUND = {
 }
 JUDGED_AT_THE_START: dict[type[Schema], str] = {
     FreezeWindowSpec: "reason timeZone start end recurrence environments applications exempt override onRunning lift "
-    "train",
+    "train futureNames",
     ReleaseCalendarSpec: "timeZone sprint train movedTrains holidays cab changeWindows criticalDates hotfix",
     StandardChangeSpec: "title pattern securityImpact maxUses validUntil",
     ChangeSystemSpec: "type url pagesUrl secretRef serviceNow jira fields extraFields states roles defaultRole people "

@@ -13,7 +13,7 @@ from lockflight.api.promotion import Outcome
 from lockflight.policy import upstream
 from lockflight.policy.changes import emergency, giving_way, standard, strategies
 from lockflight.policy.environments import clusters, revisions, starting_point, waves
-from lockflight.policy.gates import GATES, fixes, reviews, scans, together
+from lockflight.policy.gates import GATES, crashes, fixes, rejections, reviews, scans, together, unplaced
 from lockflight.policy.plans import add_ons, adoption, plan
 from lockflight.policy.provenance import judgment
 from lockflight.policy.source import claims
@@ -33,7 +33,9 @@ COMMON = {
     reasons.CANNOT_EVALUATE: Outcome.WAITING,
 }
 ALSO = {
-    reasons.ORDER: (upstream, adoption.adopted_elsewhere, starting_point.refuse_adoption),
+    reasons.ORDER: (upstream, rejections, adoption.adopted_elsewhere, starting_point.refuse_adoption),
+    reasons.SOAK: (crashes,),
+    reasons.HOLD: (unplaced,),
     reasons.REQUIRES: (together,),
     reasons.CONCURRENCY: (giving_way,),
     reasons.VERSION: (fixes,),
@@ -62,8 +64,11 @@ CHOSEN_ELSEWHERE = {
         (reasons.FIX_UNDONE, "Passed"),
     },
     reasons.ROLLBACK_PLAN: {(reasons.FIX_NOT_INCLUDED, "Waiting")},
+    reasons.CADENCE: {(reasons.POSTPONEMENT_PENDING, "Waiting"), (reasons.MOVED_TRAIN_UNKNOWN, "Waiting")},
+    reasons.FREEZE: {(reasons.FREEZE_UNPLACED, "Waiting")},
+    reasons.CHANGE_CONTROL: {(reasons.OTHER_CHANGE_HELD, "Waiting"), (reasons.CHANGE_DEFERRED, "Waiting")},
 }
-"""Reasons that depend on what a release undoes, so that they are not written out in the call."""
+"""Reasons that are chosen before the call, so that they are not written out in it."""
 
 
 def page(gate: str) -> set[tuple[str, str]]:

@@ -33,7 +33,8 @@ READS_THE_STATUS = {
         "insight/documents/release.py",
         "policy/notifications/appointments.py",
     ),
-    "reads the field of that name in a calendar": ("policy/calendar/trains.py",),
+    "reads the field of that name in a calendar": ("policy/calendar/trains.py", "insight/views/rule.py"),
+    "asks only which name a train had": ("policy/calendar/unplaced.py",),
 }
 
 

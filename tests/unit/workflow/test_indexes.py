@@ -12,6 +12,7 @@ from lockflight.api.kinds import AnyObject
 from lockflight.api.promotion import Action, ComponentStatus, Phase, Promotion
 from lockflight.api.release import BackMerge, Release
 from lockflight.api.routine import Opening
+from lockflight.policy.terms.companions import is_open
 from lockflight.workflow.runtime.keys import Index, key_of, target_value
 from lockflight.workflow.runtime.store import Store, application_of
 from tests.unit.policy.builders import NOW, change, promotion, release
@@ -85,6 +86,7 @@ OBJECTS = st.one_of(
             (
                 {},
                 {"schedule": SCHEDULE},
+                {"replaces": {"release": "payments-1.0.0", "train": "2027.02"}},
                 {"standardChangeRef": {"name": "patch"}},
                 {"access": ACCESS},
                 BULK,
@@ -195,6 +197,7 @@ def test_an_index_finds_the_same_as_a_full_search(steps: list[tuple[bool, AnyObj
             ("payments", "payments/1.0.0"),
             lambda c, _: c.spec.releases is not None,
         ),
+        Index.CHANGES_REPLACING: (ChangeRequest, ("",), lambda c, _: c.spec.replaces is not None and is_open(c)),
         Index.EMERGENCIES_FOR: (
             ChangeRequest,
             ENVIRONMENTS,

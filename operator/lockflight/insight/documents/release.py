@@ -37,7 +37,8 @@ from lockflight.insight.documents.tools import artifacts
 from lockflight.insight.views.wording import at
 from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.approvals.replaced import describe_replacement
-from lockflight.policy.changes.route_status import describe_lateness, route_warnings, takes_train
+from lockflight.policy.changes.route_status import describe_lateness, takes_train
+from lockflight.policy.changes.route_warnings import route_warnings
 from lockflight.policy.environments.fates import Fate
 from lockflight.policy.environments.soak_time import soaked_time
 from lockflight.policy.terms.git_links import without_login

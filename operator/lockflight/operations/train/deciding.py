@@ -24,7 +24,7 @@ from lockflight.operations.train.listing import Answers, Item, Member, Train
 from lockflight.operations.train.topics import health_topics, topics_of
 from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.approvals.replaced import describe_replacement
-from lockflight.policy.changes.route_status import route_warnings
+from lockflight.policy.changes.route_warnings import route_warnings
 from lockflight.policy.terms.debts import open_debts
 from lockflight.policy.terms.plan import short_digest
 

@@ -6,7 +6,7 @@ from lockflight.api.changerequest import ChangePhase
 from lockflight.api.environment import Environment
 from lockflight.operations.train.listing import Member
 from lockflight.policy.calendar.aboard import describe_stop
-from lockflight.policy.changes.route_status import route_warnings
+from lockflight.policy.changes.route_warnings import route_warnings
 from lockflight.policy.environments.health_text import TROUBLE
 
 

@@ -27,6 +27,7 @@ from lockflight.policy.calendar.trains import trains
 from lockflight.policy.calendar.windows import Target, freeze_occurrences, freeze_selects
 from lockflight.policy.terms.edits import rejection_of
 from lockflight.policy.terms.references import nearest_name
+from lockflight.policy.terms.services import names_ever_in
 
 WIDENED_TIERS: Final = (Tier.UAT, Tier.PRODUCTION)
 _MAX_TRAINS_AHEAD: Final = 26
@@ -249,25 +250,12 @@ def names_in(
         meta = environment.metadata
         by_stack[meta.namespace].add(KnownName(kind=NameKind.ENVIRONMENT, name=meta.name, tier=environment.spec.tier))
         by_stack[meta.namespace].update(
-            KnownName(kind=NameKind.APPLICATION, name=each) for each in _ran_in(environment)
+            KnownName(kind=NameKind.APPLICATION, name=each) for each in names_ever_in(environment)
         )
     known = {each for names in by_stack.values() for each in names}
     for version in versions_in_force([stop]) if isinstance(stop, FreezeWindow) else ():
         known -= _out_of_reach(version.spec, by_stack.values())
     return known
-
-
-def _ran_in(environment: Environment) -> Iterator[str]:
-    status = environment.status
-    for rows in (
-        environment.installed,
-        status.unknown_targets,
-        status.removed_targets,
-        status.departures,
-        status.renames,
-    ):
-        yield from (each.application for each in rows or ())
-    yield from (each.former_name for each in status.renames or ())
 
 
 def _out_of_reach(spec: FreezeWindowSpec, stacks: Collection[set[KnownName]]) -> set[KnownName]:

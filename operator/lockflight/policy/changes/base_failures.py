@@ -7,8 +7,8 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.failures import MAX_KNOWN_FAILURES
 from lockflight.api.release import Release
 from lockflight.policy.approvals.failures import evidence_failures
-from lockflight.policy.changes.route_status import config_bases
 from lockflight.policy.environments.urgency import is_emergency
+from lockflight.policy.terms.builds import config_bases
 
 
 def bases_brought(release: Release, releases: Mapping[str, Release], environments: Collection[str]) -> list[Release]:

@@ -7,7 +7,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.routes import MAX_ROUTE_TEXT, MAX_WARNINGS, RouteKind, RouteStatus
 from lockflight.policy.changes.route import Route, requested_route
-from lockflight.policy.changes.route_status import way_warnings
+from lockflight.policy.changes.route_warnings import way_warnings
 from lockflight.policy.environments.soak_time import current_interruption
 
 
@@ -20,7 +20,8 @@ def route_of_change(
     route = _route(change, releases[0], promotions) if change.spec.release and releases else None
     warnings = tuple(_warnings(change, releases))
     if more := warnings[MAX_WARNINGS:]:
-        warnings = (*warnings[: MAX_WARNINGS - 1], f"{len(more) + 1} more warnings, which lockflight why RELEASE shows")
+        rest = f"{len(more) + 1} more warnings: see lockflight -n {releases[0].metadata.namespace} why RELEASE"
+        warnings = (*warnings[: MAX_WARNINGS - 1], rest)
     if route is None and not warnings:
         return None
     return (route or Route().status()).with_fields(displaces=None, warnings=warnings or None)

@@ -21,7 +21,8 @@ from lockflight.api.routes import Replacement, RouteKind
 from lockflight.policy.approvals.conditions import enforced_conditions
 from lockflight.policy.changes.answers import all_deferrals, answers_to
 from lockflight.policy.changes.past import event_in_change, stamped
-from lockflight.policy.changes.route_status import config_bases, earlier_candidates
+from lockflight.policy.changes.route_status import earlier_candidates
+from lockflight.policy.terms.builds import config_bases
 from lockflight.policy.terms.companions import has_ended
 
 PAUSES: Final = (EventType.HELD, EventType.CONDITION, EventType.DEFERRED)

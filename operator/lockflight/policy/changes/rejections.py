@@ -18,7 +18,7 @@ from lockflight.api.release_record import AdverseEvent
 from lockflight.policy.approvals.lasting import digest_subject
 from lockflight.policy.approvals.required import is_certainly
 from lockflight.policy.audit.chain import AuditEntry
-from lockflight.policy.changes.route_status import config_bases
+from lockflight.policy.terms.builds import config_bases
 from lockflight.policy.terms.persons import Persons
 from lockflight.policy.terms.versions import version_order
 

@@ -7,11 +7,8 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from lockflight.api.promotion import Action, Promotion
-from lockflight.api.release import ReleaseType
 from lockflight.api.routes import MAX_LATE_FIXES, Replacement, RouteKind
-from lockflight.policy.approvals.failures import failed_evidence
-from lockflight.policy.environments.health_text import health_warnings
-from lockflight.policy.terms.status_text import describe_missing_check
+from lockflight.policy.changes.route_warnings import route_warnings
 from lockflight.policy.terms.versions import version_order
 
 if TYPE_CHECKING:
@@ -86,16 +83,6 @@ def earlier_candidates(release: Release, wanted: Replacement, releases: Mapping[
     ]
 
 
-def config_bases(release: Release, releases: Mapping[str, Release]) -> list[Release]:
-    """The releases whose code a Config release has: its base and, if that is a Config release too, the base of that."""
-    chain = {release.metadata.name: release}
-    while release.spec.type is ReleaseType.CONFIG and (base := release.spec.based_on):
-        if base.name not in releases or base.name in chain:
-            break
-        chain[base.name] = release = releases[base.name]
-    return list(chain.values())[1:]
-
-
 def describe_lateness(replaces: Replacement) -> str:
     """What follows the word "late"."""
     return f"in place of {replaces.release} on train {replaces.train}, after the cut-off"
@@ -124,26 +111,6 @@ def describe_route(
         return release.status.route.message
     train = release.status.train if is_ahead or promotion is not None else None
     return f"the usual one, with train {train}" if train else None
-
-
-def route_warnings(release: Release | None, promotion: Promotion | None = None) -> tuple[str, ...]:
-    """For those who sign the release off, or move it on: its failed evidence, and its ``way_warnings``."""
-    failures = failed_evidence(release) if release is not None else ()
-    texts = (f"evidence {each.type} failed{f', says {each.by}' if each.by else ''}" for each in failures)
-    return (*dict.fromkeys(texts), *way_warnings(release, promotion))
-
-
-def way_warnings(release: Release | None, promotion: Promotion | None = None) -> tuple[str, ...]:
-    """Where the release crashes, and why its tests say less about production than usual. Each names its environment."""
-    route = promotion.status.route if promotion is not None else None
-    passages = release.status.environments if release is not None else ()
-    lists = [
-        *map(health_warnings, passages),
-        [describe_missing_check(each) for each in passages if each.needs_check],
-        route.warnings if route is not None else None,
-        *(each.warnings for each in passages),
-    ]
-    return tuple(dict.fromkeys(warning for warnings in lists for warning in warnings or ()))
 
 
 def route_lines(

@@ -11,9 +11,10 @@ from lockflight.policy.calendar.boarding import UnknownTrain
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.asked_route import is_production
 from lockflight.policy.changes.base_release import running_in_production
-from lockflight.policy.changes.route_status import config_bases, earlier_candidates, held_candidates, takes_train
+from lockflight.policy.changes.route_status import earlier_candidates, held_candidates, takes_train
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.builds import config_bases
 from lockflight.policy.terms.companions import is_open
 from lockflight.policy.terms.helm_history import revisions_from_status, running_revisions
 from lockflight.policy.terms.versions import version_order

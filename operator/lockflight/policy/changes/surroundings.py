@@ -14,7 +14,7 @@ from lockflight.policy.approvals.failures import evidence_failures
 from lockflight.policy.calendar.aboard import is_drop, place_of, stops_in_force
 from lockflight.policy.changes.adverse import is_about
 from lockflight.policy.changes.past import bad_reviews, hold_event, stamped
-from lockflight.policy.changes.route_status import config_bases
+from lockflight.policy.terms.builds import config_bases
 
 _ROUTINE_IN_TESTS: Final = (EventType.FAILED, EventType.BACKED_OUT, EventType.ROLLED_BACK)
 

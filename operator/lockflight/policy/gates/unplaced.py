@@ -56,7 +56,7 @@ def correction(found: UnplacedStop) -> NextStep:
         what, kubectl = f"lift {meta.name}, because there is no train", patch_spec(stop, {"lift": {"reason": "WHY"}})
         return step(StepAction.UNHOLD, "release manager", what, stop, command=lift_command(stop), kubectl=kubectl)
     right = [(each.name, each.nearest or KnownName(kind=each.kind, name=_RIGHT_NAME)) for each in found.mistakes]
-    options = " ".join(f"--replace {wrong}={each.name}" for wrong, each in right)
+    options = " --replace ".join(f"{wrong}={each.name}" for wrong, each in right)
     *_, latest = versions_in_force([stop])
     return step(
         StepAction.REPAIR,
@@ -64,7 +64,7 @@ def correction(found: UnplacedStop) -> NextStep:
         f"correct the names in {'the hold' if stop.spec.train else 'freeze'} {meta.name}",
         stop,
         why=found.problem,
-        command=f"lockflight -n {meta.namespace} freeze correct {meta.name} {options}",
+        command=f"lockflight -n {meta.namespace} freeze correct {meta.name} --replace {options}",
         kubectl=patch_spec(stop, corrected(latest.spec, right)),
     )
 
@@ -73,9 +73,7 @@ def _correction_of_hold(found: UnplacedStop, environment: Environment) -> NextSt
     """One hold at a time, because each has its own reason."""
     mistake = found.mistakes[0]
     wrong, right = mistake.name, mistake.nearest.name if mistake.nearest else _RIGHT_NAME
-    hold, entry = holds_in(environment)[wrong], (as_written(environment).spec.applications or {}).get(wrong)
-    # An empty entry is invalid.
-    rest = {"hold": None} if entry and entry.dump().keys() - {"hold"} else None
+    hold, rest = holds_in(environment)[wrong], without_hold(environment, wrong)
     return step(
         StepAction.REPAIR,
         PLATFORM_TEAM,
@@ -87,10 +85,15 @@ def _correction_of_hold(found: UnplacedStop, environment: Environment) -> NextSt
     )
 
 
+def without_hold(environment: Environment, application: str) -> dict[str, None] | None:
+    """The merge patch for an application's entry that ends its hold. It removes an entry that would be empty."""
+    entry = (as_written(environment).spec.applications or {}).get(application)
+    return {"hold": None} if entry and entry.dump().keys() - {"hold"} else None
+
+
 def _hold_command(environment: Environment, application: str, reason: str) -> str:
-    meta = environment.metadata
-    options = f"--env {meta.name} --application {shlex.quote(application)} --reason {shlex.quote(reason)}"
-    return f"lockflight -n {meta.namespace} hold {options}"
+    meta, name, why = environment.metadata, shlex.quote(application), shlex.quote(reason)
+    return f"lockflight -n {meta.namespace} hold --env {meta.name} --application {name} --reason {why}"
 
 
 def _mark_as_future(found: UnplacedStop) -> str | None:
@@ -98,6 +101,6 @@ def _mark_as_future(found: UnplacedStop) -> str | None:
     if not names:
         return None
     if isinstance(stop, FreezeWindow):
-        options = " ".join(f"--future {name}" for name in names)
-        return f"lockflight -n {stop.metadata.namespace} freeze correct {stop.metadata.name} {options}"
+        meta, options = stop.metadata, " --future ".join(names)
+        return f"lockflight -n {meta.namespace} freeze correct {meta.name} --future {options}"
     return f"{_hold_command(stop, names[0], holds_in(stop)[names[0]].reason)} --future"

@@ -33,7 +33,7 @@ from lockflight.policy.changes.lifecycle import (
 )
 from lockflight.policy.changes.readiness import why_not_ready
 from lockflight.policy.changes.review import reviewing_role as reviewing_role
-from lockflight.policy.changes.route_status import route_warnings
+from lockflight.policy.changes.route_warnings import route_warnings
 from lockflight.policy.changes.rule_steps import rule_steps
 from lockflight.policy.notifications.message import Item, item_id, plain
 from lockflight.policy.promotion.attesting import results_to_report

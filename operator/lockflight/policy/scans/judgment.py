@@ -8,7 +8,7 @@ from lockflight.api.common import parse_duration
 from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.evidence import EvidenceWord
 from lockflight.api.promotion import Promotion
-from lockflight.api.release import Release, ReleaseType
+from lockflight.api.release import Release
 from lockflight.api.scans import (
     IMAGE_SCAN,
     MAX_LISTED_FINDINGS,
@@ -26,6 +26,7 @@ from lockflight.policy.artifacts.facts import platform_digests
 from lockflight.policy.scans.findings import Tally, with_findings
 from lockflight.policy.scans.keeping import latest_scans
 from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.builds import config_bases
 from lockflight.policy.terms.plan import Plan, Refuse
 from lockflight.policy.terms.rights import APPROVAL_ROLES, ATTEST, EVIDENCE_TYPES, WAIVE, NamedRight, Question, Rights
 from lockflight.policy.terms.status_text import join_names
@@ -204,13 +205,7 @@ def _waivers_for(
 
 def _with_bases(release: Release, siblings: Mapping[str, Release]) -> Iterable[Release]:
     """A Config release has the images of its base, so the waivers of that base count for it, too."""
-    releases: dict[str, Release] = {}
-    current: Release | None = release
-    while current is not None and current.metadata.name not in releases:
-        releases[current.metadata.name] = current
-        base = current.spec.based_on if current.spec.type is ReleaseType.CONFIG else None
-        current = siblings.get(base.name) if base is not None else None
-    return releases.values()
+    return release, *config_bases(release, siblings)
 
 
 def waived_by(release: Release, finding: str, now: datetime) -> list[str]:

@@ -7,7 +7,7 @@ from lockflight.policy.approvals.decisions import how_to_sign_off
 from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.approvals.replaced import describe_replacement
 from lockflight.policy.changes.decision_request import DecisionRequest
-from lockflight.policy.changes.route_status import route_warnings
+from lockflight.policy.changes.route_warnings import route_warnings
 from lockflight.policy.promotion.attesting import reports
 from lockflight.policy.terms.steps import step, under_way
 

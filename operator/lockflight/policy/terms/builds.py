@@ -1,13 +1,13 @@
-"""What tells releases with the same digest apart: a tag that has moved gives them other images.
+"""Which releases are the same build. A Config release is, and one with the same digest but a moved tag is not.
 
 Images in the digest would void stored approvals, and are only known once a chart has been rendered.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from lockflight.api.failures import MAX_BUILD_IMAGES, Build
 from lockflight.api.promotion import Promotion
-from lockflight.api.release import Release
+from lockflight.api.release import Release, ReleaseType
 from lockflight.api.release_record import RecordedPromotion
 from lockflight.policy.terms.digests import canonical_digest
 
@@ -48,3 +48,13 @@ def _tag_hash(reference: str) -> str:
 
 def _hash(text: str) -> str:
     return canonical_digest(text)[-12:]
+
+
+def config_bases(release: Release, releases: Mapping[str, Release]) -> list[Release]:
+    """The releases whose code a Config release has: its base and, if that is a Config release too, the base of that."""
+    chain = {release.metadata.name: release}
+    while release.spec.type is ReleaseType.CONFIG and (base := release.spec.based_on):
+        if base.name not in releases or base.name in chain:
+            break
+        chain[base.name] = release = releases[base.name]
+    return list(chain.values())[1:]

@@ -5,15 +5,19 @@ Environment's status remembers this, because most people may not read the audit 
 former names.
 """
 
+from __future__ import annotations
+
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import lru_cache
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
-from lockflight.api.environment import Environment
-from lockflight.api.release import Release
 from lockflight.api.services import Departure, Rename
+
+if TYPE_CHECKING:
+    from lockflight.api.environment import Environment
+    from lockflight.api.release import Release
 
 _STILL: Final = datetime.max.replace(tzinfo=UTC)
 
@@ -74,6 +78,13 @@ def names_in_stack(environments: Iterable[Environment], release: Release) -> tup
     """``all_names`` in any of the environments of its stack."""
     names = (name for each in environments for name in service_of(each, release).all_names)
     return tuple(dict.fromkeys((release.spec.application, *names)))
+
+
+def names_ever_in(environment: Environment) -> set[str]:
+    """The applications that run in the environment, or did, under each of their names."""
+    status = environment.status
+    rows = (environment.installed, status.unknown_targets, status.removed_targets, status.departures, status.renames)
+    return {each.application for row in rows for each in row or ()} | {e.former_name for e in status.renames or ()}
 
 
 def describe_absence(absence: Departure, environment: str = "") -> str:

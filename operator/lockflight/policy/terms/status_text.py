@@ -2,15 +2,17 @@
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from lockflight.api.analysis import Analysis
 from lockflight.api.canaries import CanaryState, CanaryStatus
 from lockflight.api.coverage import Coverage
-from lockflight.api.environment import TargetStatus
-from lockflight.api.release import Passage
 from lockflight.api.running import RunningComponent
 from lockflight.policy.terms.services import describe_absence
+
+if TYPE_CHECKING:
+    from lockflight.api.environment import TargetStatus
+    from lockflight.api.release import Passage
 
 _WITHOUT_REFERENCE: Final = {
     "First": " (a first deployment has nothing to compare with)",
@@ -29,12 +31,12 @@ def no_tests_in(verifications: Sequence[str] | None) -> str:
     return f"no tests in {', '.join(verifications)}" if verifications else ""
 
 
-def when_verified(proof: Passage | TargetStatus) -> datetime | str | None:
+def when_verified(proof: "Passage | TargetStatus") -> datetime | str | None:
     """The time of its verification, or what is said in its place if no check ran."""
     return no_tests_in(proof.no_tests) or ("no test passed" if proof.unchecked else proof.verified_at)
 
 
-def describe_missing_check(passage: Passage) -> str:
+def describe_missing_check(passage: "Passage") -> str:
     """Why a release has not passed an environment of tier SystemTest, although nothing has failed there."""
     return f"it does not pass {passage.name}, because no check ran there ({no_tests_in(passage.no_tests)})"
 

@@ -26,7 +26,8 @@ from lockflight.policy.changes.automatic import higher_version_promoted
 from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.following import followed_destination
 from lockflight.policy.changes.lifecycle import asked_to_sign_off
-from lockflight.policy.changes.route_status import describe_route, route_warnings, takes_train
+from lockflight.policy.changes.route_status import describe_route, takes_train
+from lockflight.policy.changes.route_warnings import route_warnings
 from lockflight.policy.environments.settings import hold_in_force
 from lockflight.policy.environments.upstream import upstream_environments
 from lockflight.policy.snapshot import EffectiveEnvironment

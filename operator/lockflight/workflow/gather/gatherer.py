@@ -29,7 +29,7 @@ from lockflight.policy.approvals.lasting import rejected_change, rejection_subje
 from lockflight.policy.audit.facts import UnreadableRecordError
 from lockflight.policy.changes.adverse import was_deployed_since, with_voiding_events
 from lockflight.policy.changes.risk import running_digest
-from lockflight.policy.changes.route_status import config_bases, earlier_candidates
+from lockflight.policy.changes.route_status import earlier_candidates
 from lockflight.policy.environments.handovers import is_unwatched
 from lockflight.policy.environments.revisions import rollback_targets
 from lockflight.policy.environments.settings import drift_mode
@@ -49,6 +49,7 @@ from lockflight.policy.gates import applies, may_read_secrets
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.scans.judgment import scan_questions, scan_rule
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.terms.builds import config_bases
 from lockflight.policy.terms.former_digests import stored_for_promotion
 from lockflight.policy.terms.helm_history import replaced_revisions
 from lockflight.policy.terms.plan import Plan, PlanProblem, Ref, Revision, deployer_user
