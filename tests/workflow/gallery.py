@@ -319,6 +319,12 @@ async def not_approved(fake: FakeWorld) -> str:
 
 @shows("FreezeWindow", "holds", "Healthy", "Current")
 async def freezing(fake: FakeWorld) -> str:
+    await fake.environment("integration", INTEGRATION)
+    return await freezing_nothing(fake)
+
+
+@shows("FreezeWindow", "is in no stack", "Degraded", "InProgress")
+async def freezing_nothing(fake: FakeWorld) -> str:
     await fake.freeze("stop")
     return "stop"
 
@@ -332,6 +338,7 @@ async def bad_freeze(fake: FakeWorld) -> str:
 @shows("FreezeWindow", "waits for its lifting to be approved", "Suspended", "Current")
 async def to_be_lifted(fake: FakeWorld) -> str:
     spec = {**ENDLESS, "override": {"approvals": [{"role": "cab", "count": 2}]}}
+    await fake.environment("integration", INTEGRATION)
     await fake.create("FreezeWindow", "stop", spec)
     await fake.settle()
     raw = await fake.raw("FreezeWindow", "stop")

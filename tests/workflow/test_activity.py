@@ -122,6 +122,7 @@ async def test_a_freeze_blocks_an_activity_for_all_applications(fake: FakeWorld)
     await fake.release("1.0.0")
     await fake.approve("chg-1")
     freeze = {"reason": "stop", "timeZone": "UTC", "start": "2020-01-01T00:00:00"}
+    await fake.release("1.0.0", name="ledger-1.0.0", application="ledger")
     await fake.create("FreezeWindow", "other", {**freeze, "applications": ["ledger"]})
     await fake.settle()
     assert await authorized(fake) == ("True", "Authorized")

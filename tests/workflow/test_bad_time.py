@@ -100,6 +100,7 @@ async def test_an_invalid_calendar_is_reported_and_blocks(
 
 async def test_a_freeze_on_a_leap_day_recurs_every_four_years(fake: FakeWorld) -> None:
     leap = {**recurs("FREQ=YEARLY;BYMONTH=2;BYMONTHDAY=29", "24h"), "start": "2024-02-29T00:00:00"}
+    await fake.environment("integration", INTEGRATION)
     await fake.create("FreezeWindow", "leap", leap)
     await fake.settle()
     assert (await fake.status("FreezeWindow", "leap"))["next"] == {

@@ -96,17 +96,18 @@ async def test_a_late_release_takes_the_next_train(fake: FakeWorld) -> None:
     assert await fake.running("production") == {"app": "1.0.0"}
 
 
-async def test_a_changed_calendar_does_not_move_assigned_trains(fake: FakeWorld) -> None:
+async def test_a_release_keeps_its_train_whose_times_follow_the_calendar(fake: FakeWorld) -> None:
     promotion = await _waiting(fake)
     (row,) = (await fake.status("Release", "payments-1.0.0"))["trains"]
     assert (row["calendar"], row["name"]) == ("payments/four-weekly", "2026.13")
     assert (await fake.status("Release", "payments-1.0.0"))["train"] == "2026.13"
     await fake.edit("ReleaseCalendar", "four-weekly", train={"production": "+0bd 10:00"})
     await fake.settle()
-    assert (await fake.status("Release", "payments-1.0.0"))["trains"] == [row]
-    await fake.advance(days=27)  # Monday, 28 December, 10:00 in Berlin: what the calendar says now
+    (moved,) = (await fake.status("Release", "payments-1.0.0"))["trains"]
+    assert (moved["name"], moved["production"]) == ("2026.13", "2026-12-28T09:00:00Z")
+    await fake.advance(days=27, minutes=-1)
     assert await fake.phase(promotion) == "Waiting"
-    await fake.advance(hours=23)
+    await fake.advance(minutes=1)  # Monday, 28 December, 10:00 in Berlin: what the calendar says now
     assert await fake.running("production") == {"app": "1.0.0"}
 
 

@@ -209,7 +209,7 @@ async def test_what_lookup_finds_in_a_secret_is_not_pushed(world: ToolWorld, enc
     message = await world.succeeded_message(await world.deploy("1.0.0"))
     assert encode("hunter2") not in pushed(world) + message
     # Without a Secret of its own, the planned objects are applied.
-    assert ("ConfigMap config: it has what lookup found in a Secret" if has_secret else "and verified") in message
+    assert ("ConfigMap config: it has what lookup found in a Secret" if has_secret else "was deployed") in message
 
 
 @pytest.mark.parametrize(

@@ -72,7 +72,7 @@ async def test_a_rollback_and_a_removal_are_told_from_a_deployment(fake: FakeWor
     await fake.settle()
     assert events(fake, "back")[-2:] == [
         ("Deploying", "rolling back to payments-1.0.0 in payments-integration"),
-        ("Succeeded", "as a rollback, payments-1.0.0 was deployed to payments-integration and verified"),
+        ("Succeeded", "as a rollback, payments-1.0.0 was deployed to payments-integration"),
     ]
     assert (await fake.status("Release", "payments-1.1.0"))["passedSummary"] == "integration (rolled back)"
     assert (await fake.status("Release", "payments-1.0.0"))["passed"] == "integration"
