@@ -67,7 +67,7 @@ async def test_a_rejected_sign_off_counts_before_the_release_shows_it(fake: Fake
     assert await fake.phase(repeated) == "Rejected"
     promotion = await fake.promote(release, "uat")
     await reconcile_only(fake, promotion)
-    assert await fake.gate(promotion, "Order") == reasons.UPSTREAM_SIGN_OFF_REJECTED
+    assert await fake.gate(promotion, "Order") == reasons.REJECTION_STANDS
     assert await fake.history("uat") == []
 
 

@@ -34,12 +34,13 @@ async def test_the_self_test_forges_the_objects_of_the_promotion(fake: FakeWorld
     await fake.settle()
     assert await fake.phase(promotion) == "Succeeded"
     tried = [(f.policy, f.kind, f.namespace, f.name) for f in fake.admission.forged]
-    assert tried == [
+    once = [
         (SIGN_OFFS, "Promotion", "payments", promotion),
         (APPROVALS, "ChangeRequest", "payments", "chg-1"),
         (GUARD, "ConfigMap", "payments-production", ""),
     ]
-    assert fake.admission.listed == 1
+    assert (tried[:3], sorted(tried[3:])) == (once, sorted(once)), "before Helm's action, and after it"
+    assert fake.admission.listed == 2
 
 
 @pytest.mark.parametrize("policy", [SIGN_OFFS, APPROVALS, GUARD])

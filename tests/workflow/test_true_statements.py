@@ -16,14 +16,14 @@ async def test_why_says_what_runs_after_an_automatic_rollback():
     world = MeasuredWorld()
     name = await world.upgrade("integration", WATCH)
     why = ["lockflight", "-n", "payments", "why", name]
-    assert "was deployed to payments-integration and verified" in await type_in(world, why, "jo")
+    assert "was deployed to payments-integration" in await type_in(world, why, "jo")
     world.prometheus.report(0.2)
     await world.minutes(2)
     shown = await type_in(world, why, "jo")
     assert shown.startswith(f"{name}: Rolled back after it had succeeded")
     assert re.search(r"Rolled back automatically on 2026-12-01 at \d\d:01 \S+: It failed its watch period", shown)
     assert "now payments-1.0.0 runs in integration" in shown
-    assert ("integration and verified" in shown, "follows" in shown) == (False, False)
+    assert ("was deployed to payments-integration" in shown, "follows" in shown) == (False, False)
 
 
 def condition(kind, status, reason, message=""):
