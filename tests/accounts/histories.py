@@ -161,6 +161,8 @@ async def second_attempt(people: People, company: Company):
     second = await people.raise_change("chg-3", release, RouteKind.TRAIN)
     await people.read(second, *REQUESTS)
     await people.approve_as_board(second)
+    await people.run("jo", f"change answer {second} --comment Settled")
+    await people.confirm(second)
     await people.run("jo", f"promote {release} --env production")
     company.helm.fail("payments-app", people.note_text("message of Helm", release), at="wait")
     await company.until("2027-02-23")

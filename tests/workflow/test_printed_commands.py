@@ -405,6 +405,7 @@ async def step_waits(world: FakeWorld) -> None:
 
 
 async def freeze_begins(world: FakeWorld) -> None:
+    await world.environment("uat", UAT)
     start = f"{world.clock.now() + timedelta(hours=20):%Y-%m-%dT%H:%M:%S}"
     await world.create("FreezeWindow", "stop", {"reason": "audit", "timeZone": "UTC", "start": start})
 

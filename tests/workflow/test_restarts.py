@@ -241,16 +241,17 @@ async def _counted(world: FakeWorld) -> AsyncIterator[Counter[str]]:
 COST_OF_A_PROMOTION = Counter(
     {
         "create AuditRecord": 3,
-        # Shown, and again from fresh reads.
-        "review SubjectAccessReview": 14,
+        # Shown, and again with each of the fresh reads.
+        "review SubjectAccessReview": 21,
         # The last is after the test, which only counts if nobody has replaced the release.
-        "list Secret (Helm's storage)": 3,
-        # Fresh reads before the intent.
-        "get Promotion": 1,
-        "get Release": 1,
-        "get Namespace": 1,
-        "list Environment": 2,
-        "list FreezeWindow": 2,
+        "list Secret (Helm's storage)": 4,
+        # Fresh reads before the intent, and after Helm's action, during which somebody may have said no.
+        "get Promotion": 2,
+        "get Release": 2,
+        "get Namespace": 2,
+        "list Environment": 4,
+        "list FreezeWindow": 4,
+        "list ReleaseCalendar": 4,
         # Before the intent, the Helm action and the test.
         "get Lease": 3,
         # What was applied, compared with what was rendered, and its images again after the test.
@@ -265,20 +266,21 @@ COST_OF_A_PROMOTION = Counter(
 )
 COST_AFTER_AN_APPROVAL = Counter(
     {
-        # Fresh reads before the intent. What the store has is good enough to expect that all gates are open.
-        "get Promotion": 1,
-        "get Release": 1,
-        "get ChangeRequest": 1,
-        "get Namespace": 1,
-        "list Environment": 2,
-        "list FreezeWindow": 2,
-        "list ClusterRoleBinding": 1,
-        "list RoleBinding": 1,
-        "list all policies": 1,
-        "dry run of a forgery": 3,
+        # Fresh reads before the intent, and after Helm's action. The store is good enough to expect open gates.
+        "get Promotion": 2,
+        "get Release": 2,
+        "get ChangeRequest": 2,
+        "get Namespace": 2,
+        "list Environment": 4,
+        "list FreezeWindow": 4,
+        "list ReleaseCalendar": 4,
+        "list ClusterRoleBinding": 2,
+        "list RoleBinding": 2,
+        "list all policies": 2,
+        "dry run of a forgery": 6,
         # The fake keeps no answers, so this includes those for the status of the change.
-        "review SubjectAccessReview": 16,
-        "list Secret (Helm's storage)": 2,
+        "review SubjectAccessReview": 20,
+        "list Secret (Helm's storage)": 3,
         "get Lease": 2,
         # Its use, and once for everything that the promotion changes.
         "patch ChangeRequest": 2,
@@ -294,12 +296,13 @@ COST_AFTER_AN_APPROVAL = Counter(
 )
 COST_OF_A_GROUP = Counter(
     {
-        "list Environment": 2,
-        "list FreezeWindow": 2,
-        "list ClusterRoleBinding": 1,
-        "list all policies": 1,
-        # Three for the approver of all four, and one for each deployer.
-        "review SubjectAccessReview": 7,
+        # Once before they start, and for those whose Helm actions end together.
+        "list Environment": 6,
+        "list FreezeWindow": 6,
+        "list ClusterRoleBinding": 2,
+        "list all policies": 2,
+        # Both times, three for the approver of all four, and one for each deployer.
+        "review SubjectAccessReview": 14,
     }
 )
 COST_OF_A_COMPONENT = Counter(
@@ -313,5 +316,6 @@ COST_OF_A_COMPONENT = Counter(
         "get Namespace": 1,
         "list Environment": 2,
         "list FreezeWindow": 2,
+        "list ReleaseCalendar": 2,
     }
 )

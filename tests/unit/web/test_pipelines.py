@@ -123,7 +123,8 @@ async def test_freezes_mark_only_what_they_hold(api: KubeApi, opened: Open) -> N
     api.put({**production, "spec": {**production["spec"], "calendarRef": {"name": "bank"}}})
     browser = await opened("jo")
     assert (await text(browser, "/pipelines/digital/login")).count("Frozen until lifted") == 4, "all but the laptop"
-    assert "Frozen until" not in await text(browser, "/pipelines/digital/search")
+    search = await text(browser, "/pipelines/digital/search")
+    assert (search.count("Frozen until"), search.count("Frozen until Dec 4")) == (1, 1), "only the date for its tier"
     assert not missing(await text(browser, "/"), "Freeze in all stacks (login)", "uat production Frozen until Dec 4")
 
 

@@ -179,9 +179,9 @@ async def test_a_change_that_lost_its_approvals_is_a_deferred_item_from_then_on(
     assert deferred(company, "2027-02-18") == ["chg-2"]
 
 
-async def test_a_deferral_does_not_make_an_approved_change_a_deferred_item(company):
+async def test_a_deferral_makes_even_an_approved_change_a_deferred_item(company):
     await company.run("chris", "cab defer chg-2 --role cab --reason Capacity")
-    assert deferred(company, "2027-02-17") == []
+    assert deferred(company, "2027-02-17") == ["chg-2"]
 
 
 async def test_a_deferred_item_stays_one_if_too_few_approve_afterward(tmp_path):

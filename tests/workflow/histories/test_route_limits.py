@@ -147,14 +147,16 @@ async def remove_routes(company):
     await company.approve_rules()
 
 
-async def test_without_routes_a_change_for_production_does_not_keep_a_lower_version_waiting(company):
+async def test_without_routes_a_change_for_production_does_not_let_a_lower_version_in_again(company):
     await remove_routes(company)
     patch = await company.tested("1.0.1", values=PATCH)
     await company.ask("std", patch, "HelmRollback", **STANDARD)
     await company.tested("1.1.0")
     await company.promote(patch, "integration", name="again")
     await company.settle()
-    assert (await company.phase(f"{patch}-uat"), await company.gate("again", "Version")) == ("Superseded", "Downgrade")
+    assert await company.gate("again", "Version") == "Downgrade"
+    await company.until("2027-02-16")
+    assert await company.phase(f"{patch}-uat") == "Superseded", "a person has promoted the higher version"
 
 
 # A Secret in production's values

@@ -184,7 +184,7 @@ async def test_a_replacement_that_was_built_later_takes_the_train_without_a_furt
 async def test_a_superseded_candidate_is_told_that_instead_of_just_to_promote(tmp_path):
     company = await live(tmp_path)
     await company.run("quinn", f"sign-off {await approved(company)}-system-test --role qa")
-    await company.run("jo", f"{NEW} {await company.build('payments', '1.1.1')}")
+    await approve_for_production(company, await company.build("payments", "1.1.1"))
     await company.run("quinn", "sign-off payments-1.1.1-system-test --role qa")
     await company.until("2027-02-16")
     said = " ".join((await company.run("jo", "why payments-1.1.0", exit_code=None)).split())
