@@ -117,14 +117,20 @@ async def _fail_evidence(company, person, _names):
     await company.settle()
 
 
+async def _late_fix(company):
+    """It has the hotfix that some columns bring to production first."""
+    has_hotfix = ("Release", "payments", "payments-1.0.1") in company.cluster.stored()
+    return await company.build("payments", "1.1.1", includes=["payments-1.0.1"] * has_hotfix)
+
+
 async def _late_fix_by_command(company, person, names):
-    fix = await company.build("payments", "1.1.1")
+    fix = await _late_fix(company)
     line = f"change new --release {fix} --env production --replaces {names.release} --name late"
     await command(company, person, f"{line} --assessment small --security-impact none", names.namespace)
 
 
 async def _late_fix_as_yaml(company, _person, names):
-    fix = await company.build("payments", "1.1.1")
+    fix = await _late_fix(company)
     await company.change(
         "late", fix, "HelmRollback", impact=IMPACT, replaces={"release": names.release, "train": names.train}
     )

@@ -25,6 +25,7 @@ TYPED = {
     "ROLE": "cab", "OUTCOME": "Successful", "SUMMARY": "it went well", "WHY": "it is mended", "TITLE": "New limits",
     "RISK": "small, tested", "IMPACT": "none", "RESULT": "Passed", "APPLICATION": "payments", "VERSION": "9.0.0",
     "CHART": "oci://registry.example/app:1.0.0", "TYPE": "unit-tests", "RANGE": ">=1", "STACK": "payments",
+    "ANSWER": "Sam is on call",
 }  # fmt: skip
 """What the person types for a placeholder, unless the situation says otherwise."""
 
