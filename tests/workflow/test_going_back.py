@@ -82,7 +82,9 @@ async def test_a_rollback_that_takes_pods_away_retains_their_volumes(
     await _deploy(fake, "1.1.0", replicas=replicas)
     message = await fake.succeeded_message(await _roll_back(fake))
     assert [each.value for each in fake.helm.options[-1].kept] == kept
-    assert message.endswith("so that no volume is deleted: StatefulSet db" if kept else "deployed to payments-integration")
+    assert message.endswith(
+        "so that no volume is deleted: StatefulSet db" if kept else "deployed to payments-integration"
+    )
 
 
 @pytest.mark.parametrize("later", [["size"], ["size", "owner"]])
@@ -106,7 +108,9 @@ async def test_a_rollback_leaves_the_fields_that_a_crd_has_gained(fake: FakeWorl
     message = await fake.succeeded_message(await _roll_back(fake))
     has_gained = "owner" in later
     assert [each.value for each in fake.helm.options[-1].kept] == [versions(later, ["size"])] * has_gained
-    assert message.endswith("CustomResourceDefinition queues.example.com" if has_gained else "deployed to payments-integration")
+    assert message.endswith(
+        "CustomResourceDefinition queues.example.com" if has_gained else "deployed to payments-integration"
+    )
 
 
 async def test_a_deployment_keeps_nothing(fake: FakeWorld) -> None:
