@@ -568,7 +568,7 @@ _CHANGES: dict[str, _Tries] = {
     "so you cannot approve there": (
         ("approving where one may create releases, and functions are kept apart", "joan", _by_function),
     ),
-    "you cannot approve as": (
+    ": ask for the permission ": (
         ("another role", "alice", _approve(role="ecab")),
         ("the right to write status and no more", "nosy", _approve()),
         ("a board member decides for another without being a deputy", "alice", _approve(onBehalfOf="bob")),

@@ -139,9 +139,9 @@ POLICIES: dict[str, dict[str, Tries]] = {
             ("a deputy approves for the creator's other name", "dan", _for(SAM, f"{DEVELOPER}/{SAM}")),
             ("a relay approves for the creator's address", "relay", _for(SAM, f"oidc:{SAM}")),
         ),
-        "only a person can reject": (("rejecting as EKSGetTokenAuth", "admin", _reject(f"{STS}/CAB/EKSGetTokenAuth")),),
-        "only a person can approve": (
+        "only a person can ": (
             ("approving with a session name of one's own choice", "admin", _approve("jo", f"{STS}/CAB/carol")),
+            ("rejecting as EKSGetTokenAuth", "admin", _reject(f"{STS}/CAB/EKSGetTokenAuth")),
             ("approving as the shared administrator", "admin", _approve("jo", "kube:admin")),
             ("a job in Jenkins approves", "admin", _approve("jo", "https://jenkins.bank.example/job/payments/")),
             ("a cloud's service account approves", "admin", _approve("jo", "ci@bank.iam.gserviceaccount.com")),

@@ -176,7 +176,7 @@ POLICIES: dict[str, dict[str, Tries]] = {
     },
     "people-changerequests-approvals": {
         "so nobody can": (("the connector approves for the creator", "connector", _relay(onBehalfOf="jo")),),
-        "you cannot approve as": (("the connector relays in another role", "connector", _relay(role="ecab")),),
+        ": ask for the permission ": (("the connector relays in another role", "connector", _relay(role="ecab")),),
         "in status, people can only write": (
             (
                 "the connector asks itself for a reading",
