@@ -1307,6 +1307,14 @@ spec:
                         type: string
                       maxItems: 16
                       type: array
+                    otherImages:
+                      description: Images in further fields of its custom resources, as they were written.
+                      items:
+                        maxLength: 512
+                        minLength: 1
+                        type: string
+                      maxItems: 256
+                      type: array
                     promotionUID:
                       description: UID of the Promotion that deployed it.
                       maxLength: 64

@@ -1870,6 +1870,14 @@ spec:
                           description: Name of the component.
                           maxLength: 253
                           type: string
+                        otherImages:
+                          description: Images in further fields of custom resources. They are not replaced by digests.
+                          items:
+                            maxLength: 512
+                            minLength: 1
+                            type: string
+                          maxItems: 64
+                          type: array
                         unstable:
                           description: 'true: the chart renders differently each time, so approvals are bound to chart,
                             values, and the names of objects only.'

@@ -584,6 +584,9 @@ class Passage(Schema):
     )
     promotion_uid: Uid = Field("", alias="promotionUID", description="UID of the Promotion that deployed it.")
     images: Annotated[tuple[Image, ...], Field(max_length=256)] = Field((), description="Images that were running.")
+    other_images: Annotated[tuple[Image, ...], Field(max_length=256)] | None = Field(
+        None, description="Images in further fields of its custom resources, as they were written."
+    )
     commits: Annotated[tuple[Annotated[str, Field(max_length=64)], ...], Field(max_length=MOST_IMAGES)] | None = Field(
         None, description="The commits that gate Provenance has accepted for its charts and images there."
     )

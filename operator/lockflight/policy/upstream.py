@@ -487,7 +487,11 @@ def _with_deployment(row: Passage | None, promotion: Promotion, uid: str) -> Pas
     if promotion.spec.action is Action.DEPLOY and status.authorization is not None:
         base = base.with_fields(skipped_sign_offs=status.authorization.skipped_sign_offs)
     base = base.with_fields(beside=merge_neighbors(base.beside, status.beside), no_tests=status.without_tests or None)
-    images = tuple(sorted({i for c in (status.plan.components if status.plan else ()) for i in c.images}))
+    components = status.plan.components if status.plan else ()
+    images = {
+        "images": tuple(sorted({i for c in components for i in c.images}))[:_MAX_IMAGES],
+        "other_images": tuple(sorted({i for c in components for i in c.other_images or ()}))[:_MAX_IMAGES] or None,
+    }
     commits = sorted({each.commit for each in status.artifacts or () if each.commit and each.problem is None})
     arrived = {
         "commits": tuple(commits[:_MAX_IMAGES]) or None,
@@ -500,21 +504,16 @@ def _with_deployment(row: Passage | None, promotion: Promotion, uid: str) -> Pas
             # Rollbacks are not signed off, so the sign-off or rejection of the earlier promotion remains.
             return base.with_fields(deployed_at=status.deployed_at, verified_at=status.verified_at)
         case Phase.SUCCEEDED if not status.adoption:
-            return base.with_fields(
-                **arrived,
-                signed_off_at=status.finished_at,
-                withdrawn=None,
-                rejected_in=None,
-                images=images[:_MAX_IMAGES],
-            )
+            base = base.with_fields(**arrived, **images)
+            return base.with_fields(signed_off_at=status.finished_at, withdrawn=None, rejected_in=None)
         case Phase.REJECTED:
             base = base.with_fields(rejected_in=promotion.metadata.uid)
-            return base.with_fields(**arrived, signed_off_at=None, withdrawn=None, images=images[:_MAX_IMAGES])
+            return base.with_fields(**arrived, **images, signed_off_at=None, withdrawn=None)
         case _ if base.signed_off_at is not None:
             # The earlier sign-off does not cover the new deployment's images.
             return base.with_fields(**arrived)
         case _:
-            return base.with_fields(**arrived, images=images[:_MAX_IMAGES])
+            return base.with_fields(**arrived, **images)
 
 
 def _with_withdrawal(

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
-from lockflight.api.common import ChangeType
+from lockflight.api.common import ChangeType, Tier
 from lockflight.api.promotion import Action, Outcome, Promotion
 from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
 from lockflight.policy.snapshot import Snapshot
@@ -23,6 +23,16 @@ def has_emergency_ahead(s: Snapshot) -> bool:
     """Return whether the release has an emergency change that has yet to be carried out, here or further on."""
     changes = (*s.changes, *s.route_changes)
     return any(is_emergency(each) and each.status.phase is not ChangePhase.REVIEW for each in changes)
+
+
+def serves_emergency(s: Snapshot) -> bool:
+    """Return whether the promotion is on the way of an emergency.
+
+    In production, only the promotion's own change counts, so that an emergency which is merely raised frees nothing.
+    """
+    if s.effective is not None and s.effective.spec.tier is Tier.PRODUCTION:
+        return any(map(is_emergency, s.changes))
+    return has_emergency_ahead(s)
 
 
 def goes_ahead_of_verification(promotion: Promotion, changes: Iterable[ChangeRequest]) -> bool:

@@ -9,13 +9,16 @@ from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.environment import ImagePolicy
+from lockflight.api.next_steps import PLATFORM_TEAM, StepAction
 from lockflight.api.release import ReleaseType
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.settings import image_registries
+from lockflight.policy.environments.urgency import serves_emergency
 from lockflight.policy.plans.adoption import verified_or_adopted
 from lockflight.policy.plans.images import BY_DIGEST, digest_of, is_copy_of, parse_image, tag_of, without_tag
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.plan import Plan, PlanProblem
+from lockflight.policy.terms.steps import step
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, not_applicable, passed, waiting
 from lockflight.policy.terms.versions import without_config
 from lockflight.policy.upstream import passed_environments, upstream_is_satisfied, upstream_path
@@ -37,7 +40,8 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         return closed
     if inputs.rollback:
         return _same_images_as_before(inputs, plan, rule)
-    return _same_images_as_upstream(inputs, plan, rule, now)
+    verdict = _same_images_as_upstream(inputs, plan, rule, now)
+    return (_untested_other_images(inputs, plan, now) if verdict.open else None) or verdict
 
 
 def _changed_charts(inputs: GateInput, plan: Plan) -> Verdict | None:
@@ -103,6 +107,43 @@ def _same_images_as_upstream(inputs: GateInput, plan: Plan, rule: ImagePolicy, n
         )
         return denied(reasons.IMAGE_NOT_TESTED_UPSTREAM, f"not tested in {tested_in}: {untested}; {advice}")
     return passed(f"{len(plan.images)} image(s), all passed upstream")
+
+
+def _untested_other_images(inputs: GateInput, plan: Plan, now: datetime) -> Verdict | None:
+    """Return a verdict if a custom resource names an image whose text did not run upstream. No emergency waits.
+
+    What runs here already may stay if it has no text upstream to be compared with: the custom resource may exist only
+    here, or the release has passed there before Lockflight recorded these images.
+    """
+    s, upstream = inputs.snapshot, upstream_path(inputs, now)
+    is_first = not (upstream.names or upstream.skipped)
+    if not plan.other_images or is_first:
+        return None
+    passages, entry = passed_environments(inputs, upstream), inputs.effective.spec.entry
+    known = [image for passage in passages.values() for image in passage.other_images or ()]
+    if (not known or upstream.is_proven_here) and isinstance(s.running_footprints, tuple):
+        known += [image for footprint in s.running_footprints for image in footprint.other_images]
+    known += [image for passage in passages.values() for image in passage.images]
+    known += entry.images.local if entry and entry.images else ()
+    identities, registries = _image_identities(known), image_registries(inputs.effective.spec)
+    untested = [
+        image
+        for image in plan.other_images
+        if not _is_among(image, identities) and not any(is_copy_of(image, each, registries) for each in known)
+    ]
+    if not untested:
+        return None
+    name, tested_in = inputs.effective.name, ", ".join(passages) or "any environment before"
+    problem = f"a custom resource names {', '.join(untested)}, which is not known to have run in {tested_in}"
+    if serves_emergency(s):
+        return passed(f"an emergency does not wait for this: {problem}")
+    again = f"promote {inputs.release.metadata.name} there again with that image"
+    advice = f"remove it from the values of {name}, {again}, or add it to spec.entry.images.local"
+    what = f"give {name} the images that have passed upstream, or allow others"
+    edit = f"kubectl -n {s.stack} edit lfenv {name}"
+    why = f"{problem}: {advice}"
+    repair = step(StepAction.REPAIR, PLATFORM_TEAM, what, inputs.environment, why=why, command=edit, kubectl=edit)
+    return waiting(reasons.IMAGE_NOT_TESTED_UPSTREAM, why).opened_by(repair)
 
 
 def _is_in_helm_history(inputs: GateInput) -> bool:

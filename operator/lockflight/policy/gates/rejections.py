@@ -10,7 +10,7 @@ from lockflight.api.promotion import Action, WaitingFor
 from lockflight.api.rejections import SignOffRejection
 from lockflight.api.release import Release
 from lockflight.policy.changes.asked import roles_to_accept_rejections, why_approval_is_useless
-from lockflight.policy.environments.urgency import has_emergency_ahead, is_emergency
+from lockflight.policy.environments.urgency import serves_emergency
 from lockflight.policy.snapshot import PLANNED_UID, GateInput
 from lockflight.policy.terms.commands import create_release_command
 from lockflight.policy.terms.kubectl import append_command
@@ -55,24 +55,14 @@ def standing_rejection(inputs: GateInput) -> Verdict | None:
 def _rejections_on_the_way(inputs: GateInput) -> list[SignOffRejection]:
     """Those given here or upstream. Production is stopped by all, also by one in an environment that a route skips."""
     s, here = inputs.snapshot, inputs.effective
-    if not inputs.release.status.rejections or s.promotion.spec.action is not Action.DEPLOY or _is_urgent(inputs):
+    # For an emergency, a new test with anybody's sign-off is enough.
+    if not inputs.release.status.rejections or s.promotion.spec.action is not Action.DEPLOY or serves_emergency(s):
         return []
     return [
         each
         for each in inputs.release.status.rejections
         if here.spec.tier is Tier.PRODUCTION or each.environment == here.name or each.environment in s.upstream
     ]
-
-
-def _is_urgent(inputs: GateInput) -> bool:
-    """Whether it is on the way of an emergency, for which a new test with anybody's sign-off is enough.
-
-    In production, only the promotion's own change counts, so that an emergency which is merely raised frees nothing.
-    """
-    s = inputs.snapshot
-    if inputs.effective.spec.tier is Tier.PRODUCTION:
-        return any(map(is_emergency, s.changes))
-    return has_emergency_ahead(s)
 
 
 def _taking_back(inputs: GateInput, rejections: Sequence[SignOffRejection]) -> Iterator[NextStep]:

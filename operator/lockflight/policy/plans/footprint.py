@@ -22,7 +22,7 @@ from lockflight.policy.plans.hooks import (
     only_hooks_are_random,
     without_name,
 )
-from lockflight.policy.plans.images import images_of, repository_of
+from lockflight.policy.plans.images import images_of, other_images, repository_of
 from lockflight.policy.plans.plan import without_secret_data
 from lockflight.policy.plans.stand_ins import CHECKSUM
 from lockflight.policy.terms.digests import shorten_path
@@ -137,6 +137,7 @@ def build_footprint(  # noqa: PLR0913
         secret_data={identity(obj): _secret_data(obj, key) for obj in objects if obj.get("kind") == "Secret"},
         workloads=frozenset(identity(obj) for obj in objects if has_pods(obj)),
         images=frozenset(repository_of(image) for obj in objects for image in images_of(obj)),
+        other_images=other_images(objects),
         host_access={identity(obj): access for obj in objects if (access := host_access(without_name(obj)))},
         hooks=hooks_of(objects, objects),
         further_objects=frozenset(identity(obj) for *_, obj in in_further_namespaces(objects, target, ClusterScope())),

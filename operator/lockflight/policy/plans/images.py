@@ -25,8 +25,11 @@ CUSTOM_RESOURCES: Final[Mapping[str, tuple[str, ...]]] = {
 }
 """By API group and kind: the fields from which a controller takes the image of its pods.
 
-A field called ``image`` can also be the image of a virtual machine or a picture, so only known ones count.
+A field called ``image`` can also be the image of a virtual machine or a picture, so only known ones are replaced by
+digests. See ``other_images`` for the rest.
 """
+_LONGEST_IMAGE: Final = 512
+_IMAGE_KEY: Final = re.compile(r"(?:^i|I)mage(?:Name)?$")
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,6 +72,47 @@ def image_fields(obj: Mapping[str, Any]) -> Iterator[tuple[FieldPath, str]]:
 def images_of(obj: Mapping[str, Any]) -> Iterator[str]:
     """All images in an object."""
     return (image for _, image in image_fields(obj))
+
+
+def other_image_fields(obj: Mapping[str, Any]) -> Iterator[str]:
+    """The text of all other fields of a custom resource that are named like an image, such as ``dockerImage``."""
+    group = str(obj.get("apiVersion", "")).rpartition("/")[0]
+    if "." in group and not group.endswith(".k8s.io"):
+        known = {path for path, _ in image_fields(obj)}
+        content = {key: value for key, value in obj.items() if key not in ("metadata", "status")}
+        yield from (text for path, text in _named_like_images(content, ()) if path not in known)
+
+
+def other_images(objects: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
+    """What unknown controllers probably run: the ``other_image_fields`` with a registry, a tag, or a digest.
+
+    They are never rewritten, so only their text can be compared with what has passed upstream.
+    """
+
+    def is_image(text: str) -> bool:
+        name = parse_image(text)
+        if name is None or len(text) > _LONGEST_IMAGE:
+            return False
+        return text.startswith(f"{name.registry}/") or bool(tag_of(text) or digest_of(text))
+
+    return tuple(sorted({text for obj in objects for text in other_image_fields(obj) if is_image(text)}))
+
+
+def _named_like_images(value: Any, field_path: FieldPath) -> Iterator[tuple[FieldPath, str]]:
+    members = value.items() if isinstance(value, Mapping) else enumerate(value) if isinstance(value, list) else ()
+    for key, member in members:
+        if _IMAGE_KEY.search(str(key)) and (text := _as_one_name(member)):
+            yield (*field_path, key), text
+        else:
+            yield from _named_like_images(member, (*field_path, key))
+
+
+def _as_one_name(value: Any) -> str:
+    """A text as it is, or the name that the usual parts of an image make up; empty for anything else."""
+    if not isinstance(value, Mapping) or not isinstance(value.get("repository"), str):
+        return value if isinstance(value, str) else ""
+    parts = (("registry", "{}/"), ("repository", "{}"), ("tag", ":{}"), ("digest", "@{}"))
+    return "".join(form.format(value[key]) for key, form in parts if value.get(key))
 
 
 def with_images(objects: Sequence[Mapping[str, Any]], references: Mapping[str, str]) -> tuple[Mapping[str, Any], ...]:

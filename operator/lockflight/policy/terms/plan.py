@@ -170,6 +170,8 @@ class PlannedComponent:
     """``Canary/name`` of Flagger's Canaries for anything but a Deployment."""
     generated: tuple[tuple[str, frozenset[str]], ...] = ()
     """The Secrets with values that the chart generates, and their keys. The plan's digest does not name them."""
+    other_images: tuple[str, ...] = ()
+    """Those in further fields of custom resources. They follow from the manifests, too."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -224,6 +226,8 @@ class Footprint:
     """``Kind/name`` of the objects that create pods."""
     images: frozenset[str] = frozenset()
     """Their images without tag and digest."""
+    other_images: tuple[str, ...] = field(default=(), kw_only=True)
+    """See ``PlannedComponent``."""
     host_access: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     """``Kind/name`` to its pods' access to the node, with a digest of the details: see policy.plans.footprint."""
     upgrade: "Footprint | None" = None
@@ -310,6 +314,11 @@ class Plan:
     def images(self) -> tuple[str, ...]:
         """All images of the plan, sorted, without duplicates."""
         return tuple(sorted({image for component in self.components for image in component.images}))
+
+    @property
+    def other_images(self) -> tuple[str, ...]:
+        """The same for those in further fields of custom resources."""
+        return tuple(sorted({image for component in self.components for image in component.other_images}))
 
 
 @dataclass(frozen=True, slots=True)

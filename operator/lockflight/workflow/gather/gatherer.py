@@ -511,7 +511,8 @@ async def _read_bound_target(
         running_releases=releases_in_production(snapshot, replaced, effective),
         helm_release_owners=helm_releases_of_others(deps, release, environment, revisions),
     )
-    if effective.spec.change_control is not None and snapshot.change is not None:
+    is_under_change = effective.spec.change_control is not None and snapshot.change is not None
+    if is_under_change or (isinstance(plan, Planned) and plan.plan.other_images):
         async with deps.working_on(target):
             running = await deps.revision_cache.running(deps.helm, deps.store, target, revisions, deps.digest_key)
         if isinstance(plan, Planned):
