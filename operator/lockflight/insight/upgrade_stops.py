@@ -48,6 +48,7 @@ _STOPS: Final = frozenset(
         reasons.RELEASE_HELD,
         reasons.REPLACEMENT_REQUESTED,
         reasons.TEST_IN_PROGRESS,
+        reasons.VALUES_NOT_UPSTREAM,
         reasons.WOULD_DISPLACE,
     }
 )

@@ -70,6 +70,7 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.PLAN_MISSING: "Being planned",
         reasons.SECRETS_NOT_READ: "Not passed upstream",
         reasons.UPSTREAM_NOT_PASSED: "Not passed upstream",
+        reasons.VALUES_NOT_UPSTREAM: "Values not passed upstream",
         reasons.SOAKING: "Soaking",
         reasons.SOAK_NOT_MEASURED: "Soak is not measured",
         reasons.REQUIREMENT_CHANGING: "Dependency is deploying",

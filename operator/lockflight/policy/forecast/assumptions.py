@@ -32,6 +32,7 @@ from lockflight.policy.changes.expected_route import SOMEBODY, expected_change
 from lockflight.policy.changes.override import freezes_for_promotion, promotion_target
 from lockflight.policy.changes.strategies import reversal_of
 from lockflight.policy.environments.soak_time import current_interruption, resumed
+from lockflight.policy.gates.values_order import environments_behind
 from lockflight.policy.snapshot import ApplicationReleases, Snapshot
 from lockflight.policy.terms.digests import canonical_digest, change_digest
 from lockflight.policy.terms.gate_traits import for_each_gate
@@ -103,8 +104,9 @@ def _passes_upstream(s: Snapshot, verdict: Verdict, at: datetime, now: datetime)
     release = s.release
     if release is None or release.status.digest is None:
         return None
+    behind = environments_behind(s)
     for name, effective in s.upstream.items():
-        row = find_passage(s, name)
+        row = None if name in behind else find_passage(s, name)
         # A retired environment cannot be passed anymore.
         if not effective.spec.retired and (row is None or row.verified_at is None or not row.signed):
             release = (

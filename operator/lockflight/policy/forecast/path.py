@@ -364,7 +364,7 @@ def _coming_stage(
 
 def _closed_for_own_reasons(gates: Sequence[NamedVerdict], forecast: StartForecast) -> list[NamedVerdict]:
     """What waits for the environments before is settled when this one is reached, and today's queue by its train."""
-    settled = {reasons.UPSTREAM_NOT_PASSED}
+    settled = {reasons.UPSTREAM_NOT_PASSED, reasons.VALUES_NOT_UPSTREAM}
     if any(each.gate == reasons.CADENCE for each in forecast.delays):
         settled |= {reasons.QUEUED_BEHIND_PROMOTION, reasons.TEST_IN_PROGRESS}
     return [each for each in gates if not each.verdict.open and each.verdict.reason not in settled]

@@ -40,6 +40,7 @@ from lockflight.policy.gates import (
 )
 from lockflight.policy.gates.bypass import emergency_bypass, may_skip_order
 from lockflight.policy.gates.several_clusters import merge_clusters
+from lockflight.policy.gates.values_order import with_values_in_order
 from lockflight.policy.snapshot import Gate, Snapshot
 from lockflight.policy.terms.gate_traits import TRAITS, for_each_gate
 from lockflight.policy.terms.gate_traits import PromotionKind as PromotionKind
@@ -118,7 +119,7 @@ def _evaluate_cluster(s: Snapshot, now: datetime, *, assume_approval: bool) -> t
     if bypass is not None:
         bypass = replace(bypass, approved=True) if assume_approval else bypass
         verdicts = bypass.apply(verdicts, now, evaluate_one)
-    verdicts[reasons.ORDER] = with_owed_checks(verdicts[reasons.ORDER], s)
+    verdicts[reasons.ORDER] = with_values_in_order(with_owed_checks(verdicts[reasons.ORDER], s), s)
     return tuple(NamedVerdict(name, verdict) for name, verdict in verdicts.items())
 
 

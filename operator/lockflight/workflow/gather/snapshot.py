@@ -226,13 +226,14 @@ def _with_environment(context: ReadContext, objects: Objects, snapshot: Snapshot
         snapshot = replace(snapshot, signing=signing_of(context, objects.environments))
     destinations = tuple(_destinations(context, objects, effective))
     has_emergency = any(map(is_emergency, (*objects.changes, *objects.hotfix_changes)))
-    # Some routes skip environments or sign-offs, results can be withdrawn, and pods can crash:
-    # then all upstream ones matter.
+    # Some routes skip environments or sign-offs, results can be withdrawn, pods can crash, and a change can name
+    # several: then all upstream ones matter.
     # They also do for a promotion that does not exist yet, because people are told where its release has to go first.
     all_upstream = (
         bool(destinations)
         or snapshot.promotion.metadata.uid == PLANNED_UID
         or has_emergency
+        or any(len(each.spec.environments) > 1 for each in objects.changes)
         or (release is not None and any(e.skipped_sign_offs or e.interruptions for e in release.status.environments))
         or (release is not None and (release.spec.type is ReleaseType.HOTFIX or may_have_withdrawn_results(release)))
     )

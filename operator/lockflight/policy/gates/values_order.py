@@ -1,0 +1,100 @@
+"""The part of gate Order for new values: they reach the environments of one change in their order.
+
+A release's proofs name its digest, which leaves out the values of an Environment. So a release that has passed the
+first region long ago would otherwise take new values to the second region first.
+"""
+
+from lockflight.api import reasons
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.configuration import ConfigurationState
+from lockflight.api.environment import Require
+from lockflight.api.next_steps import DELIVERY_TEAM, StepAction
+from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.policy.changes.leaving import cancel_step
+from lockflight.policy.environments.urgency import is_emergency
+from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.commands import promote_command
+from lockflight.policy.terms.progress import start_order
+from lockflight.policy.terms.steps import create_object, step
+from lockflight.policy.terms.verdicts import Verdict, waiting
+from lockflight.policy.upstream import find_passage
+
+
+def with_values_in_order(order: Verdict, s: Snapshot) -> Verdict:
+    """The verdict of gate Order, closed while an earlier environment of the change has yet to pass with its values.
+
+    This is no part of the gate's own function, because that one also decides whether Secrets may be read, and a change
+    needs the plans of all its environments before it can be approved for the first.
+    """
+    change, behind = s.change, environments_behind(s)
+    if not order.open or change is None or not behind:
+        return order
+    name, release, here = behind[0], s.promotion.spec.release_ref.name, s.promotion.spec.environment_ref.name
+    problem = f"change {change.metadata.name} brings new values to {name} before {here}"
+    if under_way := [each for each in _deployments(s, name) if not (each.status.phase and each.status.phase.final)]:
+        message = f"{problem}: wait for promotion {under_way[0].metadata.name}"
+        return waiting(reasons.VALUES_NOT_UPSTREAM, message).because_of(*under_way)
+    if _is_undone(change, name):
+        problem = f"{problem}, but they did not hold there"
+        cancel = cancel_step(change, problem)
+        message = f"{problem}: run {cancel.command}, and raise another change"
+        return waiting(reasons.VALUES_NOT_UPSTREAM, message).opened_by(cancel)
+    command, target = promote_command(s.stack, release, name), {"environmentRef": {"name": name}}
+    promote = step(
+        StepAction.PROMOTE,
+        DELIVERY_TEAM,
+        f"promote {release} to {name} again",
+        s.release or s.promotion,
+        why=problem,
+        command=command,
+        kubectl=create_object("Promotion", s.stack, f"{release}-{name}", {"releaseRef": {"name": release}, **target}),
+    )
+    return waiting(reasons.VALUES_NOT_UPSTREAM, f"{problem}: run {command}").opened_by(promote)
+
+
+def environments_behind(s: Snapshot) -> list[str]:
+    """The upstream environments of the promotion's change that it has to wait for, the earliest first."""
+    change = s.change
+    if change is None or s.effective is None or is_emergency(change) or s.promotion.spec.action is not Action.DEPLOY:
+        return []
+    upstream = [name for name in change.spec.environments if name in s.upstream]
+    behind = [name for name in upstream if not _has_its_values(s, change, name)]
+    direct = set(upstream) & set(s.effective.promotes_from)
+    if s.effective.spec.require is Require.ANY and direct - set(behind):
+        return []
+    return sorted(behind, key=lambda name: any(each in behind for each in s.upstream[name].promotes_from))
+
+
+def _has_its_values(s: Snapshot, change: ChangeRequest, name: str) -> bool:
+    """Whether the release has passed the environment with what the change brings there, or it brings nothing."""
+    passage = find_passage(s, name)
+    if passage is None or passage.signed_off_at is None or not passage.promotion_uid:
+        # The rest of the gate judges a release that has never passed there. A forecast's proof names no promotion.
+        return True
+    uses = [each.at for each in change.status.used_by if each.environment == name and not each.rollback]
+    if uses:
+        has_finished = any(each.finished for each in change.status.used_by if each.environment == name)
+        return (has_finished or passage.signed_off_at > max(uses)) and not _is_undone(change, name)
+    # They may have come under another change, or without any where none is required.
+    started = [each for each in _deployments(s, name) if each.status.execution is not None]
+    if started and max(started, key=start_order).status.phase is not Phase.SUCCEEDED:
+        return False
+    raised_at = change.metadata.creation_timestamp
+    if s.upstream[name].spec.change_control is None and raised_at is not None and passage.deployed_at >= raised_at:
+        return True
+    # The plan is more recent, and the Environment also knows of values that change no object there.
+    changes_objects = any(each.environment == name and each.changes for each in change.status.plans)
+    environment, application = s.upstream[name].environment, s.release.spec.application if s.release else ""
+    rows = environment.status.configuration if environment else ()
+    is_pending = any(each.application == application and each.state is ConfigurationState.PENDING for each in rows)
+    return not (changes_objects or is_pending)
+
+
+def _is_undone(change: ChangeRequest, name: str) -> bool:
+    """Whether the change's last deployment to the environment was rolled back, rejected, or unhealthy."""
+    last = next((each for each in reversed(change.status.used_by) if each.environment == name), None)
+    return last is not None and bool(last.rollback or last.failed_later)
+
+
+def _deployments(s: Snapshot, name: str) -> list[Promotion]:
+    return [p for p in s.upstream_promotions if p.spec.environment_ref.name == name and p.spec.action is Action.DEPLOY]
