@@ -2570,6 +2570,74 @@ spec:
                   type: object
                 maxItems: 8
                 type: array
+              failedMigrations:
+                description: Irreversible releases that did not get through, until something later has arrived.
+                items:
+                  description: An irreversible release that was applied at least partly, and did not get through. A fix
+                    starts from it.
+                  properties:
+                    application:
+                      description: Name of the application.
+                      maxLength: 253
+                      type: string
+                    at:
+                      description: When it ended or, if only the audit trail knows it, began.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                    change:
+                      description: The change that it ran under.
+                      maxLength: 320
+                      type: string
+                    clusters:
+                      description: 'With several clusters: those in which it began.'
+                      items:
+                        maxLength: 253
+                        type: string
+                      maxItems: 64
+                      type: array
+                    howToFix:
+                      description: The command that builds a fix. Replace the words in capitals.
+                      maxLength: 2048
+                      type: string
+                    promotionUID:
+                      description: UID of the Promotion, which may have been deleted.
+                      maxLength: 64
+                      type: string
+                    release:
+                      description: Name of the Release.
+                      maxLength: 253
+                      type: string
+                    rollbackPlan:
+                      description: The rollback plan that the change had when the deployment began.
+                      properties:
+                        steps:
+                          description: Instructions for people, in order.
+                          items:
+                            maxLength: 1024
+                            type: string
+                          maxItems: 32
+                          type: array
+                        strategy:
+                          description: Its strategy, such as RollForward.
+                          maxLength: 32
+                          type: string
+                      required:
+                      - strategy
+                      type: object
+                    version:
+                      description: Version of the Release.
+                      maxLength: 253
+                      type: string
+                  required:
+                  - application
+                  - release
+                  - version
+                  - promotionUID
+                  - at
+                  type: object
+                maxItems: 1024
+                type: array
               firstMetricsServers:
                 description: Digest of the first metricsServers. With others, the baseline has to be approved again.
                 maxLength: 71

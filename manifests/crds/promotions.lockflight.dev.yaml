@@ -1590,7 +1590,7 @@ spec:
                   It cannot be deleted then.
                 type: boolean
               irreversible:
-                description: 'true: at the start, its release said that it cannot be rolled back.'
+                description: 'true: at the start, its release said that it cannot be rolled back, or fixed a failed migration.'
                 type: boolean
               left:
                 description: 'After a failure or an abort that changed the target: what ran there when it ended.'
@@ -2036,6 +2036,24 @@ spec:
                 - release
                 - pointers
                 - count
+                type: object
+                x-kubernetes-map-type: atomic
+              rollbackPlan:
+                description: The rollback plan that the change had when the deployment began.
+                properties:
+                  steps:
+                    description: Instructions for people, in order.
+                    items:
+                      maxLength: 1024
+                      type: string
+                    maxItems: 32
+                    type: array
+                  strategy:
+                    description: Its strategy, such as RollForward.
+                    maxLength: 32
+                    type: string
+                required:
+                - strategy
                 type: object
                 x-kubernetes-map-type: atomic
               route:

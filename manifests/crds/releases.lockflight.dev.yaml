@@ -486,6 +486,9 @@ spec:
                 x-kubernetes-list-map-keys:
                 - application
                 x-kubernetes-list-type: map
+              reversible:
+                description: 'false: chart, or every component, cannot be rolled back. Not part of the release digest.'
+                type: boolean
               rollbackPlan:
                 description: Rollback plan for changes that the operator drafts.
                 properties:
@@ -637,6 +640,9 @@ spec:
             - fieldPath: .components
               message: 'components of a release cannot be changed: create another version'
               rule: has(self.components) == has(oldSelf.components) && (!has(self.components) || self.components == oldSelf.components)
+            - fieldPath: .reversible
+              message: 'reversible of a release cannot be changed: create another version'
+              rule: has(self.reversible) == has(oldSelf.reversible) && (!has(self.reversible) || self.reversible == oldSelf.reversible)
             - fieldPath: .environments
               message: 'environments of a release cannot be changed: create another version'
               rule: has(self.environments) == has(oldSelf.environments) && (!has(self.environments) || self.environments

@@ -62,6 +62,7 @@ from lockflight.api.health import TargetHealth
 from lockflight.api.identities import Identities
 from lockflight.api.in_force import Versioned
 from lockflight.api.known_names import KnownNames
+from lockflight.api.migrations import FailedMigration
 from lockflight.api.removals import RemovalOptions, Writers
 from lockflight.api.reviews import RepositoryUrl, Reviews
 from lockflight.api.routes import RouteRules
@@ -749,6 +750,9 @@ class EnvironmentStatus(RuleStatus):
         description="After a restore, or if it was created again: applications of which "
         "it is not known what runs, until their next promotion.",
     )
+    failed_migrations: Annotated[tuple[FailedMigration, ...], Field(max_length=MAX_TARGETS)] | None = Field(
+        None, description="Irreversible releases that did not get through, until something later has arrived."
+    )
     removed_targets: Annotated[tuple[RemovedTarget, ...], Field(max_length=MAX_TARGETS)] | None = Field(
         None,
         description="Applications that were handed over, and those that were uninstalled, as long as promotions exist "
@@ -989,6 +993,10 @@ class Environment(Versioned):
     def targets_of(self: Self, application: str) -> tuple[TargetStatus, ...]:
         """What runs of ``application`` in all clusters, whichever is selected. They differ while it is rolled out."""
         return tuple(row for row in self.status.targets if row.application == application)
+
+    def failed_migration(self: Self, application: str) -> FailedMigration | None:
+        """The irreversible release of ``application`` that did not get through, if the status has one."""
+        return next((each for each in self.status.failed_migrations or () if each.application == application), None)
 
     def is_unknown(self: Self, application: str) -> bool:
         """Whether ``application`` may run, although the status has no row for it: see ``UnknownTarget``."""

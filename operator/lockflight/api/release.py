@@ -289,6 +289,7 @@ _IMMUTABLE = (
     "source",
     "chart",
     "components",
+    "reversible",
     "environments",
     "evidence",
     "scope",
@@ -426,6 +427,9 @@ class ReleaseSpec(Schema):
         ]
         | None
     ) = None
+    reversible: bool | None = Field(
+        None, description="false: chart, or every component, cannot be rolled back. Not part of the release digest."
+    )
     environments: Annotated[dict[str, EnvironmentValues], Field(max_length=32)] | None = None
     evidence: Annotated[tuple[Evidence, ...], Field(max_length=64)] = ()
     scope: Annotated[tuple[ScopeItem, ...], Field(max_length=128, json_schema_extra=keyed("id"))] = Field(
@@ -476,14 +480,14 @@ class ReleaseSpec(Schema):
                     chart=c.chart,
                     manifests=c.manifests,
                     values=c.values,
-                    reversible=c.reversible,
+                    reversible=c.reversible and self.reversible is not False,
                 )
                 for c in self.components
                 if c.chart is not None
             )
         if self.chart is None:
             return ()
-        return (ChartComponent(name=DEFAULT_COMPONENT, chart=self.chart),)
+        return (ChartComponent(name=DEFAULT_COMPONENT, chart=self.chart, reversible=self.reversible is not False),)
 
     def helm_releases(self, environment: str | None = None) -> frozenset[str]:
         """The names of its Helm releases in an environment; by default, in any."""
@@ -507,7 +511,9 @@ class ReleaseSpec(Schema):
             if component.external is None:
                 charts += 1
             else:
-                steps.append((charts, component))
+                steps.append(
+                    (charts, component.with_fields(reversible=False) if self.reversible is False else component)
+                )
         return tuple(steps)
 
     def data(self) -> tuple[tuple[str, DataSet], ...]:
@@ -516,6 +522,8 @@ class ReleaseSpec(Schema):
 
     def irreversible(self) -> tuple[str, ...]:
         """The names of the components that cannot be rolled back."""
+        if self.reversible is False:
+            return tuple(c.name for c in self.components or self.parts())
         return tuple(c.name for c in self.components or () if not c.reversible)
 
 

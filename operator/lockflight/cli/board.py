@@ -36,6 +36,7 @@ from lockflight.policy.environments.health_text import describe_health
 from lockflight.policy.environments.places import describe_left_behind
 from lockflight.policy.terms.commands import create_release_command
 from lockflight.policy.terms.internal_errors import internal_error_of
+from lockflight.policy.terms.migration_text import describe_failure, way_on
 
 _SIGNS = {"→": "is being promoted", "?": "is deployed, but its promotion is still open"}
 _CLUSTER_HEADERS = ("cluster", "stack", "environment", "application", "release")
@@ -283,6 +284,11 @@ def _show_board(app: App, stack: Stack, root: str) -> None:
     ]
     output.show_table(output.table(["application", *names], rows))
     _note_signs(stack)
+    for environment, failed in stack.failed_migrations():
+        click.echo()
+        output.line(f"! {describe_failure(failed, environment)}")
+        for text in way_on(failed):
+            output.line(text, 2)
     _show_health(stack)
     if not rows:
         output.note(f"no releases yet: create one with {create_release_command(stack.name)}")

@@ -161,7 +161,7 @@ def deploy(
     """Promote RELEASE to an environment, and to those before it that an emergency cannot skip.
 
     With --set, values, or charts, RELEASE is created first, as by release create. It starts from what runs in the
-    environment, so a new image is enough: --set image.tag=1.4.1.
+    environment, or from a migration that has failed there, so a new image is enough: --set image.tag=1.4.1.
     """
     target, planned = get(app, Environment, environment), None
     if _creates_release(app, release, content):

@@ -6,6 +6,7 @@ from functools import cached_property
 
 from lockflight.api.common import Tier
 from lockflight.api.environment import Environment, EnvironmentSpec
+from lockflight.api.migrations import FailedMigration
 from lockflight.api.release import Release, ReleaseSpec
 from lockflight.cli.app import App
 from lockflight.cli.objects import list_all
@@ -14,6 +15,8 @@ from lockflight.operations.builds import list_for_application
 from lockflight.operations.errors import CliError, ForbiddenError
 from lockflight.operations.reading import readable_release
 from lockflight.policy.environments.handovers import lost_fixes
+from lockflight.policy.environments.migrations import base_older_than, fix_base
+from lockflight.policy.terms.migration_text import describe_failure
 from lockflight.policy.terms.versions import version_order, without_config
 
 
@@ -45,15 +48,28 @@ class WhatRuns:
 
     @cached_property
     def running(self) -> Mapping[str, Release]:
-        """By environment: the release that runs there, also if it only awaits its adoption."""
+        """By environment: the release that a fix starts from, also if it only awaits its adoption. See ``fix_base``."""
         releases = self.releases.values()
         found = {each.spec.adopts: each for each in releases if each.spec.adopts and each.awaits_adoption}
         found |= {row.name: each for each in releases for row in each.status.environments if row.running_since}
         for environment in self._environments:
-            for row in sorted(environment.targets_of(self._application), key=lambda each: each.deployed_at):
-                if row.release in self.releases:
-                    found[environment.metadata.name] = self.releases[row.release]
+            if (base := fix_base(environment, self._application)) and base.release in self.releases:
+                found[environment.metadata.name] = self.releases[base.release]
         return found
+
+    def start_in(self, environment: Environment) -> str | None:
+        """The name of the release that a fix for the environment starts from. A failed migration may be deleted."""
+        if isinstance(base := fix_base(environment, self._application), FailedMigration):
+            return base.release
+        running = self.running.get(environment.metadata.name)
+        return running.metadata.name if running else None
+
+    def has_failed(self, name: str) -> bool:
+        """Whether the release is the failed migration of an environment. Once it is in production, only that counts."""
+        is_live = any(self.start_in(each) == name for each in self.production)
+        places = self.production if is_live else self._environments
+        failed = (each.failed_migration(self._application) for each in places)
+        return any(each is not None and each.release == name for each in failed)
 
     @cached_property
     def latest(self) -> Mapping[str, Release]:
@@ -93,6 +109,7 @@ class WhatRuns:
         base = self._existing_base("--hotfix-of", name)
         if base is None:
             return
+        self._refuse_return("--hotfix-of", base)
         lost = filter(None, (lost_fixes(each).get(self._application) for each in self.production))
         # A lower version can be the base of the hotfix that was lost with the hub.
         is_created_again = any(version_order(version) <= version_order(each) for each in lost)
@@ -108,6 +125,7 @@ class WhatRuns:
         base = self._existing_base("--based-on", name)
         if base is None:
             return
+        self._refuse_return("--based-on", base)
         if base.spec.adopts:
             msg = f"--based-on {name}: it was adopted without tests, so nothing shows that only values change"
             raise CliError(msg, advice=f"give a higher version and --hotfix-of {name}")
@@ -118,24 +136,45 @@ class WhatRuns:
     def _existing_base(self, option: str, name: str) -> Release | None:
         base, sees_stack = self.named(name), self._all is not None and bool(self._all or self._environments)
         if base is None and sees_stack:
+            if self.has_failed(name):
+                msg = f"a fix starts from the failed migration {name}, but that release was deleted"
+                raise CliError(msg, advice="create it again as it was, or release a higher version with --chart")
             msg = f"{option} {name}: there is no such release in {self._app.namespace}"
             raise CliError(msg, advice=self._advice(option))
         return base
 
+    def _refuse_return(self, option: str, base: Release) -> None:
+        """Raise CliError if all of production has a failed migration with later code than ``base``."""
+        failed = {each.metadata.name: each.failed_migration(self._application) for each in self.production}
+        crossed = {
+            place: each
+            for place, each in failed.items()
+            if each is not None and base_older_than(each.version, base, self.releases)
+        }
+        if crossed and len(crossed) == len(failed):
+            place, migration = next(iter(crossed.items()))
+            msg = f"{option} {base.metadata.name}: {describe_failure(migration, place)}"
+            raise CliError(msg, advice=f"give {option} {migration.release}")
+
     def _may_run(self, base: Release, environment: Environment) -> bool:
         """Also true if only Helm's storage can tell: after a restore or a handover, or while components differ."""
+        if self.start_in(environment) == base.metadata.name:
+            return True
         rows = environment.targets_of(self._application)
         if environment.is_unknown(self._application) or any(row.components for row in rows):
             return True
         handed_over = {each.application for each in environment.status.removed_targets or () if each.kept_running}
         if not rows:
-            return base.spec.application in handed_over or self.running.get(environment.metadata.name) is base
+            return base.spec.application in handed_over
         return any(row.release == base.metadata.name or row.digest == base.status.digest for row in rows)
 
     def _advice(self, option: str) -> str:
         places = [each.metadata.name for each in self.production] or sorted(self.running)
         names = {place: self.running[place].metadata.name for place in places if place in self.running}
-        ways = (f"{place} runs {name}, so give {option} {name}" for place, name in names.items())
+        ways = (
+            f"{place} {'has to get past' if self.has_failed(name) else 'runs'} {name}, so give {option} {name}"
+            for place, name in names.items()
+        )
         if not names and any(each.is_unknown(self._application) for each in self.production):
             return f"it is not known what runs in production, so see {self._app.command('board')}"
         return "; ".join(ways) or f"production runs no release of {self._application}, so leave out {option}"

@@ -52,7 +52,7 @@ class ReleaseRequest:
     config_of: str | None = None
     train: str | None = None
     repairs: Environment | None = None
-    """That of an emergency. Unless a base is named, the release starts from what runs there."""
+    """That of an emergency. Unless a base is named, the release starts from its ``fix_base``."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,7 +94,7 @@ def build_release(app: App, request: ReleaseRequest) -> PlannedRelease:
         spec = _as_given(app, request, runs, origin, _components(request, base, built))
         check_environment_values(spec)
         spec = with_inherited_names(app, with_release_names(spec, content.release_names), runs, base)
-        spec = _completed(spec, content, runs, base)
+        spec = _marked(_completed(spec, content, runs, base), content, runs, base)
     except ValidationError as error:
         raise click.UsageError(first_problem(error)) from error
     release = Release(metadata=Meta(name=request.name, namespace=app.namespace), spec=spec)
@@ -111,10 +111,8 @@ def _origin(request: ReleaseRequest, runs: WhatRuns) -> tuple[Origin, Release | 
     content, existing = request.content, runs.existing(request.version)
     name, hotfix_of = request.config_of or content.hotfix_of, content.hotfix_of
     if name is None and request.repairs is not None:
-        running = runs.running.get(request.repairs.metadata.name)
         # When the command is repeated, the fix itself may be what runs.
-        start = (existing.spec.based_on or existing.metadata) if existing else running and running.metadata
-        name = start.name if start else None
+        name = (existing.spec.based_on or existing.metadata).name if existing else runs.start_in(request.repairs)
         # With nothing but its own charts, it may as well be a build of the main branch.
         if request.repairs.spec.tier is Tier.PRODUCTION and (content.has_settings or not content.has_charts):
             hotfix_of = name
@@ -201,6 +199,16 @@ def _completed(given: ReleaseSpec, content: Content, runs: WhatRuns, base: Relea
     entries = {name: own for name, own in (existing.spec.environments or {}).items() if name not in certain}
     entries |= {name: own for name, own in (spec.environments or {}).items() if name in certain}
     return finished(spec.with_fields(environments=entries or None))
+
+
+def _marked(spec: ReleaseSpec, content: Content, runs: WhatRuns, base: Release | None) -> ReleaseSpec:
+    """``spec`` as irreversible if that was asked for, or if it has the charts of such a base or fixes its failure."""
+    is_marked = content.irreversible or (base is not None and not content.has_charts and base.spec.reversible is False)
+    if base is not None and not is_marked and not spec.irreversible():
+        existing = runs.existing(spec.version)
+        # When the command is repeated, the failure may be over.
+        is_marked = existing.spec.reversible is False if existing else runs.has_failed(base.metadata.name)
+    return spec.with_fields(reversible=False) if is_marked else spec
 
 
 def _inheritable(spec: ReleaseSpec) -> object:

@@ -42,6 +42,7 @@ class Content:
     evidence: Sequence[ParsedEvidence]
     take_over: bool
     current_images: bool = False
+    irreversible: bool = False
     from_git: bool
     plain_http: bool
     helm: str
@@ -82,13 +83,18 @@ _OPTIONS: Final[Sequence[Callable[[Callable[..., None]], Callable[..., None]]]] 
     click.option(
         "--hotfix-of",
         metavar="RELEASE",
-        help="Create a Hotfix of this release, which runs in production, with its charts and values unless you give "
-        "others. Its change must say so.",
+        help="Create a Hotfix of this release, which runs in production or is its failed migration, with its charts "
+        "and values unless you give others. Its change must say so.",
     ),
     click.option(
         "--current-images",
         is_flag=True,
         help="Give a Hotfix the images that its tags name today. [default: the digests that they have in its base]",
+    ),
+    click.option(
+        "--irreversible",
+        is_flag=True,
+        help="It cannot be rolled back, such as with a schema migration. A fix of one that has failed inherits this.",
     ),
     click.option("--includes", metavar="HOTFIX", multiple=True, help="A hotfix that this release contains; repeat."),
     click.option(

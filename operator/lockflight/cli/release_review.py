@@ -20,6 +20,8 @@ def review(app: App, release: Release, runs: WhatRuns, base: Release | None) -> 
     warnings += filter(None, [unknown_environments(release, runs.rules)])
     if base is not None:
         app.note(f"{release.metadata.name} starts from {base.metadata.name}")
+        if runs.has_failed(base.metadata.name):
+            app.note(f"it is irreversible, like {base.metadata.name}, which did not get through")
         if base.status.images and release.spec.type is ReleaseType.HOTFIX and not release.spec.current_images:
             app.note("unchanged tags keep their digests: for today's, create another version with --current-images")
         warnings += _missing_secrets(release, runs)

@@ -1,6 +1,6 @@
 """All of ``why`` that takes more than the status of one promotion."""
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from difflib import get_close_matches
 from typing import TYPE_CHECKING
@@ -11,6 +11,7 @@ from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import Tier, find
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import Living
+from lockflight.api.migrations import FailedMigration
 from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Outcome, Phase, Promotion
 from lockflight.api.reasons import APPROVED, AUTHORIZED, CHANGE_REJECTED, UPSTREAM_NOT_PASSED
@@ -42,6 +43,7 @@ from lockflight.policy.environments.health_text import health_lines
 from lockflight.policy.terms.companions import has_ended
 from lockflight.policy.terms.debts import SETTLED_BY_REVIEW, acceptance, describe_debt, in_working_order, open_debts
 from lockflight.policy.terms.internal_errors import internal_error_of
+from lockflight.policy.terms.migration_text import describe_failure, way_on
 from lockflight.policy.terms.names import promotion_name
 from lockflight.policy.terms.progress import promoted_application
 
@@ -72,16 +74,17 @@ def explain_in_detail(app: App, name: str, root: str, *, everything: bool) -> No
             raise NotFoundError(msg, advice=advice) from error
         raise NotFoundError(error.problem, advice=if_archived(app, name)) from error
     errors = _internal_errors(app, current.spec.release_ref.name, [current])
+    failed = _failed_migrations(app, current.spec.release_ref.name) if has_ended(current) else {}
     if app.as_data:
-        output.show_data(
-            app, _dump(app, current, _fates_around(app, current)) | ({"internalErrors": errors} if errors else {})
-        )
+        more = _dump_migrations(failed) | ({"internalErrors": errors} if errors else {})
+        output.show_data(app, _dump(app, current, _fates_around(app, current)) | more)
     else:
         release = readable_release(app, current.spec.release_ref.name)
         # What comes after a promotion that has ended is a matter of its release.
         subject = release if has_ended(current) else current
         steps = _steps_of(app, subject, root) if subject is not None else ()
         show_steps(_how_it_ended(app, current, steps) if has_ended(current) else name, steps, app.now())
+        _show_migrations(failed)
         if is_at_rest(current) and not everything:
             show_state(current, steps, route_lines(release, current))
             note_missing_operator(app, root)
@@ -150,16 +153,20 @@ def _explain_change(app: App, change: ChangeRequest, root: str) -> None:
     approved = find(change.status.conditions, APPROVED)
     message = approved.message if approved else "the operator has not processed it yet"
     debts, steps = open_debts(change), _steps_of(app, change, root) if not phase.ended else ()
+    failed = _failed_migrations(app, change.spec.release) if change.spec.release and change.status.used_by else {}
     if app.as_data:
         owed = [each.dump() for each in debts]
         output.show_data(
-            app, {"change": name, "phase": phase.value, "message": message, "debts": owed, **dump_steps(steps)}
+            app,
+            {"change": name, "phase": phase.value, "message": message, "debts": owed, **dump_steps(steps)}
+            | _dump_migrations(failed),
         )
         return
     release = readable_release(app, change.spec.release) if phase.ended and change.spec.release else None
     if release is not None and (ahead := _steps_of(app, release, root)):
         show_steps(f"change {name} has ended ({phase.value}), and {release.metadata.name}", ahead, app.now())
     show_steps(f"change {name}", steps, app.now())
+    _show_migrations(failed)
     output.heading(f"change {name}: {phase.value}")
     output.line(message, 2)
     authorized = find(change.status.conditions, AUTHORIZED)
@@ -196,6 +203,7 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
     shown = open_promotions or promotions[-1:]
     stored, errors = get(app, Release, release), _internal_errors(app, release, shown)
     route, steps = stored.status.route, _steps_of(app, stored, root, promotions)
+    migrations = _failed_migrations(app, release)
     is_brief = _leads_on(steps) and not everything and not app.as_data
     ends = (
         [] if is_brief else [e for e in _dead_ends(app, release, root) if stored.spec.adopts in (None, e.environment)]
@@ -207,12 +215,13 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
         problems = {name: found for name, found in (("stops", stops), ("internalErrors", errors)) if found}
         output.show_data(
             app,
-            {"release": release, "items": items, **dump_steps(steps), **problems}
+            {"release": release, "items": items, **dump_steps(steps), **problems, **_dump_migrations(migrations)}
             | ({"route": route.dump()} if route else {}),
         )
         return
     show_steps(release if _leads_on(steps) else f"{release} ({_where_it_is(stored)})", steps, app.now())
-    if not steps:
+    _show_migrations(migrations)
+    if not steps and not migrations:
         output.heading(f"{release} waits for nothing: {next((end.message for end in ends), _where_it_is(stored))}")
     if not any(each.status.route for each in shown) and not open_promotions and route is not None:
         output.line(f"{release} {route.message}")
@@ -279,6 +288,29 @@ def _dump(app: App, promotion: Promotion, fates: Fates) -> dict[str, object]:
     health = [each.dump() for each in rows if each.promotion_uid == promotion.metadata.uid]
     more = ({"fate": fate.dump()} if fate is not None else {}) | ({"health": health} if health else {})
     return promotion_view.dump(promotion) | more
+
+
+def _failed_migrations(app: App, release: str) -> dict[str, FailedMigration]:
+    """By environment: where the release is the failed migration."""
+    return {
+        environment.metadata.name: each
+        for environment in readable_objects(app, Environment, app.namespace)
+        for each in environment.status.failed_migrations or ()
+        if each.release == release
+    }
+
+
+def _dump_migrations(failed: Mapping[str, FailedMigration]) -> dict[str, object]:
+    rows = [{"environment": environment, **each.dump()} for environment, each in failed.items()]
+    return {"failedMigrations": rows} if rows else {}
+
+
+def _show_migrations(failed: Mapping[str, FailedMigration]) -> None:
+    for environment, each in failed.items():
+        output.heading(describe_failure(each, environment))
+        for text in way_on(each):
+            output.line(text, 2)
+        click.echo()
 
 
 def _health_elsewhere(app: App, release: str, explained: Collection[str]) -> Iterator[str]:

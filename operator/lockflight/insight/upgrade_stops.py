@@ -35,6 +35,7 @@ from lockflight.workflow.runtime.context import ReadContext
 
 _STOPS: Final = frozenset(
     {
+        reasons.BASE_NOT_RUNNING,
         reasons.CHANGE_DEFERRED,
         reasons.CONDITION_UNMET,
         reasons.CRASHES_UNSEEN,

@@ -16,6 +16,7 @@ from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment, EnvironmentSpec
 from lockflight.api.former_arguments import with_former_order
 from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.migrations import FailedMigration
 from lockflight.api.promotion import Action, Phase, Promotion, WaveStatus
 from lockflight.api.release import Release
 from lockflight.api.release_record import AdverseEvent, RecordedPromotion, UsedVersion
@@ -72,6 +73,11 @@ class TargetPromotions(tuple[Promotion, ...]):
     def rollbacks(self) -> frozenset[str]:
         """UIDs of the rollbacks."""
         return frozenset(p.metadata.uid for p in self if p.spec.action is Action.ROLLBACK)
+
+    @cached_property
+    def irreversible(self) -> tuple[Promotion, ...]:
+        """Deployments that have begun, and cannot be rolled back."""
+        return tuple(p for p in self if p.status.irreversible)
 
     @cached_property
     def ended(self) -> tuple[Promotion, ...]:
@@ -417,6 +423,13 @@ class Snapshot(_WithAnswers):
     """Application and version of what production has handed over, and no other name has taken yet."""
     lost_fixes: frozenset[tuple[str, str]] = frozenset()
     """Application and version of what production had last, and has lost: see ``lost_fixes``."""
+    failed_migrations: Mapping[str, FailedMigration] = field(default_factory=dict)
+    """Those of the application, by environment of tier Production."""
+
+    @property
+    def failed_migration(self) -> FailedMigration | None:
+        """That of the application in this environment, if it is of tier Production."""
+        return self.failed_migrations.get(self.promotion.spec.environment_ref.name)
 
     @property
     def removes_without_namespace(self) -> bool:

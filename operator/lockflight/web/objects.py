@@ -276,7 +276,7 @@ def _omitted_from(release: Mapping[str, Any]) -> Omitted:
         Omitted(
             tuple(each.get("name") for each in passages),
             tuple(filter(None, names)),
-            any(each.get("reversible") is False for each in components),
+            any(each.get("reversible") is False for each in (release.get("spec") or {}, *components)),
         )
     )
 

@@ -33,6 +33,7 @@ from lockflight.policy.changes.answers import open_deferrals
 from lockflight.policy.changes.following import Follower, missing_change
 from lockflight.policy.changes.route_status import successor_of, takes_train
 from lockflight.policy.environments.effective import merge_baseline
+from lockflight.policy.environments.migrations import may_follow
 from lockflight.policy.promotion.canaries.requests import paused_canaries
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.rights import APPROVAL_ROLES, ATTEST, EVIDENCE_TYPES
@@ -253,6 +254,7 @@ class StackOffers:
         has_earlier = any(version_order(release.spec.version) < max(runs) for release in releases)
         # Under a change, a first deployment and new values have a way back, too.
         has_way_back = has_earlier or (_has_change_control(target) and not all(each.adopted for each in running))
+        has_way_back = has_way_back and target.failed_migration(application) is None
         offers = [Offer("Roll back", link("rollback", *place), "danger", about)] if has_way_back else []
         if not _has_change_control(target) or _RAISE not in self._rights:
             return offers
@@ -261,6 +263,7 @@ class StackOffers:
         # A fix is usually the next version, not the one that is being developed.
         newer = (release for release in releases if _is_newer(release, running) and release.hold is None)
         newer = (release for release in newer if not self._was_taken_back(release, environment))
+        newer = (release for release in newer if may_follow(target, release, self._releases[application]))
         if (fix := min(newer, key=lambda release: version_order(release.spec.version), default=None)) is not None:
             offers.append(Offer("Emergency fix", link("emergency", *place, deploy=fix.metadata.name), "danger", about))
         return offers

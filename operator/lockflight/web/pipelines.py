@@ -15,6 +15,7 @@ from lockflight.insight.views.pipeline import Freeze, Pipeline
 from lockflight.policy.calendar.freezes import freezes_for_target
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.windows import Target, critical_freezes
+from lockflight.policy.terms.migration_text import describe_failure, way_on
 from lockflight.web import offers
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
@@ -46,6 +47,8 @@ class Banners:
     unreadable: Mapping[tuple[str, str, str], str]
     strays: Sequence[PromotionOverview]
     archive_problem: str = ""
+    migrations: Sequence[tuple[str, str, Sequence[str]]] = ()
+    """For each that has failed: its stack, what has happened, and the lines that say how to go on."""
 
 
 async def banners(
@@ -60,7 +63,12 @@ async def banners(
     ]
     strays = [] if visit.partial else [each for pipeline in pipelines for each in pipeline.strays]
     problems = archive_problems(objects.all(Environment, tuple(namespaces)))
-    return Banners(freezes, objects.unreadable(frozenset(namespaces)), strays, next(iter(problems), ""))
+    migrations = [
+        (each.stack.name, describe_failure(failed, environment), way_on(failed))
+        for each in pipelines
+        for environment, failed in each.stack.failed_migrations()
+    ]
+    return Banners(freezes, objects.unreadable(frozenset(namespaces)), strays, next(iter(problems), ""), migrations)
 
 
 def _critical_dates(objects: ReadableObjects, environment: Environment, now: datetime) -> list[Freeze]:

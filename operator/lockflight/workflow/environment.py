@@ -1,6 +1,7 @@
 """Reconcile an Environment: validate it, show its rules and what runs, and manage access to its target namespaces."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any, Final
 
@@ -22,6 +23,7 @@ from lockflight.api.environment import Environment, RemovedTarget, TargetStatus,
 from lockflight.api.environment_rules import AccessLevel, Program, SubjectAccess
 from lockflight.api.identities import NO_IDENTITIES
 from lockflight.api.in_force import as_written, has_edit
+from lockflight.api.migrations import FailedMigration
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.removals import RemovalOptions
@@ -41,9 +43,11 @@ from lockflight.policy.access.rbac import Holding, RbacSubject, holdings
 from lockflight.policy.approvals.required import required_rule_approvals
 from lockflight.policy.audit.release_records import ReleaseRecords
 from lockflight.policy.calendar.unplaced import names_to_remember
+from lockflight.policy.changes.migration_fix import fix_command
 from lockflight.policy.environments.configuration import pending_condition
 from lockflight.policy.environments.effective import baseline_problems
 from lockflight.policy.environments.health_text import TROUBLE
+from lockflight.policy.environments.migrations import failed_migration
 from lockflight.policy.environments.places import left_behind_condition
 from lockflight.policy.environments.service_pasts import is_departure, with_service_pasts
 from lockflight.policy.environments.settings import environment_dependents, hold_in_force
@@ -52,6 +56,7 @@ from lockflight.policy.environments.upstream import upstream_environments
 from lockflight.policy.environments.waves import removed_targets
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.helm_history import running_revisions
+from lockflight.policy.terms.progress import promoted_application
 from lockflight.policy.upstream import may_have_withdrawn_results, withdrawn_results
 from lockflight.ports.errors import ConflictError, GoneError, PortError, RefusedError
 from lockflight.ports.operator import Severity
@@ -211,6 +216,8 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
             | approvals
         )
     )
+    failed = _failed_migrations(deps, environment.with_fields(status=status), effective, promotions, records)
+    status = status.with_fields(failed_migrations=tuple(failed)[:MAX_TARGETS] or None)
     if (moved := left_behind_condition(environment.with_fields(status=status), now)) is not None:
         status = status.with_fields(conditions=merge(status.conditions, [moved]))
     # Guarded, because the new status is computed from the one that was read.
@@ -235,6 +242,30 @@ def _with_pasts(
             name: each for name in names if (each := deps.store.get(Release, environment.metadata.namespace, name))
         }
     return with_service_pasts(environment, stack, promotions, running, releases, recorded)
+
+
+def _failed_migrations(
+    deps: Deps,
+    environment: Environment,
+    effective: EffectiveEnvironment,
+    promotions: Sequence[Promotion],
+    records: ReleaseRecords,
+) -> Iterator[FailedMigration]:
+    name, stack = environment.metadata.name, environment.metadata.namespace
+    by_application = defaultdict[str, list[Promotion]](list)
+    for promotion in promotions:
+        by_application[promoted_application(promotion)].append(promotion)
+    shown = (each.application for each in environment.status.failed_migrations or ())
+    for application in sorted({*by_application, *shown, *records.applications(name)}):
+        own, recorded = by_application[application], records.promotions(application, name)
+        names = {each.spec.release_ref.name for each in own if each.status.irreversible}
+        # Only immutable fields are used.
+        with deps.store.without_tracking():
+            releases = {each: found for each in names if (found := deps.store.get(Release, stack, each))}
+            failed = failed_migration(environment, application, own, releases, recorded)
+            release = deps.store.get(Release, stack, failed.release) if failed else None
+        if failed is not None:
+            yield failed.with_fields(how_to_fix=fix_command(stack, failed, release, effective))
 
 
 async def _unknown_targets(

@@ -673,6 +673,7 @@ CASES = [
         {**_ADOPTED, "spec.source": {"branch": "main"}},
     ),
     _fixed("Release", "takeOver", _RELEASE, instead={"spec.takeOver": False}, also=_UNHELD),
+    _fixed("Release", "reversible", _RELEASE, instead={"spec.reversible": False}, also=_UNHELD),
     _fixed("Release", "currentImages", _RELEASE, instead={"spec.currentImages": True}, also=_UNHELD),
     Case(
         "Release",

@@ -50,7 +50,7 @@ def described(step: NextStep) -> str:
 
 
 def asks_for_another_release(step: NextStep) -> bool:
-    return "release create" in step.get("command", "")
+    return any(words in step.get("command", "") for words in ("release create", "emergency deploy RELEASE"))
 
 
 def kind_of(step: NextStep) -> str:

@@ -15,6 +15,7 @@ from lockflight.api.environment import Environment, TargetStatus, UnknownTarget
 from lockflight.api.environment_rules import DriftStatus
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.health import HealthState, TargetHealth
+from lockflight.api.migrations import FailedMigration
 from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
@@ -194,6 +195,10 @@ class Stack:
         targets = ((e, target) for e in self.environments for target in e.status.targets)
         return [(e, target, health) for e, target in targets if (health := e.health_of(target)) is not None]
 
+    def failed_migrations(self) -> list[tuple[str, FailedMigration]]:
+        """Each with the name of its environment, the highest tier first."""
+        return [(e.metadata.name, each) for e in self.environments[::-1] for each in e.status.failed_migrations or ()]
+
     def setbacks(self) -> Mapping[tuple[str, str], Fate]:
         """By application and environment: what was rolled back or removed, unless another deployment has come."""
         names = {each.metadata.name for each in self.environments}
@@ -216,6 +221,11 @@ class Stack:
                     "targets": [t.dump() for t in e.status.targets],
                     **({"leftBehind": [t.dump() for t in copies]} if (copies := e.status.left_behind) else {}),
                     **({"unknownTargets": [t.dump() for t in lost]} if (lost := e.status.unknown_targets) else {}),
+                    **(
+                        {"failedMigrations": [m.dump() for m in failed]}
+                        if (failed := e.status.failed_migrations)
+                        else {}
+                    ),
                     **({"health": health} if (health := [h.dump() for of, _, h in self.health() if of is e]) else {}),
                     **({"drift": [row.dump() for row in rows]} if (rows := _drift_of_targets(e)) else {}),
                 }

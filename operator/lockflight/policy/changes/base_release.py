@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterable, Iterator
 from datetime import datetime
 
 from lockflight.api.release import Passage, Release
+from lockflight.policy.changes.fixes.undoing import Build
 from lockflight.policy.snapshot import ApplicationReleases, Snapshot
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import Revision
@@ -11,7 +12,7 @@ from lockflight.policy.terms.versions import is_version, version_order
 
 
 def wrong_base(s: Snapshot) -> str | None:
-    """Return why the release is not based on what production runs; None if it is.
+    """Return why the release is not based on what production runs, or on its failed migration; None if it is.
 
     For a promotion to production, Helm's storage says what runs; otherwise, the status of the releases.
     """
@@ -25,8 +26,16 @@ def wrong_base(s: Snapshot) -> str | None:
         return (
             f"spec.version {release.spec.version} is not higher than {base.spec.version}, the version of spec.basedOn"
         )
+    is_production = s.effective is not None and s.effective.name in s.production_environments
+    places = [s.promotion.spec.environment_ref.name] if is_production else sorted(s.production_environments)
+    failed = {place: s.failed_migrations[place] for place in places if place in s.failed_migrations}
+    # A fix that has failed as well may be tried again.
+    if any(each.release in (name, release.metadata.name) for each in failed.values()):
+        return None
+    if failed and len(failed) == len(places) and all(_is_lower(base, each.version) for each in failed.values()):
+        return describe_return(release, base, failed[places[0]].release, places[0])
     was_lost = (release.spec.application, release.spec.version) in s.lost_fixes
-    if s.effective is not None and s.effective.name in s.production_environments:
+    if s.effective is not None and is_production:
         if s.plan is not None:
             running = _what_runs_instead(s, base, release)
             if running is None or (was_lost and not running_revisions(s.revisions)):
@@ -42,6 +51,25 @@ def wrong_base(s: Snapshot) -> str | None:
     if not (is_in_place or was_lost) and not any(_runs_in_production(s, each) for each in (base, release)):
         return f"spec.basedOn is {name}, but production does not run it: base the hotfix on what runs there"
     return None
+
+
+def _is_lower(release: Release, version: str) -> bool:
+    return version_order(release.spec.version) < version_order(version)
+
+
+def describe_return(release: Release, base: Release, migration: str, environment: str) -> str:
+    """Return why a release with this base would put older code on the data of an irreversible release."""
+    return (
+        f"{release.metadata.name} is based on {base.metadata.name}, which is older than {migration}; that was applied "
+        f"in {environment} and cannot be rolled back (reversible: false): base the fix on {migration}"
+    )
+
+
+def fixes_failed_migration(s: Snapshot) -> bool:
+    """Return whether the release is based on production's failed migration, so that it has no way back either."""
+    if s.release is None or (failed := s.failed_migration) is None:
+        return False
+    return any(each.metadata.name == failed.release for each in Build(s.release, s.releases_by_name).bases)
 
 
 def _what_runs_instead(s: Snapshot, base: Release, hotfix: Release) -> str | None:

@@ -191,8 +191,7 @@ def _may_enter(release: Release, environment: str) -> bool:
 def _is_special(release: Release) -> bool:
     """Whether it is a fix, was adopted, or closes the way back."""
     spec = release.spec
-    is_irreversible = any(not each.reversible for each in spec.components or ())
-    return spec.type not in (None, ReleaseType.SCHEDULED) or spec.adopts is not None or is_irreversible
+    return spec.type not in (None, ReleaseType.SCHEDULED) or spec.adopts is not None or bool(spec.irreversible())
 
 
 def _all_highest(items: Iterable[_T], key: Callable[[_T], Any]) -> list[_T]:

@@ -1,6 +1,6 @@
 """Gate Version: the version is not lower than what runs here, and undoes no fix that production has."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 
 from lockflight.api import reasons
@@ -8,9 +8,9 @@ from lockflight.api.common import Tier
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.release_record import RecordedPromotion
 from lockflight.api.services import Departure
-from lockflight.policy.changes.base_release import is_behind_production
+from lockflight.policy.changes.base_release import describe_return, is_behind_production, wrong_base
 from lockflight.policy.changes.fixes.acceptance import undeclared_hotfix
-from lockflight.policy.changes.hotfix import wrong_base
+from lockflight.policy.changes.migration_fix import fix_step
 from lockflight.policy.changes.route import route_of
 from lockflight.policy.changes.route_advice import (
     how_to_permit,
@@ -20,6 +20,7 @@ from lockflight.policy.changes.route_advice import (
 )
 from lockflight.policy.changes.two_lines import later_migrations, right_to_displace
 from lockflight.policy.environments.absence import service_in
+from lockflight.policy.environments.migrations import base_older_than
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.gates.fixes import with_fixes
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
@@ -37,12 +38,15 @@ _NEW = "Lockflight has not deployed this application here yet"
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/version.md."""
     running = {r.version.replace("_", "+") for r in running_revisions(inputs.snapshot.replaced_revisions) if r.version}
-    irreversible = TargetHistory.of(inputs.snapshot).irreversible_versions()
+    irreversible = dict(TargetHistory.of(inputs.snapshot).irreversible_versions())
+    if (failed := inputs.snapshot.failed_migration) is not None:
+        # It may have failed in another cluster.
+        irreversible[failed.version] = True
     try:
         highest = max((*running, *irreversible), key=version_order, default=None)
     except ValueError as error:
         return waiting(reasons.CANNOT_EVALUATE, f"the version that runs in {inputs.effective.name} is invalid: {error}")
-    if (refusal := _reused(inputs) or _wrong_base(inputs)) is not None:
+    if (refusal := _reused(inputs) or _based_on_older_code(inputs, irreversible) or _wrong_base(inputs)) is not None:
         return refusal
     if highest is not None and version_order(inputs.release.spec.version) < version_order(highest):
         if (verdict := _displaces(inputs, highest, now)) is not None:
@@ -180,6 +184,22 @@ def _reused(inputs: GateInput) -> Verdict | None:
         f"version {release.spec.version} has reached UAT with other content, as release {min(used.values())}: create "
         "a release with another version",
     )
+
+
+def _based_on_older_code(inputs: GateInput, irreversible: Mapping[str, bool]) -> Verdict | None:
+    """Return a verdict if a higher version would take production back across an irreversible release."""
+    s, release, failed = inputs.snapshot, inputs.release, inputs.snapshot.failed_migration
+    if release.spec.based_on is None or inputs.effective.spec.tier is not Tier.PRODUCTION:
+        return None
+    migrated = max((each for each, is_certain in irreversible.items() if is_certain), key=version_order, default=None)
+    base = base_older_than(migrated, release, s.releases_by_name) if migrated else None
+    # A lower version of its own is a downgrade.
+    if migrated is None or base is None or base is release:
+        return None
+    if failed is None or failed.version != migrated:
+        return denied(reasons.BASE_NOT_RUNNING, describe_return(release, base, migrated, inputs.effective.name))
+    verdict = denied(reasons.BASE_NOT_RUNNING, describe_return(release, base, failed.release, inputs.effective.name))
+    return verdict.opened_by(fix_step(release, failed, s.releases_by_name.get(failed.release), inputs.effective, None))
 
 
 def _wrong_base(inputs: GateInput) -> Verdict | None:

@@ -199,6 +199,8 @@ def _for_application(stack: Stack, application: str, releases: Sequence[Release]
         yield from ((name, Need.FIX) for name in (record.release, *(each.release for each in record.fixes)))
     yield from ((name, Need.ADOPTED) for name, each in by_name.items() if each.spec.adopts)
     yield from ((name, Need.IRREVERSIBLE) for name in _latest_irreversible(stack, releases))
+    failed = (each.failed_migration(application) for each in stack.environments)
+    yield from ((each.release, Need.IRREVERSIBLE) for each in failed if each is not None)
     for name, release in by_name.items():
         if any(each.all_releases and each.until and each.until > now for each in release.status.evidence):
             yield name, Need.WAIVER

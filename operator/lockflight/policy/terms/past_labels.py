@@ -40,7 +40,7 @@ def has_returned(meta: Meta) -> bool:
 
 
 def needed_releases(objects: Iterable[object]) -> set[tuple[str, str]]:
-    """Stack and name of what environments run, promotions are about, and changes name while they are open or owe."""
+    """Stack and name of what environments run or have to fix, promotions are about, and open or owing changes name."""
     names: set[tuple[str, str]] = set()
     for obj in objects:
         match obj:
@@ -49,6 +49,7 @@ def needed_releases(objects: Iterable[object]) -> set[tuple[str, str]]:
             case Environment():
                 running = [row.release for row in obj.installed]
                 running += (each.release for row in obj.installed for each in row.components or () if each.release)
+                running += (each.release for each in obj.status.failed_migrations or ())
                 names.update((obj.metadata.namespace, name) for name in running)
             case ChangeRequest() if is_open_or_owes(obj):
                 names |= named_releases(obj)

@@ -19,6 +19,7 @@ from lockflight.operations.promotions import ensure_promotion, requires_change
 from lockflight.operations.stacks import read_stack
 from lockflight.policy.calendar.freezes import freezes_for_target
 from lockflight.policy.calendar.windows import Target
+from lockflight.policy.environments.migrations import may_follow
 from lockflight.policy.terms.versions import version_order
 from lockflight.web import actions, change_fields, forms
 from lockflight.web.actions import Action
@@ -121,7 +122,7 @@ async def _emergency_form(visit: Visit, values: Values) -> Form:
         target, objects = get(app, Environment, environment), read_stack(app, app.root, scope=Scope(application))
         running = rollbacks.runs_there(app, target, application)
         if fix:
-            release, others = _fix(app, objects, fix, running)
+            release, others = _fix(app, objects, target, fix, running)
             action, effect = PromotionAction.DEPLOY, _replaces(release, running, environment)
             plan = changes.possible_draft(app, release, target).get("rollbackPlan")
             command = app.command(f"emergency deploy {fix} --env {environment} --incident INCIDENT")
@@ -216,13 +217,16 @@ def _returning_values(visit: Visit, retreat: rollbacks.Retreat) -> list[Line]:
     return [warning] if retreat.release.spec.adopts else [warning, Line("Keep today's values instead.", link)]
 
 
-def _fix(app: PageSession, objects: StackObjects, name: str, running: TargetStatus) -> tuple[Release, list[Release]]:
+def _fix(
+    app: PageSession, objects: StackObjects, target: Environment, name: str, running: TargetStatus
+) -> tuple[Release, list[Release]]:
     """The release to deploy, and the highest others that are newer than what runs."""
+    releases = objects.store.siblings(objects.stack, running.application)
     newer = [
         release
-        for release in objects.store.list(Release, objects.stack)
-        if release.spec.application == running.application
-        and release.metadata.name != name
+        for release in releases.values()
+        if release.metadata.name != name
+        and may_follow(target, release, releases)
         and version_order(release.spec.version) > version_order(running.version)
     ]
     newer.sort(key=lambda release: version_order(release.spec.version))

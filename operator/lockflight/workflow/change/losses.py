@@ -6,8 +6,10 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.common import condition, find, merge
 from lockflight.api.environment import Environment
+from lockflight.api.migrations import FailedMigration
 from lockflight.api.release import Release, ReleaseStatus
 from lockflight.policy.changes.losses import describe_losses
+from lockflight.policy.environments.migrations import fix_base
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.versions import version_order
 from lockflight.ports.operator import Severity
@@ -59,7 +61,8 @@ def _replaced_by(deps: Deps, release: Release) -> Iterator[tuple[str, Release]]:
         if name in runs_in:
             continue
         may_displace = release.status.route is not None and name not in has_been_in
-        for row in environment.targets_of(release.spec.application):
+        base = fix_base(environment, release.spec.application)
+        for row in [base] if isinstance(base, FailedMigration) else environment.targets_of(release.spec.application):
             other = deps.store.get(Release, stack, row.release) if row.release != release.metadata.name else None
             if other is not None and (may_displace or version_order(other.spec.version) <= own):
                 yield name, other

@@ -12,6 +12,7 @@ from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.kinds import Living
+from lockflight.api.migrations import FailedMigration
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.analysis.rules import metric_rules
@@ -31,6 +32,7 @@ from lockflight.policy.changes.route import requested_route
 from lockflight.policy.changes.standard import is_unfit
 from lockflight.policy.environments.effective import allowed_attempts, merge_baseline
 from lockflight.policy.environments.handovers import awaiting_new_name, lost_fixes
+from lockflight.policy.environments.migrations import failed_migration
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.targets import revisions_from_status
 from lockflight.policy.environments.waves import promotions_in
@@ -153,6 +155,7 @@ def build_snapshot(context: ReadContext, objects: Objects) -> Snapshot:
     environment = {each.metadata.name: each for each in objects.environments}.get(name)
     if environment is None:
         return snapshot
+    snapshot = replace(snapshot, failed_migrations=dict(_failed_migrations(snapshot, production)))
     snapshot = _where_it_acts(_with_environment(context, objects, snapshot, environment))
     if release is not None and promotion.spec.action is Action.DEPLOY:
         others, releases = with_former_names(context, environment, release, other_promotions)
@@ -160,6 +163,17 @@ def build_snapshot(context: ReadContext, objects: Objects) -> Snapshot:
     bulk_parts = (own_part for _, own_part in bulk_changes(context, stack))
     snapshot = replace(snapshot, companions=companions_of(context.store, snapshot))
     return with_precedence(context.store, snapshot, bulk_parts, context.now())
+
+
+def _failed_migrations(s: Snapshot, production: Iterable[Environment]) -> Iterator[tuple[str, FailedMigration]]:
+    """The status of the promotion's own environment may be behind the promotions into it."""
+    if s.release is None:
+        return
+    for environment in production:
+        name = environment.metadata.name
+        promotions = s.other_promotions if name == s.promotion.spec.environment_ref.name else ()
+        if failed := failed_migration(environment, s.release.spec.application, promotions, s.releases_by_name):
+            yield name, failed
 
 
 def _where_it_acts(s: Snapshot) -> Snapshot:

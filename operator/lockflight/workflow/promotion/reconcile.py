@@ -37,6 +37,7 @@ from lockflight.api.authorization import Authorization
 from lockflight.api.common import find
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import Debt
+from lockflight.api.migrations import ApprovedRollback
 from lockflight.api.promotion import (
     Action,
     Execution,
@@ -48,6 +49,7 @@ from lockflight.policy.analysis.watch import is_watched
 from lockflight.policy.approvals.coverage import coverage_of_target
 from lockflight.policy.approvals.external import pending_steps
 from lockflight.policy.changes.authorization import approvals_of_change, authorization
+from lockflight.policy.changes.base_release import fixes_failed_migration
 from lockflight.policy.changes.bulk import change_name_in_stack, part_for_stack
 from lockflight.policy.changes.emergency import is_emergency, new_debts
 from lockflight.policy.changes.fixes.undoing import later_fixes
@@ -418,6 +420,10 @@ async def _write_intent(
     )
     message = f"{verb} {promotion.spec.release_ref.name} {where} {plan.namespace}"
     generation = promotion.metadata.generation
+    is_irreversible = deployed is not None and bool(deployed.spec.irreversible() or fixes_failed_migration(snapshot))
+    # The people of a stack may not read a bulk change.
+    change = snapshot.change if is_irreversible and snapshot.bulk_change is None else None
+    agreed = change.spec.rollback_plan if change else None
     # After the first of several clusters, this is the same execution.
     began = promotion.status.execution.started_at if promotion.status.execution else now
     status = status.with_fields(
@@ -433,7 +439,8 @@ async def _write_intent(
         covers=covered_by_sign_offs(deps, snapshot),
         authorization=permit,
         artifacts=None if snapshot.adopts else deployed_artifacts(snapshot, now) or None,
-        irreversible=True if deployed is not None and deployed.spec.irreversible() else None,
+        irreversible=is_irreversible or None,
+        rollback_plan=ApprovedRollback(strategy=agreed.strategy.value, steps=agreed.steps) if agreed else None,
         forecast=None,
         # That of the cluster before.
         watch=None,
