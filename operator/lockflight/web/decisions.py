@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 from weakref import WeakValueDictionary
 
@@ -10,9 +10,10 @@ from aiohttp import web
 from multidict import MultiDictProxy
 
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import Decision
+from lockflight.api.common import Decision, Meta
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import Kind
+from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.insight.decisions import DEFERRED
 from lockflight.operations.decisions import MAX_COMMENT as MAX_COMMENT
@@ -28,6 +29,8 @@ from lockflight.web.visit import Visit
 DECISIONS: Final = (APPROVED, REJECTED, DEFERRED)
 """What can be decided on many changes at once."""
 INCOMPLETE: Final = "The form is incomplete: go back, reload the page, and decide again."
+_TYPED: Final = ("comment", "condition", "summary", "security")
+"""The fields in which people write."""
 _SENDING: Final = WeakValueDictionary[tuple[str, ...], asyncio.Lock]()
 """By person and object. A double click sends two requests at once, and the second has to see the first one's entry."""
 
@@ -42,6 +45,20 @@ class Panel:
     """All roles whose decision is missing."""
     refusal: str | None = None
     """Why the person cannot approve in spite of the role, and can only reject or defer."""
+
+
+@dataclass(frozen=True, slots=True)
+class Version:
+    """What a form decides on. A page that shows it takes another one only when the person asks (``updates.js``)."""
+
+    name: str
+    id: str
+
+    @classmethod
+    def of(cls, meta: Meta, *digests: str | None, name: str = "") -> "Version":
+        """The generation of an object, with the digests of its plan and of whatever else a decision names."""
+        parts = (meta.uid, str(meta.generation), *(each or "" for each in digests))
+        return cls(name or f"{meta.namespace}/{meta.name}", " ".join(parts))
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,11 +105,26 @@ class Unsent:
 
     values: Mapping[str, str] = field(default_factory=dict)
     errors: Mapping[str, str] = field(default_factory=dict)
+    _placed: set[str] = field(default_factory=set)
 
     @classmethod
     def of(cls, form: MultiDictProxy[Any], errors: Mapping[str, str] | None = None) -> "Unsent":
         """The texts in a form. Several values of one field are on one line each."""
         return cls({name: "\n".join(texts_of(form, name)) for name in form}, errors or {})
+
+    def accepts(self, losses: Iterable[str]) -> bool:
+        """Whether it is the form that accepts exactly these losses."""
+        return self.values.get("acceptsLossOf", "").split() == list(losses)
+
+    def put_back(self, name: str) -> str:
+        """The text for a field of the page."""
+        self._placed.add(name)
+        return self.values.get(name, "")
+
+    @property
+    def left_over(self) -> list[str]:
+        """What was typed, and has found no field on the page so far."""
+        return [text for name in _TYPED if name not in self._placed and (text := self.values.get(name))]
 
 
 async def matter_of(visit: Visit, subject: Decidable, field: str) -> Matter:
@@ -132,7 +164,7 @@ async def withdrawal(visit: Visit, matter: Matter) -> Decision | None:
 
 
 async def withdrawal_warnings(visit: Visit, matter: Matter, approval: Decision | None) -> list[str]:
-    """What the person has to know before withdrawing their ``approval`` of a change."""
+    """What the person has to know before withdrawing their ``approval``."""
     if approval is None:
         return []
     session, vote = PageSession(visit, matter.subject.metadata.namespace), Vote(WITHDRAWN, approval.role)
@@ -152,7 +184,7 @@ def own_decision(visit: Visit, change: ChangeRequest) -> Decision | None:
 def given(form: MultiDictProxy[Any], digest: str, generation: str, choices: Iterable[str] = DECISIONS) -> Given:
     """The decision in a form, for one of its objects. Raises HTTPBadRequest if it is incomplete."""
     role, decision = text_of(form, "role"), text_of(form, "decision")
-    if not role or decision not in choices or not digest:
+    if not role or decision not in choices or not (digest or decision in (REJECTED, DEFERRED)):
         raise web.HTTPBadRequest(text=INCOMPLETE)
     comment, condition = text_of(form, "comment"), text_of(form, "condition")
     confirms = tuple(map(generation_of, texts_of(form, "confirms"))) if decision == APPROVED else ()
@@ -188,15 +220,39 @@ class Entry:
     fields: Mapping[str, Any]
     check: Callable[[Decider, Matter], object] = lambda _decider, _matter: None
     """Raises CliError if the entry is refused."""
+    says_no: Callable[[Matter], bool] = lambda _matter: False
+    """Whether it only stops something."""
+
+    def about(self, matter: Matter) -> "Entry":
+        """A yes stays with the version that was shown. A no is for the matter as it is now."""
+        if not self.says_no(matter):
+            return self
+        fields = {**self.fields, "planDigest": matter.digest}
+        return replace(self, generation=matter.subject.metadata.generation, fields=fields)
 
 
 async def send(visit: Visit, kind: Kind, namespace: str, name: str, field: str, given: Given) -> Mapping[str, Any]:
     """Append the decision, and return the object as the API server stored it. Raises PortError."""
     vote = given.vote
     entry = Entry(
-        field, given.generation, vote.fields(given.digest), lambda decider, matter: decider.check(matter, vote)
+        field,
+        given.generation,
+        vote.fields(given.digest),
+        lambda decider, matter: decider.check(matter, vote),
+        lambda matter: _says_no(matter, vote, visit.person.name),
     )
     return await append_once(visit, kind, namespace, name, entry)
+
+
+def _says_no(matter: Matter, vote: Vote, user: str) -> bool:
+    """A withdrawal does if it takes back a yes. That from a rule is about one version: another may be in force."""
+    if vote.takes_back or vote.choice != WITHDRAWN:
+        return not vote.takes_back and vote.choice in (REJECTED, DEFERRED)
+    index = matter.last_index(user, vote.role)
+    last = None if index is None else matter.entries[index]
+    return (
+        isinstance(matter.subject, ChangeRequest | Promotion) and isinstance(last, Decision) and last.choice == APPROVED
+    )
 
 
 async def append(  # noqa: PLR0913
@@ -210,7 +266,7 @@ async def append_once(visit: Visit, kind: Kind, namespace: str, name: str, entry
     """Check, sign, and append an entry, unless the person's last one is the same and counts. Raises PortError."""
     lock = _SENDING.setdefault((visit.person.name, kind.name, namespace, name), asyncio.Lock())
 
-    def work(app: PageSession, matter: Matter) -> Mapping[str, Any]:
+    def work(app: PageSession, matter: Matter, entry: Entry) -> Mapping[str, Any]:
         decider = Decider(app)
         require_unchanged(matter, entry.generation, entry.fields.get("planDigest"))
         entry.check(decider, matter)
@@ -223,10 +279,11 @@ async def append_once(visit: Visit, kind: Kind, namespace: str, name: str, entry
                 msg = f"there is no {kind.name} {name} in {namespace}"
                 raise GoneError(msg)
             matter = await matter_of(visit, subject, entry.field)
-            if is_repeated(matter, visit.person.name, entry.generation, entry.fields):
+            current = entry.about(matter)
+            if is_repeated(matter, visit.person.name, current.generation, current.fields):
                 return subject.dump()
             try:
-                return await PageSession(visit, namespace).run(lambda app: work(app, matter))
+                return await PageSession(visit, namespace).run(lambda app: work(app, matter, current))
             except InputError as error:
                 raise RefusedError(error.message) from error
 

@@ -16,12 +16,14 @@ from lockflight.adapters.api_client import UnauthenticatedError
 from lockflight.policy.terms.placeholders import placeholder_error
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.web.decisions import plain
-from lockflight.web.visit import Visit
+from lockflight.web.visit import Visit, printable
 
 _CHANGED: Final = (
     "Nothing was sent, because something has changed since this form was shown. Check what will happen now, then send "
     "it again."
 )
+_WAS: Final = "was-"
+"""Before the name of a field: the hidden one with the fingerprint of the default that it was shown with."""
 _NOT_SEEN: Final = "Nothing was sent yet, because you have not seen this preview. Check it, then send the form again."
 
 
@@ -38,6 +40,12 @@ class Field:
     """Value and label."""
     help: str = ""
     max_length: int = 1024
+
+    @property
+    def initial(self) -> str:
+        """The default as it is shown, and as a browser sends it if nobody touches the field."""
+        text = printable(self.default).strip()
+        return text if self.kind == "textarea" else text.replace("\n", " ")
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,6 +79,30 @@ class Values:
     def all(self, name: str, default: str = "") -> tuple[str, ...]:
         """The checked boxes of a field. Browsers send nothing if there is none, so ``default`` ends with sending."""
         return tuple(dict.fromkeys(self._values.get(name, () if self.is_sent or not default else (default,))))
+
+    def rebased(self, fields: Sequence[Field]) -> tuple["Values", list[Line]]:
+        """The values on top of what somebody else has stored since the form was shown, and what that is.
+
+        A field that the person has not touched takes the stored text. One that both have changed keeps the person's.
+        """
+        values, news = dict(self._values), []
+        for asked in fields:
+            was, typed, stored = self.get(_WAS + asked.name), self.get(asked.name), asked.initial
+            if was in ("", fingerprint(stored)) or typed == stored:
+                continue
+            now = f"now says “{dict(asked.choices).get(stored, stored)}”" if stored else "is empty now"
+            if fingerprint(typed) == was:
+                values[asked.name] = [stored]
+                news.append(Line(f"{asked.label}:", detail=f"{now}. That stays, and the form shows it."))
+            else:
+                news.append(Line(f"{asked.label}:", detail=f"{now}. If you send the form again, yours replaces that."))
+        return Values(values, is_sent=self.is_sent), news
+
+    @property
+    def texts(self) -> list[str]:
+        """What the person has entered, for a form that can no longer be shown."""
+        entered = ((self.get(key.removeprefix(_WAS)), self.get(key)) for key in self._values if key.startswith(_WAS))
+        return [text for text, was in entered if text and fingerprint(text) != was]
 
     @property
     def id(self) -> str:
@@ -108,6 +140,8 @@ class Form:
     """The same form for other releases."""
     basis: object = None
     """What the person relies on, as JSON. If it has changed when the form arrives, nothing is sent."""
+    is_edit: bool = False
+    """Whether the defaults are what an object says, which others may edit. ``basis`` has to have its generation."""
     can_preview: bool = False
     """Whether ``happens`` depends on the values, so that there is a button to update it."""
     is_dangerous: bool = False
@@ -139,12 +173,16 @@ async def _submit(
         return _page(visit, form, values, errors=form.errors)
     if form.send is None:
         return _page(visit, form, values, status=409)
-    if errors := {**form.errors, **_check(form.fields, values)}:
+    has_changed = values.get("basis") != fingerprint(form.basis)
+    values, edits = values.rebased(form.fields) if has_changed and form.is_edit else (values, [])
+    errors = {**form.errors, **_check(form.fields, values)}
+    # The form that comes back has the new basis, so it has to say so, whatever else is wrong.
+    if has_changed and not form.can_preview:
+        return _page(visit, form, values, errors=errors, problem=_CHANGED, edits=edits, status=422 if errors else 409)
+    if errors:
         return _page(visit, form, values, errors=errors, status=422)
-    if values.get("basis") != fingerprint(form.basis):
-        if form.can_preview:
-            return _page(visit, form, values, notice=_NOT_SEEN)
-        return _page(visit, form, values, problem=_CHANGED, status=409)
+    if has_changed:
+        return _page(visit, form, values, notice=_NOT_SEEN)
     try:
         return await form.send()
     except FieldError as error:
@@ -181,6 +219,7 @@ def _page(  # noqa: PLR0913
     errors: Mapping[str, str] | None = None,
     problem: str = "",
     notice: str = "",
+    edits: Sequence[Line] = (),
     status: int = 200,
 ) -> web.Response:
     return visit.page(
@@ -193,6 +232,8 @@ def _page(  # noqa: PLR0913
         labels={asked.name: asked.label for asked in form.fields},
         problem=problem,
         notice=notice,
+        edits=edits,
+        defaults={_WAS + asked.name: fingerprint(asked.initial) for asked in form.fields},
         basis=fingerprint(form.basis),
         token=secrets.token_urlsafe(16),
         command=form.command,

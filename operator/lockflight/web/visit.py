@@ -271,4 +271,9 @@ def templates() -> jinja2.Environment:
 def _shown(value: Any) -> Any:
     if value is None:
         return ""
-    return _CONTROL.sub(" ", value) if type(value) is str else value
+    return printable(value) if type(value) is str else value
+
+
+def printable(text: str) -> str:
+    """A text as pages show it."""
+    return _CONTROL.sub(" ", text)

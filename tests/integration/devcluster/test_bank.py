@@ -65,7 +65,7 @@ def approve(page: Page, person: str, count: int) -> None:
     continue_as(page, person)
     expect(page.get_by_role("link", name=f"{count} to decide together")).to_be_visible(timeout=PATIENCE)
     # Changes that arrive while the page is open are not ticked.
-    page.get_by_role("link", name="Tick all").click()
+    page.get_by_role("button", name="Tick all").click()
     page.get_by_role("button", name="Review and approve").click()
     page.get_by_role("button", name=f"Approve {count}", exact=True).click()
     page.wait_for_load_state()

@@ -63,6 +63,6 @@ def test_a_change_that_becomes_ready_appears_unticked_and_the_others_keep_their_
         ticks = {box.get_attribute("aria-label"): box.is_checked() for box in page.get_by_role("checkbox").all()}
         assert ticks == {"api-1.0.0-production": False, "ledger-1.0.0-production": False, "web-1.0.0-production": True}
         assert page.get_by_label("Comment").input_value() == "as discussed"
-        page.get_by_role("link", name="Tick all").click()
+        page.get_by_role("button", name="Tick all").click()
         page.get_by_role("button", name="Review and approve").click()
         expect(page.get_by_role("heading", level=1)).to_have_text("Approve 3 changes?")

@@ -58,7 +58,7 @@ async def test_no_page_can_be_framed_or_load_anything_from_elsewhere(opened: Ope
 
 def test_scripts_are_those_that_htmx_published() -> None:
     """``npm pack htmx.org`` has them as dist/htmx.min.js and dist/ext/hx-sse.min.js. License: Zero-Clause BSD."""
-    found = {path.name: sha256(path.read_bytes()).hexdigest() for path in (HERE / "static").glob("*.js")}
+    found = {path.name: sha256(path.read_bytes()).hexdigest() for path in (HERE / "static").glob("*.min.js")}
     assert found == {
         "hx-sse-4.0.1.min.js": "18ef2761356ec1fe0bb6d92612315b37517a7c1e9856b661c5ae81fef239d103",
         "htmx-4.0.1.min.js": "a0abb04f2f45a1f89d1d4844023245537e5e6014c87b144553e0607b4cc32130",

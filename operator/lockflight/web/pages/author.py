@@ -101,6 +101,7 @@ async def _edit_form(visit: Visit, values: Values) -> Form:
                 warnings=[Line(f"Saving voids {', and '.join(voided)}.")] if voided else [],
                 happens=happens,
                 basis=[change.metadata.uid, change.metadata.generation, voided],
+                is_edit=True,
                 command=app.command(f"change edit {name} --assessment RISK"),
                 leave="Leave it as it is",
             ),
@@ -173,7 +174,7 @@ def _strategy_of_helm(app: PageSession, change: ChangeRequest, targets: Sequence
 
 def _statements(visit: Visit, change: ChangeRequest, fields: Sequence[Field], values: Values) -> dict[str, Any]:
     """Only what the person has touched: a field may show less than the spec has, such as no seconds."""
-    edited = {field.name for field in fields if values.get(field.name).split() != field.default.split()}
+    edited = {field.name for field in fields if values.get(field.name) != field.initial}
     statements: dict[str, Any] = {name: values.get(name) for name in ("title", "reason") if name in edited}
     if "type" in edited:
         for name in ("assessment", "security"):

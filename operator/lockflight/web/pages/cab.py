@@ -31,7 +31,7 @@ from lockflight.policy.terms.debts import open_debts
 from lockflight.policy.terms.rights import APPROVE
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.web import decisions
-from lockflight.web.decisions import Given, Unsent
+from lockflight.web.decisions import Given, Unsent, Version
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
 from lockflight.web.waiting import request_of, rule_link
@@ -81,6 +81,11 @@ class Item:
         return f"{meta.namespace}/{meta.name}/{meta.generation}/{status.plan_digest}"
 
     @property
+    def version(self) -> Version:
+        """What its row shows."""
+        return Version.of(self.change.metadata, self.change.status.plan_digest)
+
+    @property
     def together(self) -> bool:
         """Whether it can be ticked along with others."""
         return bool(self.roles) and not self.needs_discussion and not self.waits_for
@@ -99,6 +104,10 @@ class Ticked:
     name: str
     given: Given
 
+    def is_outdated(self, change: ChangeRequest) -> bool:
+        """Whether the change was edited since, or has another plan."""
+        return (self.given.generation, self.given.digest) != (change.metadata.generation, change.status.plan_digest)
+
 
 @dataclass(frozen=True, slots=True)
 class Result:
@@ -108,8 +117,11 @@ class Result:
     problem: str = ""
 
 
-async def show(visit: Visit) -> web.Response:
-    """``/cab``: the agenda. ``day`` is the date of the meeting; ``stack`` and ``state`` are filters."""
+async def show(visit: Visit, unsent: Unsent | None = None, refused: str = "") -> web.Response:
+    """``/cab``: the agenda. ``day`` is the date of the meeting; ``stack`` and ``state`` are filters.
+
+    ``unsent`` has the ticks and the comment of somebody who comes back. With ``ticked=none``, nothing is ticked.
+    """
     state = visit.request.query.get("state", "")
     if state and state not in _STATES:
         raise web.HTTPBadRequest(text=f"The agenda has no state {state}: choose one of {', '.join(_STATES)}.")
@@ -130,9 +142,16 @@ async def show(visit: Visit) -> web.Response:
     sections["review"] = [c for c in agenda.to_review if not owes_ratification(c) and not c.spec.unauthorized]
     sections["rules"] = list(agenda.rules)
     words = _STATES | ({"rules": "rule"} if len(agenda.rules) == 1 else {})
+    # An open page keeps its ticks. Nobody has looked at a change that arrives later.
+    is_fresh = "HX-Request" not in visit.request.headers and "ticked" not in visit.request.query
+    ticks_all = "all" in unsent.values if unsent else is_fresh
+    unsent = unsent or Unsent()
     return visit.page(
         "cab.html",
+        status=400 if refused else 200,
         live=stacks,
+        refused=refused,
+        unsent=unsent,
         title="Change advisory board",
         view=view,
         day=agenda.day,
@@ -142,8 +161,7 @@ async def show(visit: Visit) -> web.Response:
         state=state,
         counts={name: f"{len(rows)} {words[name]}" for name, rows in sections.items() if rows or name == state},
         shown={name: rows if state in ("", name) else [] for name, rows in sections.items()},
-        # A checkbox that an open page already has keeps its state. Nobody has looked at a change that arrives later.
-        are_ticked="HX-Request" not in visit.request.headers,
+        ticked={item.value for item in sections["together"]} if ticks_all else unsent.values.get("change", "").split(),
         due=lambda change: min((debt.due_by for debt in open_debts(change)), default=None),
         rule_view=rule_view,
         rule_link=rule_link,
@@ -189,7 +207,11 @@ def _is_done(visit: Visit, item: Item, day: date) -> bool:
 async def decide(visit: Visit) -> web.Response:
     """Show the selected changes, then send the decisions, and show which ones were accepted."""
     form = await visit.request.post()
+    if "back" in form or "all" in form:
+        return await show(visit, Unsent.of(form))
     ticked = _ticked(form)
+    if not ticked:
+        return await show(visit, Unsent.of(form), "No change was ticked: tick those that you decide on.")
     errors = ticked[0].given.errors
     objects = await visit.objects(await visit.stacks())
     changes = [objects.get(ChangeRequest, each.namespace, each.name) for each in ticked]
@@ -206,10 +228,12 @@ async def decide(visit: Visit) -> web.Response:
             "cab_look.html",
             status=422 if unsent.errors else 200,
             title="Review",
+            unticked=_unticked(visit),
             view=view,
             brief=brief,
             rows=rows,
-            left_out=left_out,
+            # What has to be discussed, and what nobody has ticked in the version that the page shows.
+            left_out=[each for each, change in rows if each in left_out or (is_approval and each.is_outdated(change))],
             waits_for=lambda change: view.why_board_waits(
                 change, objects.steps_of(change, visit.now), visit.now, visit.zone
             ),
@@ -234,10 +258,16 @@ async def decide(visit: Visit) -> web.Response:
     return visit.page(
         "cab_done.html",
         title="Decisions",
+        unticked=_unticked(visit),
         given=ticked[0].given,
         done=[r for r in results if not r.problem],
         refused=[r for r in results if r.problem],
     )
+
+
+def _unticked(visit: Visit) -> str:
+    """The same agenda without ticks, so that what the person has left out does not come back ticked."""
+    return str(visit.request.rel_url.update_query(ticked="none"))
 
 
 async def minutes(visit: Visit) -> web.Response:
@@ -335,8 +365,6 @@ def _ticked(form: MultiDictProxy[Any]) -> list[Ticked]:
             raise web.HTTPBadRequest(text=decisions.INCOMPLETE)
         namespace, name, generation, digest = parts
         selected.append(Ticked(namespace, name, decisions.given(form, digest, generation)))
-    if not selected:
-        raise web.HTTPBadRequest(text="No change was ticked: go back, and tick those that you decide on.")
     if len(selected) > _MAX_DECISIONS:
         raise web.HTTPBadRequest(text=f"More than {_MAX_DECISIONS} changes were ticked: decide on fewer at once.")
     return selected

@@ -48,7 +48,7 @@ from lockflight.policy.terms.rights import APPROVE
 from lockflight.policy.terms.undone_text import awaiting_acceptance
 from lockflight.web import decisions, offers, waiting
 from lockflight.web.absence import not_in_cluster
-from lockflight.web.decisions import Unsent
+from lockflight.web.decisions import Unsent, Version
 from lockflight.web.person import Right
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
@@ -79,12 +79,17 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
     withdrawal = await decisions.withdrawal(visit, matter) if _can_start(change) else None
     asked = await decisions.panel(visit, stack, asked_to_approve(change, material.release), matter)
     objecting = await decisions.panel(visit, stack, () if asked.roles else _may_object(change, matter), matter)
+    drift = drift_of_record(change, environment) if environment else None
+    accepts_drift = await _may_accept_drift(visit, material)
+    acceptable_drift = [each for row in material.environments for each in row.drift] if accepts_drift else []
+    drift_digests = (each.digest for each in (drift, *acceptable_drift) if each is not None)
     return visit.page(
         "change.html",
         status=status,
         # An update would take the message away from a form that came back.
         live=(stack,) if status == 200 else None,
         title=f"{name}: {change.spec.title}",
+        version=Version.of(change.metadata, change.status.plan_digest, *drift_digests),
         change=change,
         next_steps=await waiting.steps_for_page(visit, objects, change),
         waits_for=why_board_waits(change, objects.steps_of(change, visit.now), visit.now, visit.zone),
@@ -124,9 +129,9 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         debts=open_debts(change),
         owes_security_impact=owes_security_impact(change),
         acceptable={debt.gate: SKIPPED[Bypass(debt.gate)] for debt in open_debts(change) if debt.gate in list(Bypass)},
-        drift=drift_of_record(change, environment) if environment else None,
+        drift=drift,
         drift_lines=drift_lines,
-        accepts_drift=await _may_accept_drift(visit, material),
+        accepts_drift=accepts_drift,
         offers=await offers.for_change(visit, change),
         lifts=await offers.for_obstacles(visit, change),
         refused=refused,

@@ -140,6 +140,7 @@ class _Promoting:
             happens=list(self._happens(app, promotion, promotes=promotes)),
             missing=self._missing(app, promotion),
             basis=[self._pattern, title, actions.basis_of(app, release, self._target, self._changes)],
+            is_edit=not self._raises,
             command="\n".join(map(app.command, commands)),
         )
         return Action(form, lambda app, values: self._address(self._write(app, values)), change_fields.PATHS)

@@ -33,7 +33,7 @@ from lockflight.policy.environments.upstream import upstream_environments
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.rejections import standing_rejections
 from lockflight.web import decisions
-from lockflight.web.decisions import Unsent
+from lockflight.web.decisions import Unsent, Version
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
 
@@ -65,11 +65,13 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
     panel = await decisions.panel(visit, stack, requests, matter)
     steps, here = objects.steps_of(promotion, visit.now), promotion.spec.environment_ref.name
     result = find(promotion.status.conditions, reasons.SUCCEEDED)
+    title = f"{release.spec.application} {release.spec.version}"
     return visit.page(
         "sign_off.html",
         status=status,
         live=(stack,) if status == 200 else None,
-        title=f"{release.spec.application} {release.spec.version}",
+        title=title,
+        version=Version.of(promotion.metadata, matter.digest, name=title),
         promotion=promotion,
         not_counted=not_counted,
         release=release,

@@ -123,6 +123,7 @@ def _page(  # noqa: PLR0913
         day=day,
         stacks=stacks,
         answers=answers,
+        typed=[answers[q.name] for q in step.questions if q.metavar and not q.shapes_list and answers[q.name]],
         environments=environments,
         Outcome=Outcome,
         command="\n".join(shlex.join(["lockflight", "-n", stack, *words]) for stack in stacks),
