@@ -1671,6 +1671,101 @@ spec:
                     description: Number of events not listed, apart from sign-offs.
                     format: int64
                     type: integer
+                  revisions:
+                    description: The latest edits and new plans that came after an approval, oldest first.
+                    items:
+                      description: An edit of the change, or a new plan, after an approval.
+                      properties:
+                        at:
+                          description: When the operator saw it.
+                          format: date-time
+                          pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                          type: string
+                        by:
+                          description: Who made the edit. Absent unless it can only be one user.
+                          maxLength: 253
+                          type: string
+                        causes:
+                          description: The settings of its environments that changed with the plan, or knownFailures.
+                          items:
+                            maxLength: 64
+                            type: string
+                          maxItems: 32
+                          type: array
+                        fields:
+                          description: 'For an edit: the fields that differ.'
+                          items:
+                            description: A field of the spec that was edited.
+                            properties:
+                              field:
+                                description: Its path, such as impact.downtime.
+                                maxLength: 256
+                                type: string
+                              new:
+                                description: The same after the edit.
+                                maxLength: 512
+                                type: string
+                              old:
+                                description: Its value before, as JSON, which may be cut. Absent if unset.
+                                maxLength: 512
+                                type: string
+                            required:
+                            - field
+                            type: object
+                          maxItems: 16
+                          type: array
+                        formerGeneration:
+                          description: 'For an edit: the generation that it is compared with.'
+                          format: int64
+                          type: integer
+                        formerPlan:
+                          description: 'For a new plan: the planDigest that was approved.'
+                          maxLength: 71
+                          pattern: ^sha256:[0-9a-f]{64}$
+                          type: string
+                        generation:
+                          description: Generation of the change afterward.
+                          format: int64
+                          type: integer
+                        moreFields:
+                          description: Number of edited fields not listed.
+                          format: int64
+                          type: integer
+                      required:
+                      - generation
+                      type: object
+                    maxItems: 16
+                    type: array
+                  seen:
+                    description: The change as the operator last saw it, to tell what the next edit or plan changes.
+                    properties:
+                      editors:
+                        description: Number of its editors.
+                        format: int64
+                        type: integer
+                      generation:
+                        description: Its generation.
+                        format: int64
+                        type: integer
+                      inputs:
+                        additionalProperties:
+                          maxLength: 64
+                          type: string
+                        description: A short digest of each setting that this plan depends on.
+                        maxProperties: 32
+                        type: object
+                      planDigest:
+                        description: Its last planDigest.
+                        maxLength: 71
+                        pattern: ^sha256:[0-9a-f]{64}$
+                        type: string
+                      spec:
+                        description: Its spec as JSON, unless that is too long.
+                        maxLength: 49152
+                        type: string
+                    required:
+                    - generation
+                    type: object
                   stages:
                     description: The build and each deployment, oldest first. They stay when a promotion is deleted.
                     items:

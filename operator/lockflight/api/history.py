@@ -10,6 +10,10 @@ from lockflight.api.common import Comment, Digest, Label, ObjectName, Schema, Ti
 MAX_EVENTS: Final = 64
 MAX_STAGES: Final = 96
 MAX_CHECKS: Final = 256
+MAX_REVISIONS: Final = 16
+MAX_EDITED_FIELDS: Final = 16
+MAX_EDITED_TEXT: Final = 512
+MAX_SEEN_SPEC: Final = 49_152
 
 
 class EventType(StrEnum):
@@ -123,6 +127,49 @@ class CandidateTerms(Schema):
     strategy: Annotated[str, Field(max_length=32)] | None = Field(None, description="That of its rollback plan.")
 
 
+_Setting = Annotated[str, Field(max_length=64)]
+_EditedText = Annotated[str, Field(max_length=MAX_EDITED_TEXT)]
+
+
+class EditedField(Schema):
+    """A field of the spec that was edited."""
+
+    field: Annotated[str, Field(max_length=256)] = Field(description="Its path, such as impact.downtime.")
+    old: _EditedText | None = Field(None, description="Its value before, as JSON, which may be cut. Absent if unset.")
+    new: _EditedText | None = Field(None, description="The same after the edit.")
+
+
+class Revision(Schema):
+    """An edit of the change, or a new plan, after an approval."""
+
+    generation: int = Field(description="Generation of the change afterward.")
+    at: Time | None = Field(None, description="When the operator saw it.")
+    former_generation: int | None = Field(None, description="For an edit: the generation that it is compared with.")
+    by: ObjectName | None = Field(None, description="Who made the edit. Absent unless it can only be one user.")
+    fields: Annotated[tuple[EditedField, ...], Field(max_length=MAX_EDITED_FIELDS)] | None = Field(
+        None, description="For an edit: the fields that differ."
+    )
+    more_fields: int | None = Field(None, description="Number of edited fields not listed.")
+    former_plan: Digest | None = Field(None, description="For a new plan: the planDigest that was approved.")
+    causes: Annotated[tuple[_Setting, ...], Field(max_length=32)] | None = Field(
+        None, description="The settings of its environments that changed with the plan, or knownFailures."
+    )
+
+
+class SeenVersion(Schema):
+    """The change as the operator last saw it, to tell what the next edit or plan changes."""
+
+    generation: int = Field(description="Its generation.")
+    spec: Annotated[str, Field(max_length=MAX_SEEN_SPEC)] | None = Field(
+        None, description="Its spec as JSON, unless that is too long."
+    )
+    editors: int | None = Field(None, description="Number of its editors.")
+    plan_digest: Digest | None = Field(None, description="Its last planDigest.")
+    inputs: Annotated[dict[str, _Setting], Field(max_length=32)] | None = Field(
+        None, description="A short digest of each setting that this plan depends on."
+    )
+
+
 class ChangeHistory(Schema):
     """What happened to the releases of this change before. It is for information: approvals are not bound to it."""
 
@@ -141,6 +188,10 @@ class ChangeHistory(Schema):
         None, description="spec.together as it was last seen, to notice a release that leaves the group."
     )
     candidate: CandidateTerms | None = Field(None, description="For a late fix. It stays when that change is deleted.")
+    revisions: Annotated[tuple[Revision, ...], Field(max_length=MAX_REVISIONS)] | None = Field(
+        None, description="The latest edits and new plans that came after an approval, oldest first."
+    )
+    seen: SeenVersion | None = None
 
 
 class ChangeTrain(Schema):

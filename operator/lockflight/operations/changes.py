@@ -7,7 +7,6 @@ from typing import Any, Final
 from pydantic import ValidationError
 
 from lockflight.api.changerequest import (
-    Approval,
     ChangePhase,
     ChangeRequest,
     ChangeRequestSpec,
@@ -28,6 +27,7 @@ from lockflight.operations.errors import CliError, InputError
 from lockflight.operations.manifests import Manifest
 from lockflight.operations.objects import (
     edit,
+    edit_by_name,
     invalid,
     list_all,
     parse,
@@ -38,6 +38,7 @@ from lockflight.operations.rollbacks import expected_reversals
 from lockflight.operations.session import Session
 from lockflight.policy.changes.answers import inherited_holds, standing_deferrals
 from lockflight.policy.changes.automatic import draft_change
+from lockflight.policy.changes.counted import approvals_at_stake
 from lockflight.policy.changes.review import review_command_for
 from lockflight.policy.changes.standard import can_become_normal as can_become_normal
 from lockflight.policy.changes.strategies import Reversal, advised_strategy, is_target_empty
@@ -130,19 +131,9 @@ def completed(drafted: Mapping[str, Any], statements: Mapping[str, Any]) -> Chan
         raise invalid(error) from error
 
 
-def _standing_approvals(change: ChangeRequest) -> Iterator[Approval]:
-    status = change.status
-    uncounted = {each.index for each in status.uncounted_approvals or ()}
-    latest = {(e.on_behalf_of or e.by, e.role): (index, e) for index, e in status.decisions.items()}
-    for index, entry in latest.values():
-        is_current = entry.generation in (None, change.metadata.generation) and index not in uncounted
-        if entry.decision == "Approved" and is_current:
-            yield entry
-
-
 def voided_by_edit(change: ChangeRequest) -> Iterator[str]:
     """What no longer counts after an edit, in words."""
-    for entry in _standing_approvals(change):
+    for entry in approvals_at_stake(change):
         yield f"the approval of {entry.on_behalf_of or entry.by} ({entry.role})"
     if (ticket := current_ticket(change)) is not None and ticket.id is not None:
         yield f"whatever was decided in ticket {ticket.number or ticket.id} in {ticket.system}"
@@ -186,7 +177,7 @@ def as_normal(change: ChangeRequest) -> dict[str, Any]:
 def edit_change(app: Session, shown: ChangeRequest, statements: Mapping[str, Any]) -> tuple[Manifest, bool]:
     """Edit the change that the person was shown. Also returns False if it says all that already.
 
-    Raises CliError, also if the edit would void an approval that they did not know of, and InputError.
+    Raises CliError, also if the edit would undo an approval or an edit that they did not know of, and InputError.
     """
     manifest = app.api.get(CHANGE_REQUEST, app.namespace, shown.metadata.name)
     change = parse(app, ChangeRequest, manifest)
@@ -198,10 +189,13 @@ def edit_change(app: Session, shown: ChangeRequest, statements: Mapping[str, Any
     if (end := (patch.get("schedule") or {}).get("end")) and datetime.fromisoformat(end) <= app.now():
         msg = "schedule.end: this has passed, so the change would expire at once"
         raise InputError(msg, field="schedule.end")
+    if both := sorted(patch.keys() & _difference(shown.spec.dump(), change.spec.dump()).keys()):
+        msg = f"somebody has edited {', '.join(both)} of change {change.metadata.name} a moment ago: look at it again"
+        raise CliError(msg)
     if not set(voided_by_edit(change)) <= set(voided_by_edit(shown)):
         msg = f"change {change.metadata.name} was approved a moment ago, and the edit would void that: look at it again"
         raise CliError(msg)
-    return edit(app, CHANGE_REQUEST, manifest, patch), True
+    return edit_by_name(app, CHANGE_REQUEST, manifest, patch), True
 
 
 def submit_change(app: Session, name: str, generation: int, role: str = REQUESTER, **fields: object) -> Manifest:
@@ -241,7 +235,7 @@ def end_inherited_holds(app: Session, change: ChangeRequest) -> Manifest:
 
 def _require_no_own_approval(app: Session, change: ChangeRequest, action: str) -> None:
     """Whoever writes a submission is one of the change's authors from then on."""
-    if any(app.api.whoami().user in (entry.by, entry.on_behalf_of) for entry in _standing_approvals(change)):
+    if any(app.api.whoami().user in (entry.by, entry.on_behalf_of) for entry in approvals_at_stake(change)):
         msg = f"you have approved change {change.metadata.name}, and that would no longer count if you {action}"
         raise CliError(msg, advice=f"ask its author to {action}")
 

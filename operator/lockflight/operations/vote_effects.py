@@ -1,20 +1,39 @@
-"""Warns of a vote on a change that stops less than it seems to. It decides nothing."""
+"""Warns of a vote that stops less, or more, than it seems to. It decides nothing."""
 
 from collections.abc import Iterator
+from contextlib import suppress
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType
+from lockflight.api.environment import Environment
+from lockflight.api.kinds import RELEASE, Rule
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Release
 from lockflight.operations.decisions import Vote
+from lockflight.operations.errors import CliError
 from lockflight.operations.matters import APPROVED, WITHDRAWN, Matter
+from lockflight.operations.objects import list_all, parse
 from lockflight.operations.session import Session
 from lockflight.policy.changes.answers import open_deferrals
 from lockflight.policy.changes.asked import roles_required
+from lockflight.policy.changes.bound_rules import open_targets
+from lockflight.policy.changes.rule_effects import (
+    changes_at_stake,
+    may_void_approvals,
+    stopped_by_withdrawal,
+    voided_by_rule,
+)
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 
 
 def warnings_for(app: Session, matter: Matter, vote: Vote, user: str) -> Iterator[str]:
     """What ``user`` has to know before a checked vote is recorded. An emergency is still decided on after its use."""
     change, name = matter.subject, matter.name
+    if not isinstance(change, ChangeRequest | Promotion):
+        if vote.choice == APPROVED:
+            yield from _voided_by(app, change)
+        elif vote.choice == WITHDRAWN:
+            yield from filter(None, [stopped_by_withdrawal(change, app.root, matter.environments, user)])
     if not isinstance(change, ChangeRequest) or change.spec.type is ChangeType.EMERGENCY:
         return
     if change.status.phase in (ChangePhase.REVIEW, ChangePhase.CLOSED):
@@ -26,6 +45,24 @@ def warnings_for(app: Session, matter: Matter, vote: Vote, user: str) -> Iterato
     if vote.choice == WITHDRAWN and is_approved and _is_approved_without(change, matter, person, persons):
         stop = app.command(f"change hold {name} --reason WHY")
         yield f"this does not stop {name}, which has enough approvals without yours: to stop it, run {stop}"
+
+
+def _voided_by(app: Session, rule: Rule) -> Iterator[str]:
+    """The approvals of changes that the rule's approval voids, and where that cannot be read."""
+    if not may_void_approvals(rule):
+        return
+    changes, environments, releases = list[ChangeRequest](), list[Environment](), dict[tuple[str, str], Release]()
+    for namespace in (None,) if rule.metadata.namespace == app.root else (rule.metadata.namespace, app.root):
+        try:
+            environments += list_all(app, Environment, namespace)
+            changes += changes_at_stake(list_all(app, ChangeRequest, namespace))
+        except CliError:
+            yield f"it may void approvals of changes in {namespace or 'any stack'}, which you cannot list"
+    for name in {(each.stack, each.release) for change in changes for each in open_targets(change) if each.release}:
+        with suppress(CliError):
+            releases[name] = parse(app, Release, app.api.get(RELEASE, *name))
+    for voided in voided_by_rule(rule, app.root, environments, changes, releases):
+        yield f"once this version is in force, {voided}"
 
 
 def _is_approved_without(change: ChangeRequest, matter: Matter, person: str, persons: Persons) -> bool:

@@ -234,7 +234,7 @@ def dump_history(change: ChangeRequest) -> dict[str, object]:
     """``status.history`` with the decisions on the change itself, as data for programs."""
     history = change.status.history or ChangeHistory()
     events = in_order((*history.events, *decision_events(change)))
-    return {**history.dump(), "events": [event.dump() for event in events]}
+    return {**history.with_fields(seen=None).dump(), "events": [event.dump() for event in events]}
 
 
 def obstacles(change: ChangeRequest) -> list[Fact]:

@@ -153,6 +153,11 @@ def changed_settings(rule: Rule) -> list[Setting]:
     return settings_between(type(rule.spec), json.loads(rule.status.approved_spec or "{}"), json.loads(content or "{}"))
 
 
+def approved_settings(rule: Rule) -> list[Setting]:
+    """All that the last approved version says."""
+    return settings_between(type(rule.spec), {}, json.loads(rule.status.approved_spec or "{}"))
+
+
 def settings_between(model: type[Schema], old: Mapping[str, Any], new: Mapping[str, Any]) -> list[Setting]:
     """What differs between two stored specs of a rule, in the form of ``changed_settings``."""
     old_spec, new_spec = _parsed(model, old), _parsed(model, new)

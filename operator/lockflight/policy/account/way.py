@@ -9,6 +9,7 @@ from typing import Final
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.history import CheckResult, EventType, StageResult
 from lockflight.api.release import Release
+from lockflight.policy.account.revisions import revision_statements
 from lockflight.policy.account.statements import HISTORY, Part, Statement, Weight, detail, key, moment, unusual
 from lockflight.policy.approvals.failures import describe_replacements
 from lockflight.policy.changes.answers import Deferral, all_deferrals, standing_deferrals
@@ -56,16 +57,7 @@ def setback_statements(
         yield unusual(Part.WAY, "Replaced failures", text, f"{checks} failed at first")
     for plan in (each for each in status.plans if each.soak_without_upstream and is_in_stack(each.environment, stack)):
         yield unusual(Part.WAY, "No soak", describe_missing_soak(plan.environment, plan.soak_without_upstream))
-    outdated = [each for each in status.approvals if each.plan_digest != status.plan_digest]
-    if approvers := dict.fromkeys(each.on_behalf_of or each.by for each in outdated if each.decision == "Approved"):
-        text = f"after the approval of {', '.join(map(str, approvers))}"
-        yield unusual(Part.WAY, "Plan changed", text, "its plan changed after an approval")
-    # Canceling is an edit, too, but nobody is asked again.
-    same_plan = (each for each in status.approvals if each not in outdated and change.spec.cancel is None)
-    earlier = (each for each in same_plan if each.generation not in (None, change.metadata.generation))
-    if approvers := dict.fromkeys(each.on_behalf_of or each.by for each in earlier if each.decision == "Approved"):
-        editor = f", last by {change.metadata.last_editor}" if change.metadata.last_editor else ""
-        yield unusual(Part.WAY, "Edited or held", f"after the approval of {', '.join(map(str, approvers))}{editor}")
+    yield from revision_statements(change, zone)
 
 
 def standing_deferral(change: ChangeRequest, concern: Concern) -> Deferral | None:

@@ -27,16 +27,21 @@ RULES_IN_CONTEXT: Final[dict[str, Any]] = {
     "calendar_ref": True,
     "target": {"pause_between_clusters"},
 }
-"""The fields of an environment that the context covers. Those of the plan are in ``planning.rules_of``."""
+"""The fields of an environment that the context covers. Those of the plan are in ``bound_rules.rules_of``."""
+
+
+def rules_in_context(spec: EnvironmentSpec) -> dict[str, Any]:
+    """Those of these fields that are set."""
+    rules = spec.model_dump(mode="json", by_alias=True, exclude_none=True, include=RULES_IN_CONTEXT)
+    return {name: rule for name, rule in rules.items() if rule}
 
 
 def context_digest(spec: EnvironmentSpec, stack: str, servers: Sequence[MetricsServer], failures: Iterable[str]) -> str:
     """The context of a plan for an environment of ``stack``. ``failures`` are those of ``known_failures``."""
-    rules = spec.model_dump(mode="json", by_alias=True, exclude_none=True, include=RULES_IN_CONTEXT)
     asked = {rule.server for _, rule in metric_rules(spec)}
     return canonical_digest(
         {
-            "rules": {name: rule for name, rule in rules.items() if rule},
+            "rules": rules_in_context(spec),
             "servers": describe_servers((server for server in servers if server.name in asked), stack),
             "failures": sorted(failure for failure in failures if failure.partition("/")[0] == stack),
         }

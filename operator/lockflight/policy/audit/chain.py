@@ -19,6 +19,7 @@ from lockflight.api.in_force import as_approved, as_written, has_edit
 from lockflight.api.kinds import Living
 from lockflight.policy.audit.losses import Gap, Loss, is_accepted, is_lost
 from lockflight.policy.terms.digests import canonical_digest, canonical_json
+from lockflight.policy.terms.edits import editor_since
 from lockflight.policy.terms.persons import Persons
 
 PERSON: Final = "person"
@@ -538,12 +539,7 @@ def _by(rule: Living, old: Mapping[str, Any], *, new: bool) -> str | None:
     meta = rule.metadata
     if new:
         return meta.creator if meta.generation == 1 else None
-    if meta.last_editor is not None and old.get("generation") == meta.generation - 1:
-        return meta.last_editor
-    if not meta.editors:
-        return meta.creator
-    added = meta.editors - frozenset(old.get("editors") or ())
-    return next(iter(added)) if len(added) == 1 and old.get("generation") == meta.generation - 1 else None
+    return editor_since(meta, old.get("generation"), old.get("editors") or ())
 
 
 def _plain(value: Any) -> Any:

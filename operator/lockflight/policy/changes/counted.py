@@ -47,6 +47,15 @@ def _person(entry: Approval) -> str:
     return entry.on_behalf_of or entry.by or ""
 
 
+def approvals_at_stake(change: ChangeRequest) -> list[Approval]:
+    """The approvals that count now, and that an edit or a new plan would void."""
+    status, current = change.status, (None, change.metadata.generation)
+    uncounted = {each.index for each in status.uncounted_approvals or ()}
+    latest = {(_person(entry), entry.role): (index, entry) for index, entry in status.decisions.items()}
+    counted = (entry for index, entry in latest.values() if index not in uncounted)
+    return [entry for entry in counted if entry.decision == "Approved" and entry.generation in current]
+
+
 def approvals_in_status(change: ChangeRequest) -> Sequence[Mapping[str, Any]]:
     """The approvals that counted when the change was used, or else those that count now."""
     status = change.status

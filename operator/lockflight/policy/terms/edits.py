@@ -1,8 +1,22 @@
-"""What has become of the edit of a rule, according to the rule's own status."""
+"""Who has edited an object, and what has become of the edit of a rule, according to the object itself."""
+
+from collections.abc import Iterable
 
 from lockflight.api.changerequest import Approval
+from lockflight.api.common import Meta
 from lockflight.api.in_force import has_edit
 from lockflight.api.kinds import Rule
+
+
+def editor_since(meta: Meta, generation: int | None, editors: Iterable[str]) -> str | None:
+    """Who has made all edits after a generation that had these editors; None unless the stamps allow only one user."""
+    is_one_edit = generation == meta.generation - 1
+    if meta.last_editor is not None and is_one_edit:
+        return meta.last_editor
+    if not meta.editors:
+        return meta.creator
+    added = meta.editors - frozenset(editors)
+    return next(iter(added)) if len(added) == 1 and is_one_edit else None
 
 
 def rejection_of(rule: Rule) -> Approval | None:

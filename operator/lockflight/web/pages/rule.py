@@ -5,19 +5,23 @@ from typing import Final
 
 from aiohttp import web
 
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.in_force import as_written
-from lockflight.api.kinds import BY_NAME, RULE_MODELS, Kind
+from lockflight.api.kinds import BY_NAME, RULE_MODELS, Kind, Rule
+from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.insight.views import rule as view
 from lockflight.insight.views.train_move import pending_moves
 from lockflight.operations.matters import APPROVALS, APPROVED, REJECTED, WITHDRAWN, asked_to_approve_rule, why_closed
 from lockflight.policy.changes.asked import roles_asked
+from lockflight.policy.changes.bound_rules import open_targets
+from lockflight.policy.changes.rule_effects import Voided, changes_at_stake, may_void_approvals, voided_by_rule
 from lockflight.policy.environments.upstream import declared_upstream
 from lockflight.policy.terms.edits import rejection_of
 from lockflight.web import decisions
-from lockflight.web.decisions import Unsent
+from lockflight.web.decisions import Unsent, Version
 from lockflight.web.person import Right
 from lockflight.web.visit import Visit
 
@@ -42,15 +46,20 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         stacks = await visit.stacks() if stack == visit.site.root else [stack]
         freezes = (await visit.objects(stacks)).all(FreezeWindow, (*stacks, visit.site.root))
         moves = pending_moves(rule, freezes, visit.now)
+    changed = view.changed_settings(rule)
+    withdrawal = await decisions.withdrawal(visit, matter)
+    voided, unchecked = await _voided(visit, rule)
     short_name, rejection = f"{kind.short}/{name}", rejection_of(rule)
     return visit.page(
         "rule.html",
         status=status,
-        # An update could replace the version between reading it and clicking.
-        live=(stack,) if status == 200 and not panel.roles else None,
+        # An approval of a change in any stack may be one that a baseline voids.
+        live=(await visit.stacks() if stack == visit.site.root else (stack,)) if status == 200 else None,
+        version=Version.of(rule.metadata, matter.digest),
         title=view.rule_title(rule, visit.site.root),
         rule=rule,
-        settings=view.changed_settings(rule),
+        settings=changed or view.approved_settings(rule),
+        has_changes=bool(changed),
         versions=view.describe_versions(rule),
         warnings=view.rule_warnings(rule),
         not_set=view.NOT_SET,
@@ -61,11 +70,29 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         needs=roles_asked(rule.status) if rule.status.how_to_approve and not rejection else (),
         panel=panel,
         own=matter.own_decision(visit.person.name),
-        withdrawal=await decisions.withdrawal(visit, matter),
+        withdrawal=withdrawal,
+        withdrawal_warnings=await decisions.withdrawal_warnings(visit, matter, withdrawal),
+        voided=voided,
+        unchecked=unchecked,
         refused=refused,
         unsent=unsent or Unsent(),
         command=f"lockflight -n {stack} rule approve {short_name}",
     )
+
+
+async def _voided(visit: Visit, rule: Rule) -> tuple[list[Voided], bool]:
+    """The approvals that the rule's approval voids, and whether there may be more that the person cannot read."""
+    if not may_void_approvals(rule):
+        return [], False
+    root, stack = visit.site.root, rule.metadata.namespace
+    namespaces = {root, *(visit.site.objects.namespaces() if stack == root else (stack,))}
+    objects = await visit.objects(namespaces)
+    changes = changes_at_stake(objects.all(ChangeRequest, namespaces))
+    names = {(each.stack, each.release) for change in changes for each in open_targets(change)}
+    releases = {name: release for name in names if (release := objects.get(Release, *name))}
+    voided = voided_by_rule(rule, root, objects.all(Environment, namespaces), changes, releases)
+    is_whole = all(objects.may_list(ChangeRequest, each) and objects.may_list(Environment, each) for each in namespaces)
+    return list(voided), not is_whole
 
 
 async def decide(visit: Visit) -> web.Response:

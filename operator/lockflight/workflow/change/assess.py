@@ -17,6 +17,7 @@ from lockflight.api.release import WITHHELD, Release
 from lockflight.api.removals import UNINSTALL, Removal, RemovalOptions
 from lockflight.api.replacing import MAX_REPLACED, ImmutableChange
 from lockflight.policy.changes import risk as policy
+from lockflight.policy.changes.bound_rules import rules_of, with_starting_commit_of
 from lockflight.policy.changes.risk import (
     Facts,
     Risk,
@@ -87,7 +88,7 @@ from lockflight.workflow.plans.generated import find_fates
 from lockflight.workflow.plans.gone_kinds import check_revisions
 from lockflight.workflow.plans.immutable import find_immutable_changes
 from lockflight.workflow.plans.kept_digest import with_kept_digest
-from lockflight.workflow.plans.planning import plan_for, rules_of, used_no_secrets, with_starting_commit_of
+from lockflight.workflow.plans.planning import plan_for, used_no_secrets
 from lockflight.workflow.plans.removals import find_removals
 from lockflight.workflow.plans.rendering import redact, render
 from lockflight.workflow.plans.rollback import plan_rollback

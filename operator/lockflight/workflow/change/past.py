@@ -16,6 +16,7 @@ from lockflight.policy.calendar.aboard import stops_in_force
 from lockflight.policy.calendar.boarding import UnknownTrain
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.adverse import is_passed_on
+from lockflight.policy.changes.bound_rules import BoundSettings, bound_settings, open_targets
 from lockflight.policy.changes.change import with_unseen_crashes
 from lockflight.policy.changes.change_route import route_of_change
 from lockflight.policy.changes.past import (
@@ -27,6 +28,7 @@ from lockflight.policy.changes.past import (
     replaced_by_change,
     subjects_of,
 )
+from lockflight.policy.changes.revisions import with_revisions
 from lockflight.policy.changes.surroundings import (
     candidate_terms,
     covered_versions,
@@ -40,6 +42,7 @@ from lockflight.ports.errors import PortError
 from lockflight.workflow.audit.adverse_events import later_rollbacks, shown_events
 from lockflight.workflow.audit.release_record import adverse_events, names_of
 from lockflight.workflow.change.context import records_of
+from lockflight.workflow.gather.snapshot import effective_environment
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
 from lockflight.workflow.runtime.status import truncate
@@ -75,7 +78,15 @@ async def with_past(deps: Deps, change: ChangeRequest, status: ChangeRequestStat
     related = list(_related_changes(deps, change, replaced))
     terms = candidate_terms(change, replaced[-1], related) if replaced else None
     history = _past(deps, change, releases, related).history(planned, recorded, current, deps.clock.now())
-    return status.with_fields(history=history.with_fields(incomplete=problem, candidate=terms))
+    history = history.with_fields(incomplete=problem, candidate=terms)
+    return status.with_fields(history=with_revisions(history, planned, _settings(deps, planned), deps.clock.now()))
+
+
+def _settings(deps: Deps, change: ChangeRequest) -> Iterator[BoundSettings]:
+    for target in open_targets(change):
+        if environment := deps.store.get(Environment, target.stack, target.environment):
+            release = deps.store.get(Release, target.stack, target.release) if target.release else None
+            yield bound_settings(change, release, environment, effective_environment(deps, environment))
 
 
 def _stops(deps: Deps, stack: str) -> list[FreezeWindow]:

@@ -5,6 +5,7 @@ from dataclasses import replace
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.release import Release
+from lockflight.policy.changes.bound_rules import rules_of
 from lockflight.policy.plans.cluster_scoped import defined_apis
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms import former_digests
@@ -13,7 +14,7 @@ from lockflight.policy.terms.plan import PlannedComponent, PlanProblem
 from lockflight.ports.charts import ChartError
 from lockflight.ports.errors import PortError
 from lockflight.ports.helm import RenderError
-from lockflight.workflow.plans.planning import render_job, requires_of, rules_of
+from lockflight.workflow.plans.planning import render_job, requires_of
 from lockflight.workflow.plans.rendering import render_all
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps

@@ -11,14 +11,14 @@ from typing import Any, Final
 from lockflight.api import reasons
 from lockflight.api.address import address_of, cluster_of
 from lockflight.api.common import STACK_LABEL
-from lockflight.api.deployer import Tool, deployer_in_plan, tool_in
+from lockflight.api.deployer import Tool, tool_in
 from lockflight.api.environment import Environment
 from lockflight.api.release import ChartComponent, Release
 from lockflight.api.removals import RemovalOptions
+from lockflight.policy.changes.bound_rules import rules_for
 from lockflight.policy.environments.places import why_nothing_to_remove
 from lockflight.policy.environments.revisions import removal_plan
 from lockflight.policy.environments.running import TargetHistory
-from lockflight.policy.environments.settings import drift_rules_in_plan
 from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.plans.adoption import adopted_elsewhere, withheld_secret
 from lockflight.policy.plans.approved_objects import PackedApproval, pack_approval
@@ -203,7 +203,7 @@ def _cache_key(inputs: _PlanInputs, real: Mapping[str, MergedValues], capabiliti
             "owners": cluster.owners,
             "wildcardRoles": sorted(cluster.wildcard_roles),
             "capabilities": capabilities,
-            "rules": _rules_for(release, inputs.effective, cluster_of(inputs.target)),
+            "rules": rules_for(release, inputs.effective, cluster_of(inputs.target)),
             "images": sorted(inputs.kept_images),
         }
     )
@@ -327,7 +327,7 @@ def _assemble(
         application=release.spec.application,
         namespace=inputs.target,
         components=[part.component for part in parts if isinstance(part.component, PlannedComponent)],
-        rules=_rules_for(release, effective, cluster_of(inputs.target)),
+        rules=rules_for(release, effective, cluster_of(inputs.target)),
         secrets=secret_values,
         secrets_key=secrets_key,
         steps=external_steps(release),
@@ -458,7 +458,7 @@ def planned_removal(
         tier=environment.spec.tier,
         namespace=environment.target_namespace(application),
         release=release,
-        rules=_rules_for(release, effective, environment.cluster),
+        rules=rules_for(release, effective, environment.cluster),
         revisions=revisions,
         releases=deps.store.siblings(stack, application),
         options=options,
@@ -531,7 +531,7 @@ async def plan_from_revisions(
         application=application,
         namespace=target,
         components=components,
-        rules=_rules_for(release, effective, environment.cluster),
+        rules=rules_for(release, effective, environment.cluster),
         secrets=(),
         secrets_key=b"",
         steps=external_steps(release),
@@ -548,41 +548,6 @@ def used_no_secrets(deps: Deps, revision: Revision) -> bool:
     promotion = deps.store.promotion(revision.promotion_uid)
     plan = promotion.status.plan if promotion is not None else None
     return plan is not None and not plan.uses_secrets
-
-
-def rules_of(effective: EffectiveEnvironment, cluster: str = "") -> Mapping[str, Any]:
-    """The environment's rules on which decisions about one of its clusters rely.
-
-    Adding one here changes the digests of running deployments: add it to ``RULES_IN_CONTEXT`` instead.
-    """
-    return {
-        "promotesFrom": list(effective.promotes_from),
-        **effective.spec.model_dump(
-            mode="json",
-            by_alias=True,
-            exclude_none=True,
-            include={"require", "soak", "entry", "change_control", "exit", "data", "helm"},
-        ),
-        **drift_rules_in_plan(effective.spec),
-        **deployer_in_plan(effective.spec.deployer, cluster),
-    }
-
-
-def _rules_for(release: Release, effective: EffectiveEnvironment, cluster: str) -> Mapping[str, Any]:
-    rules = rules_of(effective, cluster)
-    return (
-        with_starting_commit_of(release.spec.application, rules) if release.status.own_starting_commit_only else rules
-    )
-
-
-def with_starting_commit_of(application: str | None, rules: Mapping[str, Any]) -> Mapping[str, Any]:
-    """The result of ``rules_of`` without the starting commits of other applications."""
-    if "reviews" not in rules.get("entry", {}):
-        return rules
-    reviews = dict(rules["entry"]["reviews"])
-    if own := [each for each in reviews.pop("startingCommits", ()) if each["application"] == application]:
-        reviews["startingCommits"] = own
-    return {**rules, "entry": {**rules["entry"], "reviews": reviews}}
 
 
 def requires_of(release: Release) -> tuple[tuple[str, str], ...]:

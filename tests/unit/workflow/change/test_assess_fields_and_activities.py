@@ -9,6 +9,7 @@ from lockflight.api.changerequest import MAX_ALL_CHANGES, ChangePhase, FieldChan
 from lockflight.api.environment_rules import Debt
 from lockflight.api.reviews import Reviews
 from lockflight.policy.changes import risk
+from lockflight.policy.changes.bound_rules import rules_of
 from lockflight.policy.plans.difference import MASKED
 from lockflight.policy.plans.whole_difference import WholeChange
 from lockflight.policy.terms import former_digests
@@ -17,7 +18,6 @@ from lockflight.ports.helm import Rendered
 from lockflight.workflow.change import assess as module
 from lockflight.workflow.change.assess import activity_plans, activity_verdict, add_field_changes
 from lockflight.workflow.change.authorized import gather_targets
-from lockflight.workflow.plans.planning import rules_of
 from tests.fakes import FakeHelm
 from tests.fakes.helm import rendering
 from tests.unit.policy.builders import (

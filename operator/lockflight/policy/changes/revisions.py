@@ -1,0 +1,141 @@
+"""Keeps what was edited in a change after an approval, and why its plan has changed.
+
+The API server keeps no earlier spec, so the status has the last one that the operator saw, for as long as the change is
+open. Approvals are not bound to any of this.
+"""
+
+import json
+from collections.abc import Iterable, Iterator, Mapping
+from datetime import datetime
+from itertools import zip_longest
+from typing import Any, Final
+
+from lockflight.api.changerequest import ChangePhase, ChangeRequest
+from lockflight.api.common import EDITORS_ANNOTATION, Meta
+from lockflight.api.history import (
+    MAX_EDITED_FIELDS,
+    MAX_EDITED_TEXT,
+    MAX_REVISIONS,
+    MAX_SEEN_SPEC,
+    ChangeHistory,
+    EditedField,
+    Revision,
+    SeenVersion,
+)
+from lockflight.policy.audit.chain import json_differences
+from lockflight.policy.changes.bound_rules import BoundSettings
+from lockflight.policy.changes.past import stamped
+from lockflight.policy.changes.rule_effects import differing
+from lockflight.policy.terms.digests import canonical_digest, pointer_segments
+from lockflight.policy.terms.edits import editor_since
+
+FAILURES: Final = "knownFailures"
+"""Among the causes of a new plan: a failure was reported for one of its releases."""
+_MAX_BYTES: Final = 32_768
+"""Of all revisions. Beyond that, the oldest are left out."""
+_CONTEXT: Final = 40
+"""Characters that a shortened text keeps before its first difference."""
+
+
+def revisions_of(change: ChangeRequest) -> tuple[Revision, ...]:
+    """Those in the status, and an edit that the operator has not seen yet."""
+    history = change.status.history or ChangeHistory()
+    unseen = _edit(change, history.seen, None) if history.seen else None
+    return (*(history.revisions or ()), *filter(None, [unseen]))
+
+
+def with_revisions(
+    history: ChangeHistory, change: ChangeRequest, settings: Iterable[BoundSettings], now: datetime
+) -> ChangeHistory:
+    """The next ``history`` of a change, which has its next plan and its former history.
+
+    ``settings`` are those of the environments in which it is still planned.
+    """
+    status, before = change.status, change.status.history or ChangeHistory()
+    seen, revisions = _seen(change, before.seen, list(settings)), list(before.revisions or ())
+    if before.seen is not None:
+        revisions += filter(None, [_edit(change, before.seen, now) or _new_plan(change, before.seen, seen, now)])
+    del revisions[:-MAX_REVISIONS]
+    while revisions[1:] and len(json.dumps([each.dump() for each in revisions])) > _MAX_BYTES:
+        del revisions[0]
+    # An expired change goes on after an edit.
+    is_over = status.phase is not None and status.phase.ended and status.phase is not ChangePhase.EXPIRED
+    return history.with_fields(revisions=tuple(revisions) or None, seen=None if is_over else seen)
+
+
+def _seen(change: ChangeRequest, before: SeenVersion | None, settings: list[BoundSettings]) -> SeenVersion:
+    meta, status = change.metadata, change.status
+    spec = json.dumps(change.spec.dump(), ensure_ascii=False, separators=(",", ":"), sort_keys=True)
+    seen = SeenVersion(generation=meta.generation, spec=spec if len(spec) <= MAX_SEEN_SPEC else None)
+    seen = seen.with_fields(editors=len(_editors(meta)) or None)
+    if status.plan_digest is None:
+        # The next plan is compared with the last one that there was.
+        is_same = before is not None and before.generation == meta.generation
+        return seen.with_fields(plan_digest=before.plan_digest, inputs=before.inputs) if before and is_same else seen
+    inputs: dict[str, list[Any]] = {FAILURES: list(status.known_failures or ())}
+    for each in settings:
+        for name, value in (*each.certain.items(), *each.possible.items()):
+            inputs.setdefault(name, []).append(value)
+    digests = {name: canonical_digest(values)[-8:] for name, values in sorted(inputs.items()) if any(values)}
+    return seen.with_fields(plan_digest=status.plan_digest, inputs=digests)
+
+
+def _edit(change: ChangeRequest, seen: SeenVersion, now: datetime | None) -> Revision | None:
+    meta, approvals = change.metadata, change.status.approvals
+    earlier = (each for each in approvals if each.decision == "Approved" and (each.generation or 0) < meta.generation)
+    if meta.generation <= seen.generation or seen.spec is None or not any(earlier):
+        return None
+    fields = [_field(each) for each in _differences(json.loads(seen.spec), change.spec.dump())]
+    editor = editor_since(meta, seen.generation, _editors(meta)[: seen.editors or 0])
+    if change.restored is not None:
+        # A restore writes the object again, with the stamps that it had.
+        editor = editor if editor == meta.last_editor else None
+        if not fields:
+            return None
+    return Revision(
+        generation=meta.generation,
+        former_generation=seen.generation,
+        at=now,
+        by=stamped(editor),
+        fields=tuple(fields[:MAX_EDITED_FIELDS]),
+        more_fields=len(fields[MAX_EDITED_FIELDS:]) or None,
+    )
+
+
+def _editors(meta: Meta) -> list[str]:
+    """In the order of their first edits: the API server only appends."""
+    return meta.annotations.get(EDITORS_ANNOTATION, "").splitlines()
+
+
+def _new_plan(change: ChangeRequest, before: SeenVersion, seen: SeenVersion, now: datetime) -> Revision | None:
+    former = before.plan_digest
+    was_approved = any(each.decision == "Approved" and each.plan_digest == former for each in change.status.approvals)
+    if former in (None, seen.plan_digest) or before.generation != seen.generation or not was_approved:
+        return None
+    causes = tuple(sorted(differing(before.inputs or {}, seen.inputs or {})))
+    return Revision(generation=seen.generation, former_plan=former, at=now, causes=causes or None)
+
+
+def _differences(old: Mapping[str, Any], new: Mapping[str, Any], path: str = "") -> Iterator[Mapping[str, Any]]:
+    """An object that is added or removed is told field by field."""
+    for each in json_differences(old, new, path):
+        before, after = each.get("from", {}), each.get("to", {})
+        is_object = isinstance(before, Mapping) and isinstance(after, Mapping) and (before or after)
+        yield from _differences(before, after, each["path"]) if is_object else [each]
+
+
+def _field(difference: Mapping[str, Any]) -> EditedField:
+    """Long texts are cut to where they begin to differ."""
+    old, new = (_text(difference.get(side)) for side in ("from", "to"))
+    same = next((n for n, (a, b) in enumerate(zip_longest(old or "", new or "")) if a != b), 0)
+    start = max(same - _CONTEXT, 0) if max(len(old or ""), len(new or "")) > MAX_EDITED_TEXT else 0
+
+    def cut(text: str | None) -> str | None:
+        rest = f"…{text[start:]}" if text and start else text
+        return f"{rest[: MAX_EDITED_TEXT - 1]}…" if rest and len(rest) > MAX_EDITED_TEXT else rest
+
+    return EditedField(field=".".join(pointer_segments(difference["path"]))[:256], old=cut(old), new=cut(new))
+
+
+def _text(value: object) -> str | None:
+    return None if value is None else json.dumps(value, ensure_ascii=False)
