@@ -101,7 +101,7 @@ NEVER_ALONE = {
         Order="AlreadyManaged NeverVerifiedInEnvironment",
         Provenance="ProvenanceMissing SignaturesUnreadable",
         Requires="BreaksDependent CompanionFailed CompanionGoesFirst CompanionsWithoutOrder "
-        "RequirementChanging RequirementNotMet RequirementNotVerified",
+        "DependentGoesFirst RequirementChanging RequirementNotMet RequirementNotVerified",
         RollbackPlan="FirstDeployment FixNotIncluded NoRollbackTarget NotARollback",
         Rules="RuleApprovalsMissing",
         Soak="CrashingUpstream NotRunningUpstream SoakNotMeasured UnhealthyUpstream",

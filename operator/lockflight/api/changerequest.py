@@ -51,6 +51,7 @@ from lockflight.api.common import (
     keyed,
     rules,
 )
+from lockflight.api.consequences import Consequences
 from lockflight.api.coverage import Coverage
 from lockflight.api.custody import CustodySummary
 from lockflight.api.environment_rules import AcceptedDrift, Debt, DriftRevertRequest, TemporaryAccess
@@ -700,6 +701,11 @@ class ChangeRequestStatus(Schema):
     )
     obstacles: Annotated[tuple[ClosedGate, ...], Field(max_length=MAX_OBSTACLES)] = Field(
         (), description="For an emergency that has not begun: the gates that its approval does not open."
+    )
+    consequences: Consequences | None = Field(
+        None,
+        description="Read these before you decide: holds, running services that it breaks, requirements that were "
+        "rolled back, and where a faulty release goes on running. Not part of the plan digest.",
     )
     may_skip: Annotated[tuple[Bypass, ...], Field(max_length=len(Bypass))] | None = Field(
         None, description="For an emergency that has not begun: the gates that the rules let it skip once approved."

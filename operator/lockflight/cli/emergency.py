@@ -1,7 +1,9 @@
 """``emergency rollback``, ``deploy``, and ``remove``: create all objects for an emergency with one command."""
 
 import re
+import shlex
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any
@@ -21,11 +23,18 @@ from lockflight.cli.client import Manifest
 from lockflight.cli.commands import Group, NotFoundError, TimedOutError
 from lockflight.cli.evidence import ReportsCommand
 from lockflight.cli.objects import get, parse, wait_for
-from lockflight.cli.options import DURATION, application_argument, environment_option, release_argument, release_version
+from lockflight.cli.options import (
+    DURATION,
+    application_argument,
+    environment_option,
+    release_argument,
+    release_version,
+    yes_option,
+)
 from lockflight.cli.promote import ensure_promotion
 from lockflight.cli.release_builder import ReleaseRequest, build_release
 from lockflight.cli.release_options import Content, content_options
-from lockflight.cli.rollback import current_values_option, note_scaling, release_named_by_to, runs_there
+from lockflight.cli.rollback import agrees, current_values_option, note_earlier_order, release_named_by_to, runs_there
 from lockflight.operations.dead_ends import Foresight
 from lockflight.operations.emergencies import (
     NOT_ASSESSED,
@@ -36,6 +45,8 @@ from lockflight.operations.emergencies import (
     environments_to_pass,
     promote_for_tests,
 )
+from lockflight.operations.promotions import change_of, check_same_values
+from lockflight.operations.repeated_rollbacks import EarlierOrder, rolled_back_already, waiting_rollback
 from lockflight.operations.rollbacks import (
     Retreat,
     RollbackRequest,
@@ -45,6 +56,7 @@ from lockflight.operations.rollbacks import (
     with_current_values,
 )
 from lockflight.operations.stop_names import freezes_to_ask_for
+from lockflight.policy.account.consequences import Order
 from lockflight.policy.changes.asked import roles_asked
 from lockflight.policy.changes.obstacles import HEADING, describe_closed_gates
 from lockflight.policy.changes.strategies import refuse_strategy
@@ -66,6 +78,7 @@ def _common(command: Callable[..., None]) -> Callable[..., None]:
     for option in (
         pass_app,
         command_options,
+        yes_option,
         click.option(
             "--timeout",
             type=DURATION,
@@ -103,23 +116,50 @@ def rollback(app: App, *, environment: str, application: str | None, to: str | N
     APPLICATION is optional if only one runs in the environment.
     """
     target = get(app, Environment, environment)
-    if to:
-        named, returning = release_named_by_to(app, target, application, to), target.values_returning_with(to)
+    named = release_named_by_to(app, target, application, to) if to else None
+    if (earlier := rolled_back_already(app, target, application, named)) is not None:
+        _show_earlier_order(app, earlier, target, given)
+        return
+    if named is not None:
+        returning = target.values_returning_with(named.metadata.name)
         retreat = Retreat(action=Action.ROLLBACK, release=named, change=None, returning=returning)
     else:
         retreat = choose_retreat(app, target, runs_there(app, target, application), is_emergency=True)
     retreat = with_current_values(retreat) if given["current_values"] else retreat
-    release, action = retreat.release, retreat.action
-    if retreat.warning:
-        output.note(f"! {retreat.warning}")
-    for running in target.targets_of(release.spec.application)[:1]:
-        for warning in retreat.stops(app, target, running):
-            output.note(f"! {warning}")
-    if action is Action.REMOVE:
-        output.note(f"the rollback plan of {release.metadata.name} is to uninstall it; its data stays")
-    else:
-        note_scaling(target, release.spec.application)
-    _take_back(app, release, target, action, given)
+    if (waiting := waiting_rollback(app, target, retreat.release, retreat.action)) is not None:
+        incident = change.spec.incident if (change := _change_behind(app, waiting)) else None
+        if incident is not None and incident.id != given["incident"]:
+            _show_earlier_order(app, waiting, target, given)
+            return
+        # The same emergency is shown again. A rollback under another change has to be aborted first.
+        note_earlier_order(app, waiting, *_further(given))
+    if retreat.action is Action.REMOVE:
+        output.note(f"the rollback plan of {retreat.release.metadata.name} is to uninstall it; its data stays")
+    _take_back(app, retreat.order(target), target, given)
+
+
+def _further(given: Mapping[str, Any]) -> tuple[str, str]:
+    return "emergency rollback", f" --incident {shlex.quote(given['incident'])}"
+
+
+def _change_behind(app: App, order: EarlierOrder) -> ChangeRequest | None:
+    """None if it has none, or a bulk change."""
+    name = change_of(order.promotion)
+    with suppress(NotFoundError):
+        return get(app, ChangeRequest, name) if name and "/" not in name else None
+    return None
+
+
+def _show_earlier_order(app: App, earlier: EarlierOrder, target: Environment, given: Mapping[str, Any]) -> None:
+    note_earlier_order(app, earlier, *_further(given))
+    check_same_values(app, earlier.promotion, current_values=given["current_values"])
+    change = _change_behind(app, earlier)
+    promotion = app.api.get(PROMOTION, app.namespace, earlier.promotion.metadata.name)
+    _show(app, promotion, PROMOTION.plural, "unchanged")
+    if app.as_data:
+        output.show_data(app, {"change": change and change.dump(), "promotion": promotion})
+    elif change is not None and earlier.promotion.status.execution is None:
+        _tell(app, change, target)
 
 
 @emergency.command()
@@ -128,14 +168,22 @@ def rollback(app: App, *, environment: str, application: str | None, to: str | N
 def remove(app: App, *, application: str, environment: str, **given: Any) -> None:
     """Uninstall an application from an environment. What holds data stays."""
     target = get(app, Environment, environment)
-    _take_back(app, get(app, Release, runs_there(app, target, application).release), target, Action.REMOVE, given)
+    release = get(app, Release, runs_there(app, target, application).release)
+    _take_back(app, Order(action=Action.REMOVE, release=release, environment=environment), target, given)
 
 
-def _take_back(app: App, release: Release, target: Environment, action: Action, given: Mapping[str, Any]) -> None:
+def _agrees(app: App, order: Order, given: Mapping[str, Any]) -> bool:
+    urgent = replace(order, is_emergency=True, incident=given["incident"])
+    return agrees(app, urgent, "Raise the emergency?", yes=given["yes"])
+
+
+def _take_back(app: App, order: Order, target: Environment, given: Mapping[str, Any]) -> None:
+    release, action = order.release, order.action
     drafted = plan_to_undo(app, RollbackRequest(action, release, target, steps=tuple(given["steps"])))
     plan = {"strategy": given["strategy"], "steps": list(given["steps"])} if given["strategy"] else drafted
     request = _request(app, release, target, action, plan, given)
-    _raise(app, request, given["timeout"], current_values=given.get("current_values", False))
+    if _agrees(app, order, given):
+        _raise(app, request, given["timeout"], current_values=order.current_values)
 
 
 @emergency.command(cls=ReportsCommand)
@@ -177,6 +225,9 @@ def deploy(
     )
     if planned is not None:
         check_emergency(app, request)
+    if not _agrees(app, Order(action=Action.DEPLOY, release=release_object, environment=environment), given):
+        return
+    if planned is not None:
         created, result = planned.create(app)
         _show(app, created, RELEASE.plural, result)
         request = replace(request, release=parse(Release, created))

@@ -10,6 +10,7 @@ from lockflight.api.common import find
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import PROMOTION
 from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.release import Release
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import CliError, Command, Group
@@ -17,6 +18,7 @@ from lockflight.cli.objects import create, get, note_missing_operator, parse, wa
 from lockflight.cli.options import environment_option, promotion_argument, release_argument, timeout_option
 from lockflight.insight.views.next_steps import describe_wait
 from lockflight.operations.builds import promotions_of
+from lockflight.operations.consequences import read_consequences
 from lockflight.operations.dead_ends import DeadEnds, Foresight
 from lockflight.operations.deployed import configuration_change
 from lockflight.operations.promotions import DEPLOYED_AND_WAITING, abort_promotion, change_of, has_ended
@@ -26,6 +28,7 @@ from lockflight.operations.promotions import ensure_promotion as ensure_promotio
 from lockflight.operations.promotions import free_name as free_name
 from lockflight.operations.promotions import requires_change as requires_change
 from lockflight.operations.under_way import left_by_abort
+from lockflight.policy.account.consequences import Order
 from lockflight.policy.terms.progress import promoted_application
 
 _STARTED = (Phase.DEPLOYING, Phase.VERIFYING)
@@ -68,6 +71,8 @@ def promote(
     created, result = ensure_promotion(app, release, environment, change, action, reason)
     promotion = parse(Promotion, created)
     name = promotion.metadata.name
+    if result == "created":
+        note_consequences(app, Order(action=action, release=get(app, Release, release), environment=environment))
     if not (app.as_data and wait):
         output.show_object(app, created, PROMOTION.plural, result)
     if not wait:
@@ -82,6 +87,14 @@ def promote(
             name = _repeat_if_changed(app, deployed, change)
     _wait_until(app, name, deadline - app.now(), lambda phase: phase.final)
     _show_result(app, name, is_old=has_ended(promotion))
+
+
+def note_consequences(app: App, order: Order) -> bool:
+    """Print what follows from an order. Returns whether there is anything."""
+    consequences = read_consequences(app, order)
+    for each in consequences:
+        output.note(f"! {each}")
+    return bool(consequences)
 
 
 def note_next_step(app: App, promotion: Promotion) -> None:

@@ -16,11 +16,13 @@ from lockflight.api.release import Release
 from lockflight.api.removals import RemovalOptions
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
-from lockflight.cli.commands import Command
+from lockflight.cli.commands import CliError, Command
 from lockflight.cli.objects import get, parse
 from lockflight.cli.options import confirm, environment_option, yes_option
-from lockflight.cli.promote import ensure_promotion, note_next_step
+from lockflight.cli.promote import ensure_promotion, note_consequences, note_next_step
 from lockflight.operations.objects import invalid
+from lockflight.operations.promotions import check_same_values
+from lockflight.operations.repeated_rollbacks import EarlierOrder, rolled_back_already, waiting_rollback
 from lockflight.operations.rollbacks import RollbackRequest as RollbackRequest
 from lockflight.operations.rollbacks import (
     choose_retreat,
@@ -31,7 +33,8 @@ from lockflight.operations.rollbacks import (
 )
 from lockflight.operations.rollbacks import ran_before as ran_before
 from lockflight.operations.rollbacks import runs_there as runs_there
-from lockflight.policy.changes.routine import scaled_by_hand_in
+from lockflight.policy.account.consequences import Order
+from lockflight.policy.changes.removal_words import removal_verb
 from lockflight.policy.terms.services import service_of
 
 current_values_option = click.option(
@@ -44,10 +47,26 @@ def _request(action: Action, release: Release, target: Environment, fields: dict
     return RollbackRequest(action, release, target, reason, assessment, steps, fields["security"])
 
 
-def note_scaling(target: Environment, application: str) -> None:
-    """Say that a rollback undoes scaling by hand, if there is any."""
-    if scaled := scaled_by_hand_in(target, application):
-        output.note(f"the rollback undoes scaling by hand ({'; '.join(scaled)}): scale again afterwards if you need it")
+def agrees(app: App, order: Order, question: str, *, yes: bool, always_asks: bool = False) -> bool:
+    """Print the consequences of an order, and ask if there are any.
+
+    Scripts, which have no terminal, need no --yes: an incident is no time to find out.
+    """
+    asks = note_consequences(app, order) or always_asks
+    if asks and app.terminal() and not confirm(app, question, yes=yes):
+        output.note("nothing was changed")
+        return False
+    return True
+
+
+def note_earlier_order(app: App, earlier: EarlierOrder, command: str = "rollback", options: str = "") -> None:
+    """Say that the rollback was ordered already. Raises CliError if it has failed its checks."""
+    why, further = app.command(f"why {earlier.promotion.metadata.name}"), earlier.way_further(app, command, options)
+    if earlier.has_failed:
+        raise CliError(earlier.describe(), advice="; ".join(filter(None, (f"see {why}", further))))
+    output.note(earlier.describe())
+    if further is not None:
+        output.note(further)
 
 
 def release_named_by_to(app: App, target: Environment, application: str | None, name: str) -> Release:
@@ -93,25 +112,30 @@ def rollback(
     For a limited time after a deployment, the rollback runs under the change that was approved for it, and
     follows its plan: a first deployment is uninstalled, and new values give way to the earlier ones. Later, it
     needs its own change if the environment requires one: create it with --reason and --assessment.
+
+    If what runs came by a rollback, the command says so, and changes nothing: only --to goes further back.
     """
     target = get(app, Environment, environment)
+    named = release_named_by_to(app, target, application, to) if to else None
+    if (earlier := rolled_back_already(app, target, application, named)) is not None:
+        note_earlier_order(app, earlier)
+        check_same_values(app, earlier.promotion, current_values=given["current_values"])
+        manifest = app.api.get(PROMOTION, app.namespace, earlier.promotion.metadata.name)
+        output.show_object(app, manifest, PROMOTION.plural, "unchanged")
+        return
     running = runs_there(app, target, application)
-    retreat = choose_retreat(app, target, running, release_named_by_to(app, target, application, to) if to else None)
+    retreat = choose_retreat(app, target, running, named)
     retreat = with_current_values(retreat) if given["current_values"] else retreat
     request = replace(_request(retreat.action, retreat.release, target, given), current_values=given["current_values"])
     origin = "" if running.release == retreat.release.metadata.name else f" from {running.release}"
     question = f"Roll {running.application} in {environment} back{origin} {retreat.describe(running)}?"
     if request.removes:
         output.note(f"the rollback plan of change {retreat.change} is to uninstall {running.release}; its data stays")
-    else:
-        note_scaling(target, running.application)
-    if retreat.warning:
-        output.note(f"! {retreat.warning}")
-    for warning in retreat.stops(app, target, running):
-        output.note(f"! {warning}")
-    # Scripts, which have no terminal, need no --yes: an incident is no time to find out.
-    if app.terminal() and not confirm(app, question, yes=yes):
-        output.note("nothing was changed")
+    waiting = waiting_rollback(app, target, retreat.release, retreat.action)
+    if waiting is not None:
+        # It may still lack its change, which the rest of the command raises.
+        note_earlier_order(app, waiting)
+    if not agrees(app, retreat.order(target), question, yes=yes, always_asks=waiting is None):
         return
     _create_promotion(app, request, change or retreat.change)
 
@@ -129,7 +153,8 @@ def rollback(
 @click.option(
     "--left-in", metavar="NAMESPACE", help="Only uninstall the copy that was left behind when its target moved."
 )
-def remove(app: App, *, application: str, environment: str, change: str | None, **given: Any) -> None:
+@yes_option
+def remove(app: App, *, application: str, environment: str, change: str | None, yes: bool, **given: Any) -> None:
     """Remove an application from an environment: uninstall its Helm releases and delete their history.
 
     With --keep-running, Lockflight only stops managing it. If the environment requires a change, create it with
@@ -139,7 +164,9 @@ def remove(app: App, *, application: str, environment: str, change: str | None, 
     left_in = options.left_in if options else None
     row = copy_in(target, application, left_in) if left_in else runs_there(app, target, application)
     request = _request(Action.REMOVE, get(app, Release, row.release), target, given)
-    _create_promotion(app, replace(request, removal=options), change)
+    order = Order(action=Action.REMOVE, release=request.release, environment=environment, removal=options)
+    if agrees(app, order, f"{removal_verb(options).capitalize()} {row.release} in {environment}?", yes=yes):
+        _create_promotion(app, replace(request, removal=options), change)
 
 
 def _removal_options(given: dict[str, Any]) -> RemovalOptions | None:

@@ -1,14 +1,13 @@
 """Creates and aborts promotions."""
 
 from collections.abc import Sequence
-from contextlib import suppress
 from itertools import chain
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
-from lockflight.api.kinds import PROMOTION, AnyObject
+from lockflight.api.kinds import PROMOTION
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.removals import RemovalOptions
@@ -30,7 +29,6 @@ from lockflight.operations.objects import (
 )
 from lockflight.operations.session import Session
 from lockflight.policy.changes.automatic import promotion_name
-from lockflight.policy.environments.fates import Fate, Fates
 from lockflight.policy.environments.way_back import changed_only_values
 from lockflight.policy.terms.companions import has_ended as has_ended
 from lockflight.policy.terms.names import numbered as numbered
@@ -74,7 +72,7 @@ def ensure_promotion(  # noqa: PLR0913
         if isinstance(existing, Promotion) and _abort_if_stranded(app, existing, change):
             existing = None
         if isinstance(existing, Promotion):
-            _check_same_values(app, existing, current_values=current_values)
+            check_same_values(app, existing, current_values=current_values)
             _check_same_change(existing, change)
             return _confirm(app, existing)
         if existing is not None:
@@ -88,9 +86,6 @@ def ensure_promotion(  # noqa: PLR0913
             created = create(app, Promotion, name, spec | _change_reference(named))
         except AlreadyExistsError:
             continue
-        if action is Action.DEPLOY:
-            for setback in setbacks(app, release, environment_name, peers):
-                app.note(f"! {release_name} was in {environment_name} before. {setback.explain()}")
         if existing is not None and change is None and requires_change(environment):
             _note_missing_change(app, release_name, environment_name)
         return created, "created"
@@ -130,19 +125,6 @@ def _confirm(app: Session, existing: Promotion) -> tuple[Manifest, str]:
 def _change_reference(change: str | None) -> dict[str, object]:
     namespace, _, name = (change or "").rpartition("/")
     return {"changeRequestRef": {"name": name, **({"namespace": namespace} if namespace else {})}} if change else {}
-
-
-def setbacks(app: Session, release: Release, environment: str, promotions: Sequence[Promotion]) -> Sequence[Fate]:
-    """Each time that the release was rolled back or removed in the environment, the earliest first."""
-    name = release.metadata.name
-    if not any((p.spec.release_ref.name, p.spec.environment_ref.name) == (name, environment) for p in promotions):
-        return ()
-    objects: list[AnyObject] = [*promotions]
-    with suppress(ForbiddenError):
-        objects += list_for_application(app, Release, release.spec.application)
-        objects += list_all(app, Environment, app.namespace)
-        objects += list_all(app, ChangeRequest, app.namespace)
-    return Fates(objects).setbacks(app.namespace, name, environment)
 
 
 def _note_missing_change(app: Session, release: str, environment: str) -> None:
@@ -252,7 +234,7 @@ def _refuse_rollback_to_running(
             raise CliError(msg)
 
 
-def _check_same_values(app: Session, existing: Promotion, *, current_values: bool) -> None:
+def check_same_values(app: Session, existing: Promotion, *, current_values: bool) -> None:
     """Raise CliError if a rollback is open, or has been done, with other values than those that are asked for."""
     name, spec = existing.metadata.name, existing.spec
     if bool(spec.current_values) == current_values or (has_ended(existing) and not current_values):

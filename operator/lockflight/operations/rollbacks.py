@@ -30,11 +30,10 @@ from lockflight.operations.objects import (
 )
 from lockflight.operations.promotions import TRIES, change_of, check_existing_promotion, numbered, requires_change
 from lockflight.operations.session import Session
-from lockflight.operations.stopped_releases import stopped_releases
+from lockflight.policy.account.consequences import Order
 from lockflight.policy.changes.automatic import promotion_name
 from lockflight.policy.changes.back_out import back_out_until, has_replaced_for_good, plans_uninstall
 from lockflight.policy.changes.bulk import change_name_in_stack
-from lockflight.policy.changes.fixes.record import losses_shown
 from lockflight.policy.changes.removal_words import removal_verb
 from lockflight.policy.changes.strategies import Reversal
 from lockflight.policy.environments.places import copies_of
@@ -79,15 +78,21 @@ class Retreat:
     """Whether ``release`` keeps running, with the values that it had before."""
     returning: ReturningValues | None = None
     """The environment's earlier values that come back with ``release``."""
+    keeps_values: bool = False
+    """Whether it takes today's values instead."""
+    values_change: str | None = None
+    """The change that has only changed values, if an emergency goes back further than that."""
 
-    def stops(self, app: Session, target: Environment, running: TargetStatus) -> list[str]:
-        """Warnings about the waiting releases that it stops."""
-        return list(stopped_releases(app, target, running, None if self.action is Action.REMOVE else self.release))
-
-    @property
-    def warning(self) -> str | None:
-        """What whoever orders it has to know about those values."""
-        return describe_returning(self.release, self.returning) if self.returning else None
+    def order(self, target: Environment) -> Order:
+        """For finding its consequences."""
+        return Order(
+            action=self.action,
+            release=self.release,
+            environment=target.metadata.name,
+            uninstalls=self.action is Action.REMOVE,
+            current_values=self.keeps_values,
+            values_change=self.values_change,
+        )
 
     def describe(self, running: TargetStatus) -> str:
         """What follows "roll back", such as "to payments-1.0.0"."""
@@ -95,12 +100,6 @@ class Retreat:
         if self.action is Action.REMOVE:
             return f"by uninstalling {name} from {running.namespace}"
         return f"to the earlier values of {name}" if self.restores_values else f"to {name}"
-
-
-def describe_returning(release: Release, values: ReturningValues) -> str:
-    """The warning for a rollback to the release."""
-    warning = f"the rollback brings back the earlier values of {values}"
-    return warning if release.spec.adopts else f"{warning}: to keep today's, roll back with --current-values"
 
 
 def with_current_values(retreat: Retreat) -> Retreat:
@@ -114,7 +113,7 @@ def with_current_values(retreat: Retreat) -> Retreat:
         msg = f"{name} was adopted, so it only returns with its own values"
         raise CliError(msg, advice="leave out --current-values, or deploy a fix")
     needs_own_change = retreat.returning is not None and retreat.returning.pending
-    return replace(retreat, returning=None, change=None if needs_own_change else retreat.change)
+    return replace(retreat, returning=None, keeps_values=True, change=None if needs_own_change else retreat.change)
 
 
 def choose_retreat(
@@ -134,22 +133,18 @@ def choose_retreat(
             return Retreat(action=Action.REMOVE, release=get(app, Release, running.release), change=cover)
     last = history.last_change()
     has_new_values = last is not None and changed_only_values(last, history.promotions)
-    if cover is not None and has_new_values and (to is None or to.metadata.name == running.release):
-        if not is_emergency:
-            release = get(app, Release, running.release)
-            return Retreat(action=Action.ROLLBACK, release=release, change=cover, restores_values=True)
-        command = app.command(f"rollback {running.application} --env {target.metadata.name}")
-        app.note(f"! change {cover} has only changed values: to restore those, without an approval, run {command}")
+    values_change = cover if has_new_values and (to is None or to.metadata.name == running.release) else None
+    if values_change is not None and not is_emergency:
+        release = get(app, Release, running.release)
+        return Retreat(action=Action.ROLLBACK, release=release, change=cover, restores_values=True)
     release = to or ran_before(app, target, running)
     refuse_closed_way(app, target, running, release)
-    # The change of an emergency names them.
-    for loss in () if is_emergency else losses_shown(release, history.releases, target, target.spec):
-        app.note(f"! {loss.describe(release.metadata.name, target.metadata.name)}")
     return Retreat(
         action=Action.ROLLBACK,
         release=release,
         change=covering_change(app, target, running, release),
         returning=target.values_returning_with(release.metadata.name),
+        values_change=values_change,
     )
 
 
@@ -325,7 +320,7 @@ def expected_reversals(app: Session, release: Release, target: Environment) -> l
     """What gate RollbackPlan will find for a deployment in each cluster, as far as people can read it."""
     application, meta = release.spec.application, target.metadata
     try:
-        history = _history_of(app, target, application)
+        history = history_of(app, target, application)
     except ForbiddenError:
         history = TargetHistory(meta.name, meta.uid, TargetPromotions(), ApplicationReleases())
     rows = {row.namespace: row for row in target.installed if row.application == application}
@@ -336,10 +331,12 @@ def expected_reversals(app: Session, release: Release, target: Environment) -> l
 
 
 def _history(app: Session, target: Environment, running: TargetStatus) -> TargetHistory:
-    return replace(_history_of(app, target, running.application), shown=running)
+    return history_of(app, target, running.application, running)
 
 
-def _history_of(app: Session, target: Environment, application: str) -> TargetHistory:
+def history_of(
+    app: Session, target: Environment, application: str, running: TargetStatus | None = None
+) -> TargetHistory:
     """The history of a target, as far as people can read it."""
     name = target.metadata.name
     releases = releases_of_application(app, application)
@@ -348,7 +345,7 @@ def _history_of(app: Session, target: Environment, application: str) -> TargetHi
         for p in list_for_application(app, Promotion, application)
         if p.spec.environment_ref.name == name and promoted_application(p) == application and not p.spec.left_in
     )
-    return TargetHistory(name, target.metadata.uid, promotions, ApplicationReleases(releases))
+    return TargetHistory(name, target.metadata.uid, promotions, ApplicationReleases(releases), shown=running)
 
 
 def covering_change(

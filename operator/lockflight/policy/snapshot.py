@@ -242,6 +242,8 @@ class RelatedApplication:
     """Names of its open promotions, with their releases."""
     tested_together_in: tuple[str, ...] = ()
     """Other environments in which it was verified together with the release being promoted."""
+    rollback_ahead: Promotion | None = None
+    """For a rollback that would break it: its own, if that is moving, and so goes first."""
 
 
 @dataclass(frozen=True, slots=True)

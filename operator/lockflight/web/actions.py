@@ -206,9 +206,3 @@ def _people(needs: Sequence[RoleCount]) -> str:
 def sentence(text: str) -> str:
     """A message as a sentence of its own."""
     return f"{text[:1].upper()}{text[1:]}."
-
-
-def other_releases(visit: Visit, releases: Sequence[Release], parameter: str) -> list[Line]:
-    """Links to the same form for other releases."""
-    links = (str(visit.request.rel_url.with_query({parameter: release.metadata.name})) for release in releases)
-    return [Line(release.spec.version, link) for release, link in zip(releases, links, strict=True)]

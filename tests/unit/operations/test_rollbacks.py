@@ -1,8 +1,11 @@
 """Which way back is ordered, and which change covers it."""
 
+from dataclasses import replace
+
 from lockflight.api.environment import TargetStatus
 from lockflight.api.promotion import Action
 from lockflight.operations import rollbacks
+from lockflight.operations.consequences import read_consequences
 from lockflight.operations.rollbacks import Retreat
 from tests.unit.operations.desk import (
     ROOT,
@@ -393,9 +396,25 @@ def test_which_change_covers_todays_values(given, cover):
 def test_a_retreat_says_what_it_does():
     running = TargetStatus.model_validate(row("2.0.0"))
     assert "uninstalling" in retreat(Action.REMOVE).describe(running)
-    assert "--current-values" in retreat(pending=False).warning
-    assert retreat().warning is None
-    assert rollbacks.with_current_values(retreat(pending=False)).warning is None
+
+
+def consequences(objects, *, keeps_values=False, **options):
+    desk, target, running = at(objects)
+    chosen = rollbacks.choose_retreat(desk, target, running, **options)
+    chosen = rollbacks.with_current_values(chosen) if keeps_values else chosen
+    return "\n".join(map(str, read_consequences(desk, replace(chosen.order(target), **options))))
+
+
+def test_whoever_rolls_back_hears_which_values_return_unless_todays_are_kept():
+    values = {"release": "payments-1.0.0", "pointers": ["/limit"], "count": 1}
+    objects = [*SECOND, edited(FIRST[0], status={"returningValues": [values]})]
+    assert "--to payments-1.0.0 --current-values" in consequences(objects)
+    assert consequences(objects, keeps_values=True) == consequences(SECOND) == ""
+
+
+def test_an_emergency_hears_that_restoring_the_values_needs_no_approval():
+    assert "change chg has only changed values" in consequences(NEW_VALUES, **URGENT)
+    assert consequences(NEW_VALUES) == ""
 
 
 def test_a_deployment_has_no_way_back_across_an_irreversible_failure():
@@ -421,6 +440,4 @@ def test_whoever_rolls_back_hears_which_fix_is_lost_unless_an_emergency_change_n
     fix = {"release": "payments-2.0.0", "version": "2.0.0", "route": "Emergency", "createdAt": ago(3)}
     record = {"application": "payments", "release": fix["release"], "version": "2.0.0", "at": ago(2), "fixes": [fix]}
     for options, note in (({}, "payments-2.0.0"), (URGENT, None)):
-        desk, target, running = at([*SECOND, edited(FIRST[0], status={"fixes": [record]})])
-        rollbacks.choose_retreat(desk, target, running, **options)
-        assert says(desk.notes, note)
+        assert says(consequences([*SECOND, edited(FIRST[0], status={"fixes": [record]})], **options), note)

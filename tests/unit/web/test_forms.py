@@ -168,9 +168,9 @@ async def test_a_rollback_names_the_values_that_return_and_offers_todays(api: Ku
     api.get("Environment", "payments", "production")["status"]["returningValues"] = [returning]
     browser, before = await opened("jo"), specs(api.objects)
     page = await show(browser, path)
-    assert "The earlier values of /password (from a Secret) come back" in page.text
+    assert "brings back the earlier values of /password (from a Secret)" in page.text
     page = await show(browser, re.search(rf'href="{BASE}([^"]*)">Keep today', page.source)[1])
-    assert "come back" not in page.text
+    assert "brings back" not in page.text
     await send(browser, page, **FORMS[path])
     assert [spec["currentValues"] for spec in written(before, api.objects).values() if "environmentRef" in spec] == [
         True

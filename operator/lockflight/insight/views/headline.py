@@ -73,6 +73,7 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.VALUES_NOT_UPSTREAM: "Values not passed upstream",
         reasons.SOAKING: "Soaking",
         reasons.SOAK_NOT_MEASURED: "Soak is not measured",
+        reasons.DEPENDENT_GOES_FIRST: "Waits for another rollback",
         reasons.REQUIREMENT_CHANGING: "Dependency is deploying",
         reasons.TRAIN_NOT_DUE: "Waits for its train",
         reasons.TRAIN_MISSED: "Takes the next train",

@@ -137,6 +137,7 @@ def _review(member: Member, change: ChangeRequest, item: Item, decider: Decider,
         topics.append(passenger.why or "it did not go as planned")
     for rollback in filter(None, (rollback_under_way(member, each) for each in change.spec.environments)):
         topics.append(f"promotion {rollback.metadata.name} is to roll it back, which a closed change no longer covers")
+    topics += (each.message for each in change.status.consequences or ())
     if debts := open_debts(change):
         topics.append(f"still owes {', '.join(dict.fromkeys(each.gate for each in debts))}")
     basis = (change.metadata.uid, change.metadata.generation, len(change.status.used_by))

@@ -1,24 +1,29 @@
 """The items of the steps that move releases: promote them, raise their changes, and roll them back."""
 
-from collections.abc import Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.environment import Environment
+from lockflight.api.consequences import Consequence, ConsequenceKind
+from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.insight.views.train import Standing
 from lockflight.operations import changes, rollbacks
+from lockflight.operations.consequences import consequences_in
 from lockflight.operations.errors import CliError, InputError, NotFoundError, UnreachableError
 from lockflight.operations.objects import create, get
 from lockflight.operations.promotions import change_of, ensure_promotion, has_ended, requires_change
+from lockflight.operations.repeated_rollbacks import describe_order, rolled_back_already
 from lockflight.operations.train.holding import not_live
 from lockflight.operations.train.listing import Answers, Item, Member, Train
 from lockflight.operations.train.topics import topics_of
 from lockflight.policy.environments.absence import left_since
+from lockflight.policy.environments.rollback_order import GoingBack, all_ahead_of
 from lockflight.policy.terms.companions import can_wait_for_others, group_of, is_open
 
 _STOPPED = (Phase.ABORTED, Phase.REJECTED, Phase.FAILED, Phase.ROLLED_BACK, Phase.EXPIRED)
@@ -182,7 +187,7 @@ def _environment(member: Member, name: str) -> Environment:
 
 
 def to_roll_back(train: Train, _answers: Answers) -> Iterator[Item]:
-    """What the train has brought to production, the latest first, so that what requires others goes before them."""
+    """What the train has brought to production, in the order in which the operator rolls it back."""
     deployed = [
         (promotion.status.execution.started_at, member, promotion.spec.environment_ref.name)
         for member in on_board(train)
@@ -198,15 +203,28 @@ def to_roll_back(train: Train, _answers: Answers) -> Iterator[Item]:
     ]
     deployed.sort(key=lambda each: each[0], reverse=True)
     targets = {(member.app.namespace, member.name, environment): member for _, member, environment in deployed}
+    items, ways = list[tuple[Item, tuple[str, str]]](), defaultdict[tuple[str, str], dict[str, GoingBack]](dict)
+    listed = {key: _way_back(member, key[2]) for key, member in targets.items()}
+    along = {key for key, found in listed.items() if not isinstance(found, Item)}
     still_coming = tuple(_still_coming(train))
-    for (_, _, environment), member in targets.items():
-        try:
-            item = _rollback(member, environment)
-            yield replace(item, warnings=(*item.warnings, *still_coming)) if item.act else item
-        except UnreachableError:
-            raise
-        except CliError as error:
-            yield member.item(error.message, f"{member.name}-{environment}")
+    for (stack, name, environment), found in listed.items():
+        member = targets[stack, name, environment]
+        if isinstance(found, Item):
+            items.append((found, (stack, environment)))
+            continue
+        item = _rollback(member, environment, *found, along)
+        items.append((replace(item, warnings=(*item.warnings, *still_coming)), (stack, environment)))
+        ways[stack, environment][name] = GoingBack(
+            member.release, found[1].order(_environment(member, environment)).result
+        )
+
+    def turn(entry: tuple[Item, tuple[str, str]]) -> int:
+        there = ways[entry[1]]
+        way = there.get(entry[0].release)
+        return len(all_ahead_of(way, list(there.values()))) if way else 1
+
+    # The operator only knows of a rollback once it exists, so those that go first are created first.
+    return (item for item, _ in sorted(items, key=turn))
 
 
 def _still_coming(train: Train) -> Iterator[str]:
@@ -220,21 +238,42 @@ def _still_coming(train: Train) -> Iterator[str]:
     yield f"{names} may still start with this train: to stop that, run {hold}"
 
 
-def _rollback(member: Member, environment: str) -> Item:
-    """Raises CliError if there is no way back."""
-    app, application, target = member.app, member.release.spec.application, _environment(member, environment)
+def _way_back(member: Member, environment: str) -> tuple[TargetStatus, rollbacks.Retreat] | Item:
+    """What runs and how it goes back, or else the item that says why it does not. Raises UnreachableError."""
+    app, application = member.app, member.release.spec.application
     item = partial(member.item, name=f"{member.name}-{environment}")
-    if under_way := rollback_under_way(member, environment):
-        return replace(item(f"promotion {under_way.metadata.name} rolls it back"), is_done=True)
-    if member.passenger.standing in (Standing.ROLLED_BACK, Standing.REMOVED, Standing.HANDED_OVER):
-        return replace(item(member.passenger.why), is_done=True)
-    if member.passenger.standing is Standing.DEPLOYING:
-        command = app.command(f"abort {member.promotions[-1].metadata.name}")
-        return item(f"it is being deployed: to stop that and undo it, run {command}")
-    running = rollbacks.runs_there(app, target, application)
-    if running.release != member.name:
-        return replace(item(f"{environment} runs {running.release}"), is_done=member.passenger.has_failed)
-    retreat = rollbacks.choose_retreat(app, target, running)
+    try:
+        target = _environment(member, environment)
+        under_way = rollback_under_way(member, environment)
+        earlier = describe_order(app, target, application, under_way) if under_way else None
+        earlier = earlier or rolled_back_already(app, target, application)
+        if earlier is not None and (under_way or earlier.undone == member.name):
+            text = "; ".join(filter(None, (earlier.describe(member.view.zone), earlier.way_further(app))))
+            return replace(item(text), is_done=not earlier.has_failed)
+        if member.passenger.standing in (Standing.ROLLED_BACK, Standing.REMOVED, Standing.HANDED_OVER):
+            return replace(item(member.passenger.why), is_done=True)
+        if member.passenger.standing is Standing.DEPLOYING:
+            command = app.command(f"abort {member.promotions[-1].metadata.name}")
+            return item(f"it is being deployed: to stop that and undo it, run {command}")
+        running = rollbacks.runs_there(app, target, application)
+        if running.release != member.name:
+            return replace(item(f"{environment} runs {running.release}"), is_done=member.passenger.has_failed)
+        return running, rollbacks.choose_retreat(app, target, running)
+    except UnreachableError:
+        raise
+    except CliError as error:
+        return item(error.message)
+
+
+def _rollback(
+    member: Member,
+    environment: str,
+    running: TargetStatus,
+    retreat: rollbacks.Retreat,
+    along: Collection[tuple[str, str, str]],
+) -> Item:
+    """``along`` has the stack, the release, and the environment of each rollback on the list."""
+    app, application, target = member.app, member.release.spec.application, _environment(member, environment)
     release, change = retreat.release, retreat.change
     needs_change = change is None and requires_change(target)
 
@@ -254,14 +293,24 @@ def _rollback(member: Member, environment: str) -> Item:
 
     text = f"roll {environment} back {retreat.describe(running)}" + (f", under change {change}" if change else "")
     topics = ("no change covers its rollback anymore, so a new one has to be approved",) if needs_change else ()
-    # Returning values are no topic: a script must not end well without having rolled back.
-    alone = app.command(f"rollback {application} --env {environment}")
-    warnings: tuple[str, ...] = (f"{retreat.warning} (for this release alone: {alone})",) if retreat.warning else ()
-    basis = (running.promotion_uid, release.metadata.uid, *warnings)
-    warnings = (*warnings, *retreat.stops(app, target, running))
-    rights = (("create", CHANGE_REQUEST.plural),) if needs_change else ()
+    consequences = consequences_in(app, member.objects, retreat.order(target), member.view.zone)
+
+    def warning(each: Consequence) -> str:
+        is_of_other = each.kind in (ConsequenceKind.BREAKS_DEPENDENT, ConsequenceKind.KEEPS_RUNNING)
+        if is_of_other and (each.stack, each.release, each.environment) in along:
+            return f"{each.message}: that is on this list"
+        return str(each)
+
+    # Consequences are no topics: a script must not end well without having rolled back.
+    values = (each.message for each in consequences if each.kind is ConsequenceKind.VALUES_RETURN)
     return replace(
-        item(text), act=act, topics=topics, warnings=warnings, basis=basis, rights=rights, promotes_to=environment
+        member.item(text, f"{member.name}-{environment}"),
+        act=act,
+        topics=topics,
+        warnings=tuple(map(warning, consequences)),
+        basis=(running.promotion_uid, release.metadata.uid, *values),
+        rights=(("create", CHANGE_REQUEST.plural),) if needs_change else (),
+        promotes_to=environment,
     )
 
 

@@ -299,6 +299,13 @@ def _lineage_of_version(version: str, releases: Mapping[str, Release]) -> _Linea
     return _lineage(release, releases) if release is not None else _Lineage(version)
 
 
+def brings(release: Release, version: str, releases: Mapping[str, Release], running: Iterable[str]) -> bool:
+    """Whether ``release`` contains that version of its application, and what runs does not."""
+    everything = {**releases, release.metadata.name: release}
+    old = [_lineage_of_version(each, everything) for each in running]
+    return _is_brought(version, _lineage(release, everything), old)
+
+
 def _is_brought(version: str, new: _Lineage, running: Collection[_Lineage]) -> bool:
     return new.contains(version) and not (running and all(each.contains(version) for each in running))
 

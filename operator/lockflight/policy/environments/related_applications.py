@@ -12,6 +12,7 @@ from lockflight.policy.environments.revisions import newest_revision
 from lockflight.policy.snapshot import ApplicationReleases, RelatedApplication, TargetPromotions
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.terms.versions import in_version_range
 
 MAX_NEIGHBORS = 64
 """How many neighbors a release's status records at most."""
@@ -93,6 +94,12 @@ def related_applications(release: Release, running: Iterable[Release]) -> tuple[
 def required_version(release: Release, application: str) -> str | None:
     """The version range of ``application`` that ``release`` requires; None if it does not require it."""
     return next((row.version for row in release.spec.requires if row.application == application), None)
+
+
+def accepts(release: Release, application: str, other: Release | None) -> bool:
+    """Whether ``release`` can run beside that release of ``application``; None stands for its absence."""
+    allowed = required_version(release, application)
+    return allowed is None or (other is not None and in_version_range(other.spec.version, allowed))
 
 
 def verified_neighbors(rows: Iterable[TargetStatus], deployed_at: datetime) -> tuple[Beside, ...]:

@@ -41,6 +41,7 @@ _OPERATORS: Final = (
     reasons.SOAK_NOT_MEASURED,
     reasons.TICKET_READING_DUE,
     reasons.COMPANION_GOES_FIRST,
+    reasons.DEPENDENT_GOES_FIRST,
 )
 """Reasons that the operator resolves by itself."""
 _RENEWABLE: Final = frozenset(

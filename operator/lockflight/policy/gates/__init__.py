@@ -39,6 +39,7 @@ from lockflight.policy.gates import (
     version,
 )
 from lockflight.policy.gates.bypass import emergency_bypass, may_skip_order
+from lockflight.policy.gates.dependents_first import wait_for_dependents
 from lockflight.policy.gates.several_clusters import merge_clusters
 from lockflight.policy.gates.values_order import with_values_in_order
 from lockflight.policy.snapshot import Gate, Snapshot
@@ -84,12 +85,15 @@ def evaluate_all(s: Snapshot, now: datetime) -> tuple[NamedVerdict, ...]:
     A gate is open only if it is in all clusters of the environment.
     """
     verdicts = _evaluate_clusters(s, now, assume_approval=False)
-    return verdicts if s.companions is None else _with_companions(s, verdicts, now)
+    is_alone = s.companions is None and s.promotion.spec.action is Action.DEPLOY
+    return verdicts if is_alone else _in_turn(s, verdicts, now)
 
 
-def _with_companions(s: Snapshot, verdicts: tuple[NamedVerdict, ...], now: datetime) -> tuple[NamedVerdict, ...]:
+def _in_turn(s: Snapshot, verdicts: tuple[NamedVerdict, ...], now: datetime) -> tuple[NamedVerdict, ...]:
+    """Gate Requires also makes a promotion that could start wait for its group, or for the rollbacks ahead of it."""
+    by_gate = {each.gate: each.verdict for each in verdicts}
     try:
-        waits = together.wait_for_companions(s, {each.gate: each.verdict for each in verdicts}, now)
+        waits = together.wait_for_companions(s, by_gate, now) or wait_for_dependents(s, by_gate, now)
     except Exception as error:  # noqa: BLE001 - a gate that fails is closed, whatever the cause
         waits = _internal_error(error)
     return tuple(replace(each, verdict=waits) if waits and each.gate == reasons.REQUIRES else each for each in verdicts)

@@ -10,7 +10,7 @@ from lockflight.api.routes import RouteKind
 from lockflight.policy.changes.back_out import undoes_installation
 from lockflight.policy.changes.route import route_of
 from lockflight.policy.changes.two_lines import displaced_release, right_to_displace
-from lockflight.policy.environments.related_applications import required_version
+from lockflight.policy.environments.related_applications import accepts, required_version
 from lockflight.policy.plans.adoption import verified_or_adopted
 from lockflight.policy.snapshot import GateInput, RelatedApplication, needs_release_and_environment
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, not_applicable, passed, waiting
@@ -59,9 +59,8 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
 def _resolving(inputs: GateInput, neighbor: RelatedApplication) -> Iterator[StepObject]:
     """The open promotions of the other application after which it and this release accept each other."""
     for promotion, other in neighbor.pending_releases:
-        pairs = ((inputs.release, other), (other, inputs.release))
-        ranges = ((required_version(one, two.spec.application), two.spec.version) for one, two in pairs)
-        if all(allowed is None or in_version_range(version, allowed) for allowed, version in ranges):
+        own = inputs.release
+        if accepts(own, other.spec.application, other) and accepts(other, own.spec.application, own):
             yield StepObject(kind="Promotion", namespace=inputs.snapshot.stack, name=promotion)
 
 

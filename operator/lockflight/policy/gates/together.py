@@ -8,14 +8,21 @@ from dataclasses import replace
 from datetime import datetime
 
 from lockflight.api import reasons
-from lockflight.api.promotion import GateStatus, Outcome, Phase, WaitingFor
+from lockflight.api.promotion import Phase, WaitingFor
 from lockflight.api.release import Release
 from lockflight.policy.changes.replacement import current_train, replacement_of
 from lockflight.policy.environments.related_applications import required_version
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.commands import promote_command
-from lockflight.policy.terms.companions import Companion, Companions, Progress, closed_gates, has_ended
-from lockflight.policy.terms.gate_traits import TRAITS, Opening
+from lockflight.policy.terms.companions import (
+    Companion,
+    Companions,
+    Progress,
+    closed_gates,
+    has_ended,
+    has_opened,
+    opening_time,
+)
 from lockflight.policy.terms.internal_errors import internal_error_of
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, waiting
 from lockflight.policy.terms.versions import in_version_range
@@ -87,7 +94,7 @@ def _obstacle(s: Snapshot, companion: Companion, now: datetime) -> Verdict | Non
             waiting(reasons.COMPANION_NOT_READY, f"{subject}, whose gates are not evaluated yet: see {why}"), now
         )
     # A status is about an earlier time, above all in a forecast.
-    closed = [each for each in closed_gates(gates) if companion.checked_gates or not _has_opened(each, now)]
+    closed = [each for each in closed_gates(gates) if companion.checked_gates or not has_opened(each, now)]
     if not closed:
         return None
     message = f"{subject}, which waits for {', '.join(each.name for each in closed)}: see {why}"
@@ -95,19 +102,10 @@ def _obstacle(s: Snapshot, companion: Companion, now: datetime) -> Verdict | Non
     train = current_train(s.release, s.calendar, now) if s.release else None
     if start is not None and train is not None and start >= train.production_until:
         message += f"; with that one, the whole group misses train {train.name}; {way_out}"
-    times = [time for each in closed if (time := _opens_at(each)) is not None and time > now]
+    times = [time for each in closed if (time := opening_time(each)) is not None and time > now]
     if len(times) == len(closed):
         return replace(waiting(reasons.COMPANION_NOT_READY, message, now + RECHECK_INTERVAL), opens_at=max(times))
     return _for_people(waiting(reasons.COMPANION_NOT_READY, message), now)
-
-
-def _opens_at(gate: GateStatus) -> datetime | None:
-    is_timed = gate.name in TRAITS and TRAITS[gate.name].opens_by is not Opening.PEOPLE
-    return gate.retry_at if is_timed and gate.outcome is Outcome.WAITING else None
-
-
-def _has_opened(gate: GateStatus, now: datetime) -> bool:
-    return (time := _opens_at(gate)) is not None and time <= now
 
 
 def _for_people(verdict: Verdict, now: datetime) -> Verdict:

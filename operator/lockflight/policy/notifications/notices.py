@@ -18,6 +18,7 @@ from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.approvals.required import same_person
 from lockflight.policy.environments.outage import OUTAGE_ADVICE, outage_of
+from lockflight.policy.notifications.holds import hold_news
 from lockflight.policy.notifications.message import Item, item_id, plain
 from lockflight.policy.notifications.requests import Rule, environments_of
 from lockflight.policy.terms.services import service_of
@@ -112,7 +113,9 @@ def rule_notices(rule: Rule) -> Iterator[Item]:
     )
     command = f"lockflight -n {meta.namespace} rule approve {BY_NAME[rule.kind].short}/{meta.name} --role {{role}}"
     uncounted, numbers = status.uncounted_approvals, approval_numbers(status)
-    yield from _uncounted(about, status.approvals, uncounted, status.missing_approvals, command, numbers=numbers)
+    hold = hold_news(rule)
+    for item in _uncounted(about, status.approvals, uncounted, status.missing_approvals, command, numbers=numbers):
+        yield replace(item, title=plain(f"{item.title}: {hold[0]}"), details=(hold[1], *item.details)) if hold else item
 
 
 def outage_notice(cluster: Cluster, environments: Iterable[Environment]) -> Iterator[Item]:

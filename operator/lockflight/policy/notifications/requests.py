@@ -35,6 +35,7 @@ from lockflight.policy.changes.readiness import why_not_ready
 from lockflight.policy.changes.review import reviewing_role as reviewing_role
 from lockflight.policy.changes.route_warnings import route_warnings
 from lockflight.policy.changes.rule_steps import rule_steps
+from lockflight.policy.notifications.holds import hold_news
 from lockflight.policy.notifications.message import Item, item_id, plain
 from lockflight.policy.promotion.attesting import results_to_report
 from lockflight.policy.snapshot import EffectiveEnvironment
@@ -372,11 +373,14 @@ def promotion_requests(
 
 def rule_requests(rule: Rule) -> Iterator[Item]:
     """The approvals that a changed rule is waiting for."""
-    meta = rule.metadata
+    meta, hold = rule.metadata, hold_news(rule)
     for step in rule_steps(rule):
+        request = _request(rule, step, "rule.approvalRequested", str(meta.generation), "approve")
+        needed = f"{step.count} more as {step.who}; see the CAB page for what has changed."
         yield replace(
-            _request(rule, step, "rule.approvalRequested", str(meta.generation), "approve"),
-            details=(f"{step.count} more as {step.who}; see the CAB page for what has changed.",),
+            request,
+            title=plain(f"{request.title}: {hold[0]}") if hold else request.title,
+            details=(hold[1], needed) if hold else (needed,),
             page=("cab",),
             environments=((meta.namespace, meta.name),) if isinstance(rule, Environment) else (),
         )

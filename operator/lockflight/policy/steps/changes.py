@@ -9,6 +9,7 @@ from lockflight.api.ballots import MissingStatement
 from lockflight.api.change_records import ReviewOutcome
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import find
+from lockflight.api.consequences import ConsequenceKind
 from lockflight.api.environment_rules import RATIFICATION, REVIEW, Debt
 from lockflight.api.next_steps import DELIVERY_TEAM, REQUESTER, NextStep, StepAction
 from lockflight.api.promotion import Action, Promotion
@@ -318,6 +319,33 @@ def rollbacks_to_repeat(change: ChangeRequest, release: Release, objects: Object
                 why=f"promotion {last.metadata.name} ended {last.status.phase}; the change still covers a rollback",
                 command=_command_to_repeat(last, release, change),
             )
+
+
+def rollbacks_elsewhere(change: ChangeRequest, now: datetime) -> list[NextStep]:
+    """While the change covers its rollback: where it has left a release that another region has rolled back."""
+    until = review_waits_until(change)
+    if until is None or now >= until:
+        return []
+    return [
+        step(
+            StepAction.REPAIR,
+            DELIVERY_TEAM,
+            f"roll back {each.release} in {each.environment}, too, if it has the same fault there",
+            change,
+            why=f"{each.message}; change {change.metadata.name} still covers that rollback",
+            command=each.command,
+            by=until,
+        )
+        for each in change.status.consequences or ()
+        if each.kind is ConsequenceKind.STILL_RUNS
+    ]
+
+
+def unless_harmful(review: NextStep, rollbacks: Sequence[NextStep]) -> list[NextStep]:
+    """A review would end the cover of the ``rollbacks_elsewhere``, so it is only named if it is overdue earlier."""
+    if not rollbacks:
+        return [review]
+    return [review.with_fields(later=True)] if review.at is None else []
 
 
 def _command_to_repeat(rollback: Promotion, release: Release, change: ChangeRequest) -> str:

@@ -73,6 +73,12 @@ def removal_flags(options: RemovalOptions | None) -> str:
     return " --keep-running" + "".join(f" --writer {shlex.quote(line)}" for line in options.writers or ())
 
 
+def unhold_environment_command(namespace: str, environment: str, application: str = "") -> str:
+    """The command that ends the hold of an environment, or of one application there."""
+    command = f"lockflight -n {namespace} unhold --env {environment}"
+    return f"{command} --application {application}" if application else command
+
+
 def plan_command(stack: str, release: str, environment: str) -> str:
     """The command that shows all steps of a release to an environment."""
     return f"lockflight -n {stack} plan {release} --env {environment}"

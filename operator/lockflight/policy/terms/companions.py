@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import datetime
 from enum import Enum, auto
 from typing import Final
 
@@ -12,6 +13,7 @@ from lockflight.api.common import ChangeType
 from lockflight.api.environment import TargetStatus
 from lockflight.api.promotion import Action, GateStatus, Outcome, Phase, Promotion
 from lockflight.api.release import Release
+from lockflight.policy.terms.gate_traits import TRAITS, Opening
 from lockflight.policy.terms.versions import version_order
 
 _VERIFIED: Final = (Phase.SUCCEEDED, Phase.AWAITING_SIGN_OFF)
@@ -154,3 +156,14 @@ def closed_gates(gates: Iterable[GateStatus]) -> list[GateStatus]:
     """The gates that keep a release from starting once its turn has come. The order answers for gate Requires."""
     closed = (each for each in gates if each.outcome not in (Outcome.PASSED, Outcome.NOT_APPLICABLE))
     return [each for each in closed if each.name != reasons.REQUIRES or each.reason == reasons.CANNOT_EVALUATE]
+
+
+def opening_time(gate: GateStatus) -> datetime | None:
+    """When a closed gate opens by itself, if it does."""
+    is_timed = gate.name in TRAITS and TRAITS[gate.name].opens_by is not Opening.PEOPLE
+    return gate.retry_at if is_timed and gate.outcome is Outcome.WAITING else None
+
+
+def has_opened(gate: GateStatus, now: datetime) -> bool:
+    """Whether that time has come since the status was written."""
+    return (time := opening_time(gate)) is not None and time <= now

@@ -7,6 +7,7 @@ from typing import Final
 from aiohttp import web
 
 from lockflight.api.change_records import Incident, IncidentSeverity
+from lockflight.api.consequences import ConsequenceKind
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.api.promotion import Action as PromotionAction
@@ -14,21 +15,29 @@ from lockflight.api.release import Release
 from lockflight.insight.stack_objects import StackObjects
 from lockflight.operations import changes, emergencies, rollbacks
 from lockflight.operations.builds import Scope
+from lockflight.operations.consequences import consequences_in
 from lockflight.operations.objects import get
 from lockflight.operations.promotions import ensure_promotion, requires_change
+from lockflight.operations.repeated_rollbacks import EarlierOrder, rolled_back_already, waiting_rollback
 from lockflight.operations.stacks import read_stack
+from lockflight.policy.account.consequences import Order
 from lockflight.policy.calendar.freezes import freezes_for_target
 from lockflight.policy.calendar.windows import Target
 from lockflight.policy.environments.migrations import may_follow
 from lockflight.policy.terms.versions import version_order
 from lockflight.web import actions, change_fields, forms
 from lockflight.web.actions import Action
+from lockflight.web.consequences import warnings_of
 from lockflight.web.forms import Field, FieldError, Form, Line, Values
 from lockflight.web.pages.promote import ROLLBACK_FIELDS, rollback_plan
 from lockflight.web.session import PageSession
 from lockflight.web.visit import Visit
 
 _MAX_OTHERS: Final = 5
+_MARKS: Final = {
+    ConsequenceKind.WAS_TAKEN_BACK: "taken back before",
+    ConsequenceKind.CONTAINS_ROLLED_BACK: "contains a rolled-back version",
+}
 _REASON: Final = Field("reason", "Why is it rolled back?", "textarea", help="The audit trail keeps it.")
 _CHANGE_FIELDS: Final = (replace(_REASON, required=True), change_fields.ASSESSMENT)
 
@@ -50,8 +59,11 @@ async def _rollback_form(visit: Visit, values: Values) -> Form:
 
     def prepare(app: PageSession) -> Action:
         target, objects = get(app, Environment, environment), read_stack(app, app.root, scope=Scope(application))
+        if (earlier := _rolled_back_already(visit, app, target, application)) is not None:
+            return Action(_ordered_before(visit, title, earlier))
         running = rollbacks.runs_there(app, target, application)
         retreat, others = _way_back(visit, app, target, running)
+        waiting = waiting_rollback(app, target, retreat.release, retreat.action)
         release, change, is_chosen = retreat.release, retreat.change, bool(visit.request.query.get("to"))
         request = rollbacks.RollbackRequest(retreat.action, release, target)
         is_direct = not request.removes and (not is_chosen or change is not None)
@@ -75,7 +87,9 @@ async def _rollback_form(visit: Visit, values: Values) -> Form:
 
         promotion = write(app, actions.placeholders(fields))
         if not app.api.writes:
-            return Action(_under_way(visit, title, stack, promotion))
+            return Action(
+                _ordered_before(visit, title, waiting) if waiting else _under_way(visit, title, stack, promotion)
+            )
         happens = [_goes_back(retreat, running, environment)]
         if change is not None:
             namespace, _, name = change.rpartition("/")
@@ -93,9 +107,9 @@ async def _rollback_form(visit: Visit, values: Values) -> Form:
             button=f"{'Uninstall' if request.removes else 'Roll back to'} {release.spec.version}",
             fields=fields,
             happens=happens,
-            warnings=[*_returning_values(visit, retreat), *map(Line, retreat.stops(app, target, running))],
+            warnings=list(warnings_of(visit, app, objects, retreat.order(target))),
             missing=actions.still_missing(visit, app, objects, release, promotion, ran_before=is_direct),
-            others=actions.other_releases(visit, others, "to"),
+            others=_other_versions(visit, app, objects, retreat.order(target), others),
             basis=[change, actions.basis_of(app, release, target)],
             is_dangerous=True,
             command=app.command(f"rollback {application} --env {environment}{options} --reason WHY"),
@@ -120,21 +134,25 @@ async def _emergency_form(visit: Visit, values: Values) -> Form:
 
     def prepare(app: PageSession) -> Action:
         target, objects = get(app, Environment, environment), read_stack(app, app.root, scope=Scope(application))
+        if not fix and (earlier := _rolled_back_already(visit, app, target, application)) is not None:
+            return Action(_ordered_before(visit, title, earlier))
         running = rollbacks.runs_there(app, target, application)
         if fix:
             release, others = _fix(app, objects, target, fix, running)
             action, effect = PromotionAction.DEPLOY, _replaces(release, running, environment)
             plan = changes.possible_draft(app, release, target).get("rollbackPlan")
             command = app.command(f"emergency deploy {fix} --env {environment} --incident INCIDENT")
-            warnings = []
+            order = Order(action=action, release=release, environment=environment)
         else:
             retreat, others = _way_back(visit, app, target, running, is_emergency=True)
+            if (waiting := waiting_rollback(app, target, retreat.release, retreat.action)) is not None:
+                return Action(_ordered_before(visit, title, waiting, "; to order it anew, abort that first"))
             release, action, effect = retreat.release, retreat.action, _goes_back(retreat, running, environment)
             plan = rollbacks.plan_to_undo(app, rollbacks.RollbackRequest(action, release, target))
             command = app.command(f"emergency rollback {application} --env {environment} --incident INCIDENT")
             command += "" if action is PromotionAction.REMOVE else f" --to {release.metadata.name}"
             command += " --current-values" if current_values else ""
-            warnings = [*_returning_values(visit, retreat), *map(Line, retreat.stops(app, target, running))]
+            order = retreat.order(target)
         fields = [*_incident_fields(visit, objects, release, target), *(() if plan else ROLLBACK_FIELDS)]
 
         def emergency(app: PageSession, values: Values) -> emergencies.Emergency:
@@ -175,9 +193,9 @@ async def _emergency_form(visit: Visit, values: Values) -> Form:
                 *(Line(f"It is first promoted to {each}, in place of what is tested there.") for each in way),
                 effect,
             ],
-            warnings=warnings,
+            warnings=list(warnings_of(visit, app, objects, replace(order, is_emergency=True))),
             missing=actions.still_missing(visit, app, objects, release, promotion),
-            others=actions.other_releases(visit, others, "deploy" if fix else "to"),
+            others=_other_versions(visit, app, objects, order, others),
             basis=actions.basis_of(app, release, target),
             is_dangerous=True,
             command=command,
@@ -209,12 +227,33 @@ def _wants_current_values(visit: Visit) -> bool:
     return visit.request.query.get("values") == "current"
 
 
-def _returning_values(visit: Visit, retreat: rollbacks.Retreat) -> list[Line]:
-    if retreat.returning is None:
-        return []
-    warning = Line(f"The earlier values of {retreat.returning} come back.")
-    link = str(visit.request.rel_url.update_query(values="current"))
-    return [warning] if retreat.release.spec.adopts else [warning, Line("Keep today's values instead.", link)]
+def _other_versions(
+    visit: Visit, app: PageSession, objects: StackObjects, order: Order, releases: Sequence[Release]
+) -> list[Line]:
+    """Links to the same form for other releases, each marked if it has a rollback in its past."""
+    is_fix, lines = order.action is PromotionAction.DEPLOY, []
+    for release in releases:
+        other = replace(order, release=release, action=order.action if is_fix else PromotionAction.ROLLBACK)
+        kinds = {each.kind for each in consequences_in(app, objects, other)}
+        mark = next((f" ({text})" for kind, text in _MARKS.items() if kind in kinds), "")
+        link = visit.request.rel_url.with_query({"deploy" if is_fix else "to": release.metadata.name})
+        lines.append(Line(release.spec.version + mark, str(link)))
+    return lines
+
+
+def _rolled_back_already(visit: Visit, app: PageSession, target: Environment, application: str) -> EarlierOrder | None:
+    name = visit.request.query.get("to")
+    to = get(app, Release, name) if name else None
+    is_own = to is None or to.spec.application == application
+    return rolled_back_already(app, target, application, to) if is_own else None
+
+
+def _ordered_before(visit: Visit, title: str, earlier: EarlierOrder, more: str = "") -> Form:
+    meta, further = earlier.promotion.metadata, earlier.further
+    back = Line(f"promotion {meta.name}", visit.link("promotions", meta.namespace, meta.name))
+    others = [further] if further is not None and earlier.promotion.spec.action is PromotionAction.ROLLBACK else []
+    links = [Line(r.spec.version, str(visit.request.rel_url.with_query(to=r.metadata.name))) for r in others]
+    return Form(title=title, back=back, refusal=earlier.describe(visit.zone) + more, others=links)
 
 
 def _fix(

@@ -11,7 +11,6 @@ from lockflight.api.common import ChangeType, Tier
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import CHANGE_REQUEST, PROMOTION
 from lockflight.api.promotion import Action as PromotionAction
-from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.routes import Replacement
 from lockflight.api.standardchange import StandardChange
@@ -20,9 +19,10 @@ from lockflight.operations.builds import Scope
 from lockflight.operations.dead_ends import Foresight, Prospect
 from lockflight.operations.errors import CliError
 from lockflight.operations.objects import create, edit, get
-from lockflight.operations.promotions import ensure_promotion, setbacks
+from lockflight.operations.promotions import ensure_promotion
 from lockflight.operations.replacements import find_replacement, group_of_candidate
 from lockflight.operations.stacks import read_stack
+from lockflight.policy.account.consequences import Order
 from lockflight.policy.changes.answers import last_rejected, rejecting_entry
 from lockflight.policy.changes.bulk import change_name_in_stack
 from lockflight.policy.changes.lifecycle import missing_statements
@@ -31,6 +31,7 @@ from lockflight.policy.terms.rights import APPROVAL_ROLES
 from lockflight.web import actions, change_fields, forms
 from lockflight.web.actions import Action
 from lockflight.web.change_fields import rollback_plan as rollback_plan
+from lockflight.web.consequences import warnings_of
 from lockflight.web.forms import Field, Form, Line, Values
 from lockflight.web.person import Right
 from lockflight.web.session import PageSession
@@ -164,10 +165,9 @@ class _Promoting:
         return self._visit.link("changes", namespace or self._stack, name) if is_readable else None
 
     def _warnings(self, app: PageSession) -> Iterator[Line]:
-        visit, version = self._visit, self._release.spec.version
-        promotions = tuple(self._objects.store.list(Promotion, self._stack))
-        for fate in setbacks(app, self._release, self._environment, promotions):
-            yield Line(f"{version} was in {self._environment} before.", detail=fate.explain(visit.zone, visit.now))
+        visit = self._visit
+        order = Order(action=PromotionAction.DEPLOY, release=self._release, environment=self._environment)
+        yield from warnings_of(visit, app, self._objects, order)
         for name, refusal in self._spent.items() if self._raises else ():
             detail = actions.sentence(refusal.verdict.message)
             yield Line(f"Change {name} cannot be used, so this needs a new one.", self._link_to(name), detail)

@@ -29,6 +29,7 @@ from lockflight.policy.changes.pauses import has_unseen_end_of_hold
 from lockflight.policy.promotion.change_decision import ChangeDecision, decide_change
 from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
+from lockflight.workflow.change.consequences import with_consequences
 from lockflight.workflow.change.debts import debts_owed_again
 from lockflight.workflow.change.gather import (
     gather_change,
@@ -99,7 +100,8 @@ async def write_change(deps: Deps, change: ChangeRequest, decision: ChangeDecisi
     if has_unseen_end_of_hold(change):
         # Only the status before this write tells whether the last edit has ended it.
         await trail.seal_events_of_change(deps, change)
-    status = with_next_steps(deps, change, await with_past(deps, change, decision.status))
+    status = with_consequences(deps, change, await with_past(deps, change, decision.status))
+    status = with_next_steps(deps, change, status)
     written = await write_unless_used(deps, change, status)
     if written is None:
         return deps.clock.now() + AFTER_USE

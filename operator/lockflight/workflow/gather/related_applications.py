@@ -17,6 +17,7 @@ from lockflight.policy.environments.related_applications import (
     verified_neighbors,
     verified_together_in,
 )
+from lockflight.policy.environments.rollback_order import GoingBack, ahead_of, is_moving
 from lockflight.policy.environments.targets import revisions_from_status
 from lockflight.policy.environments.waves import environment_targets, promotions_in
 from lockflight.policy.snapshot import RelatedApplication, Snapshot
@@ -37,7 +38,37 @@ async def read_neighbors(deps: Deps, s: Snapshot, *, fresh: bool) -> Mapping[str
         return {}
     names = _related_applications(deps, s, s.release, s.environment)
     neighbors = await asyncio.gather(*(_read_neighbor(deps, s, s.environment, name, fresh=fresh) for name in names))
-    return {n.application: n for n in neighbors}
+    ahead = _rollbacks_ahead(deps, s.promotion, s.environment) if neighbors else {}
+    return {n.application: replace(n, rollback_ahead=ahead.get(n.application)) for n in neighbors}
+
+
+def _rollbacks_ahead(context: ReadContext, own: Promotion, environment: Environment) -> dict[str, Promotion]:
+    """By application: the rollbacks that go before a rollback or a removal that has not begun."""
+    if own.spec.action is Action.DEPLOY or own.status.execution is not None:
+        return {}
+    store, stack, ways = context.store, environment.metadata.namespace, dict[GoingBack, Promotion]()
+    # The promotions of its dependents are tracked. The others only matter for a cycle, and the wait is bounded.
+    with store.without_tracking():
+        listed = store.by_index(Promotion, Index.PROMOTIONS_INTO, stack, environment.metadata.name)
+        others = (each for each in listed if each.spec.action is not Action.DEPLOY and is_moving(each, context.now()))
+        for promotion in (own, *(each for each in others if each.metadata.uid != own.metadata.uid)):
+            if (way := _going_back(context, promotion, environment)) is not None:
+                ways[way] = promotion
+    own_way = next((way for way, promotion in ways.items() if promotion is own), None)
+    return {each.running.spec.application: ways[each] for each in ahead_of(own_way, list(ways))} if own_way else {}
+
+
+def _going_back(context: ReadContext, promotion: Promotion, environment: Environment) -> GoingBack | None:
+    """None if it leaves the release running."""
+    stack, name = environment.metadata.namespace, promotion.spec.release_ref.name
+    release = context.store.get(Release, stack, name)
+    if release is None or promotion.spec.removal is not None:
+        return None
+    if promotion.spec.action is Action.REMOVE:
+        return GoingBack(release, None)
+    rows = (row for row in running_targets(context, environment) if row.application == release.spec.application)
+    running = next((context.store.get(Release, stack, row.release) for row in rows if row.release != name), None)
+    return GoingBack(running, release) if running is not None else None
 
 
 def neighbors_from_status(context: ReadContext, s: Snapshot) -> Mapping[str, RelatedApplication]:

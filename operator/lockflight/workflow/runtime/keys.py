@@ -389,7 +389,7 @@ def _promotion(promotion: Promotion) -> object:
     return (
         status.phase,
         gates_seen_by_peers(promotion) if waiting else (),
-        any(each.reason in reasons.WAITS_FOR_COMPANIONS for each in status.gates),
+        any(each.reason in (*reasons.WAITS_FOR_COMPANIONS, reasons.DEPENDENT_GOES_FIRST) for each in status.gates),
         gates_closed_despite_approval(promotion),
         status.sign_offs,
         status.uncounted_sign_offs,

@@ -1,0 +1,140 @@
+"""Notices that a rollback was ordered already, so that a second order does no more than the first."""
+
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import UTC, datetime, tzinfo
+
+from lockflight.api.environment import Environment
+from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.release import Release
+from lockflight.operations.builds import list_for_application
+from lockflight.operations.errors import CliError
+from lockflight.operations.promotions import check_existing_promotion
+from lockflight.operations.rollbacks import earlier_releases, history_of, runs_there
+from lockflight.operations.session import Session
+from lockflight.policy.account.statements import moment
+from lockflight.policy.environments.fates import Fates
+from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.terms.companions import has_ended
+from lockflight.policy.terms.progress import execution_start, is_in_all_clusters
+
+
+@dataclass(frozen=True, slots=True)
+class EarlierOrder:
+    """A rollback that somebody has ordered, and that waits, is being applied, or has brought what runs."""
+
+    promotion: Promotion
+    application: str
+    undone: str | None
+    """The release that it takes back, if that is known."""
+    by: str
+    at: datetime | None
+    further: Release | None = None
+    """The release before the one to which it returns."""
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether it was applied, and did not pass its checks."""
+        return has_ended(self.promotion) and self.promotion.status.phase is not Phase.SUCCEEDED
+
+    def describe(self, zone: tzinfo | None = UTC) -> str:
+        """Who has rolled what back, and when."""
+        spec, status, name = self.promotion.spec, self.promotion.status, self.promotion.metadata.name
+        subject, to = (
+            f"release {self.undone}" if self.undone else f"application {self.application}",
+            spec.release_ref.name,
+        )
+        way = " by uninstalling it" if spec.action is Action.REMOVE else f" to {to}"
+        way = " to its earlier values" if spec.action is Action.ROLLBACK and self.undone == to else way
+        order = f"{self.by} on {moment(self.at, zone)}" if self.at else self.by
+        order += f" ({spec.reason})" if spec.reason else ""
+        place = f"in {spec.environment_ref.name}{way}"
+        if has_ended(self.promotion):
+            failure = f", but promotion {name} ended {status.phase}" if self.has_failed else ""
+            return f"{subject} was already rolled back {place}, {order}{failure}"
+        state = "has not started yet" if status.execution is None else f"is {status.phase}"
+        return f"{subject} is already being rolled back {place}, ordered {order}: promotion {name} {state}"
+
+    def way_further(self, app: Session, command: str = "rollback", options: str = "") -> str | None:
+        """How to go further back with that ``command``; None after an uninstall."""
+        if self.promotion.spec.action is Action.REMOVE:
+            return None
+        if self.further is None:
+            return "--to goes further back, but no earlier release was verified there"
+        place = f"{self.application} --env {self.promotion.spec.environment_ref.name}"
+        return f"to go further back, run {app.command(f'{command} {place} --to {self.further.metadata.name}{options}')}"
+
+
+def rolled_back_already(
+    app: Session, target: Environment, application: str | None, to: Release | None = None
+) -> EarlierOrder | None:
+    """The rollback that has changed the target last, unless it has to be repeated, or ``to`` asks for another one.
+
+    Without ``application``, it is about the only one that runs, or that ran.
+    """
+    names = {each.application for each in target.status.targets or target.status.removed_targets or ()}
+    application = to.spec.application if to else application or (names.pop() if len(names) == 1 else None)
+    if application is None:
+        return None
+    running = None
+    with suppress(CliError):
+        running = runs_there(app, target, application)
+    history = history_of(app, target, application, running)
+    last = history.last_change()
+    if last is None or not last.rolls_back:
+        return None
+    status, is_complete = last.status, running is not None and running.components is None
+    if status.phase is not Phase.SUCCEEDED and (has_ended(last) or last.spec.abort):
+        # One that has only failed its checks has left nothing to roll back.
+        is_applied = running is not None and running.promotion_uid == last.metadata.uid and is_in_all_clusters(status)
+        if to is not None or not (is_applied and is_complete and last.spec.action is Action.ROLLBACK):
+            return None
+    # After drift, for example, the same release may be restored again.
+    same = check_existing_promotion(app, to, target, Action.ROLLBACK, None) if to and _leads_to(last, to) else None
+    if to is not None and (same is None or same.metadata.uid != last.metadata.uid):
+        return None
+    return describe_order(app, target, application, last)
+
+
+def waiting_rollback(app: Session, target: Environment, release: Release, action: Action) -> EarlierOrder | None:
+    """The order for the same way back that has not started."""
+    wanted, application = (release.metadata.name, target.metadata.name, action), release.spec.application
+    for each in list_for_application(app, Promotion, application):
+        is_same = (each.spec.release_ref.name, each.spec.environment_ref.name, each.spec.action) == wanted
+        is_open = not (has_ended(each) or each.spec.abort or each.spec.removal)
+        if is_same and is_open and each.status.execution is None:
+            return describe_order(app, target, application, each)
+    return None
+
+
+def describe_order(app: Session, target: Environment, application: str, rollback: Promotion) -> EarlierOrder:
+    """The order behind a rollback of the application."""
+    history, further = history_of(app, target, application), None
+    with suppress(CliError):
+        earlier = earlier_releases(app, target, runs_there(app, target, application))
+        # Until it is applied, its own release is among them.
+        names, own = [each.metadata.name for each in earlier], rollback.spec.release_ref.name
+        further = next(iter(earlier[names.index(own) + 1 :] if own in names else earlier), None)
+    return _order(rollback, application, history, further)
+
+
+def _leads_to(rollback: Promotion, release: Release) -> bool:
+    return rollback.spec.action is Action.ROLLBACK and rollback.spec.release_ref.name == release.metadata.name
+
+
+def _order(rollback: Promotion, application: str, history: TargetHistory, further: Release | None) -> EarlierOrder:
+    meta = rollback.metadata
+    fates = Fates((*history.promotions, *history.releases.values()))
+    # Until it is applied, what it takes back is what runs. A rollback of values takes back no release.
+    before = [
+        each
+        for each in fates.of_application(meta.namespace, application, history.environment)
+        if each.promotion is None
+        or rollback.status.execution is None
+        or (each.promotion.metadata.uid != meta.uid and execution_start(each.promotion) <= execution_start(rollback))
+    ]
+    undone = fates.undone_by(rollback) or [each for each in before if each.runs] or before
+    is_automatic = any(each.status.watch and each.status.watch.rollback == meta.name for each in history.promotions)
+    by = "after a failed watch period" if is_automatic else f"by {meta.creator or 'an unknown user'}"
+    at = rollback.status.finished_at or meta.creation_timestamp
+    return EarlierOrder(rollback, application, undone[-1].release if undone else None, by, at, further)

@@ -1,0 +1,22 @@
+"""The consequences of an order, as the warnings of a form."""
+
+from collections.abc import Iterator
+
+from lockflight.api.consequences import ConsequenceKind
+from lockflight.insight.stack_objects import StackObjects
+from lockflight.operations.consequences import consequences_in
+from lockflight.policy.account.consequences import Order
+from lockflight.web.forms import Line
+from lockflight.web.session import PageSession
+from lockflight.web.visit import Visit
+
+
+def warnings_of(visit: Visit, app: PageSession, objects: StackObjects, order: Order) -> Iterator[Line]:
+    """Each with its command. A message may begin with a name, so it keeps its case."""
+    for each in consequences_in(app, objects, order, visit.zone):
+        if each.kind is not ConsequenceKind.VALUES_RETURN:
+            yield Line(f"{each.message}.", detail=each.command or "")
+            continue
+        yield Line(f"{each.message[:1].upper()}{each.message[1:]}.")
+        if not order.release.spec.adopts:
+            yield Line("Keep today's values instead.", str(visit.request.rel_url.update_query(values="current")))
