@@ -58,7 +58,8 @@ async def rotated(fake: FakeWorld) -> FakeWorld:
 
 async def test_the_command_and_the_result_name_them_and_nothing_shows_them(rotated: FakeWorld) -> None:
     said = await jo(rotated, "rollback payments --env production")
-    assert f"{NAMED}: to keep today's, roll back with --current-values" in said
+    assert f"{NAMED}, unless it keeps today's: lockflight" in said
+    assert "--current-values" in said
     assert live(rotated) == ("1.0.0", "revoked-one")
     assert NAMED in await rotated.succeeded_message(ROLLBACK)
     assert "-one" not in said + str(rotated.cluster.all_raw())

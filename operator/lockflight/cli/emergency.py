@@ -1,7 +1,6 @@
 """``emergency rollback``, ``deploy``, and ``remove``: create all objects for an emergency with one command."""
 
 import re
-import shlex
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -132,14 +131,10 @@ def rollback(app: App, *, environment: str, application: str | None, to: str | N
             _show_earlier_order(app, waiting, target, given)
             return
         # The same emergency is shown again. A rollback under another change has to be aborted first.
-        note_earlier_order(app, waiting, *_further(given))
+        note_earlier_order(app, waiting, given["incident"])
     if retreat.action is Action.REMOVE:
         output.note(f"the rollback plan of {retreat.release.metadata.name} is to uninstall it; its data stays")
     _take_back(app, retreat.order(target), target, given)
-
-
-def _further(given: Mapping[str, Any]) -> tuple[str, str]:
-    return "emergency rollback", f" --incident {shlex.quote(given['incident'])}"
 
 
 def _change_behind(app: App, order: EarlierOrder) -> ChangeRequest | None:
@@ -151,7 +146,7 @@ def _change_behind(app: App, order: EarlierOrder) -> ChangeRequest | None:
 
 
 def _show_earlier_order(app: App, earlier: EarlierOrder, target: Environment, given: Mapping[str, Any]) -> None:
-    note_earlier_order(app, earlier, *_further(given))
+    note_earlier_order(app, earlier, given["incident"])
     check_same_values(app, earlier.promotion, current_values=given["current_values"])
     change = _change_behind(app, earlier)
     promotion = app.api.get(PROMOTION, app.namespace, earlier.promotion.metadata.name)

@@ -59,9 +59,9 @@ def agrees(app: App, order: Order, question: str, *, yes: bool, always_asks: boo
     return True
 
 
-def note_earlier_order(app: App, earlier: EarlierOrder, command: str = "rollback", options: str = "") -> None:
+def note_earlier_order(app: App, earlier: EarlierOrder, incident: str | None = None) -> None:
     """Say that the rollback was ordered already. Raises CliError if it has failed its checks."""
-    why, further = app.command(f"why {earlier.promotion.metadata.name}"), earlier.way_further(app, command, options)
+    why, further = app.command(f"why {earlier.promotion.metadata.name}"), earlier.way_further(app, incident)
     if earlier.has_failed:
         raise CliError(earlier.describe(), advice="; ".join(filter(None, (f"see {why}", further))))
     output.note(earlier.describe())

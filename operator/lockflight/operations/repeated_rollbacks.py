@@ -1,5 +1,6 @@
 """Notices that a rollback was ordered already, so that a second order does no more than the first."""
 
+import shlex
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, tzinfo
@@ -55,14 +56,16 @@ class EarlierOrder:
         state = "has not started yet" if status.execution is None else f"is {status.phase}"
         return f"{subject} is already being rolled back {place}, ordered {order}: promotion {name} {state}"
 
-    def way_further(self, app: Session, command: str = "rollback", options: str = "") -> str | None:
-        """How to go further back with that ``command``; None after an uninstall."""
+    def way_further(self, app: Session, incident: str | None = None) -> str | None:
+        """How to go further back, as an emergency if there is an ``incident``; None after an uninstall."""
         if self.promotion.spec.action is Action.REMOVE:
             return None
         if self.further is None:
             return "--to goes further back, but no earlier release was verified there"
-        place = f"{self.application} --env {self.promotion.spec.environment_ref.name}"
-        return f"to go further back, run {app.command(f'{command} {place} --to {self.further.metadata.name}{options}')}"
+        environment, to = self.promotion.spec.environment_ref.name, self.further.metadata.name
+        again = f"rollback {self.application} --env {environment} --to {to}"
+        again = f"emergency {again} --incident {shlex.quote(incident)}" if incident else f"{again} --reason WHY"
+        return f"to go further back, run {app.command(again)}"
 
 
 def rolled_back_already(

@@ -27,6 +27,7 @@ MENTIONS = {
     "admission/protection.py": ("^'kubectl -n x1 patch '$",),
     "insight/documents/cover.py": (r"\(lockflight audit [a-z-]+\)",),
     "insight/views/agenda.py": ("which lockflight rule approve shows",),
+    "workflow/gather/surroundings.py": ("^lockflight -n x1 x1$",),
     "web/entrance.py": ("^lockflight ui$",),
 }
 """Patterns of words that name a command, or begin one, and are not printed for the reader to run."""

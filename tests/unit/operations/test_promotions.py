@@ -5,7 +5,9 @@ import pytest
 from lockflight.api.promotion import Action
 from lockflight.api.removals import RemovalOptions
 from lockflight.operations import promotions
+from lockflight.operations.consequences import read_consequences
 from lockflight.operations.errors import AlreadyExistsError, CliError, ForbiddenError
+from lockflight.policy.account.consequences import Order
 from tests.unit.operations.desk import (
     CAB,
     ROOT,
@@ -264,10 +266,10 @@ def test_who_deploys_a_release_again_hears_that_it_was_removed():
         promotion("2.0.0", 9, place="uat"),
         promotion("2.0.0", 1, name="removal", spec={"action": "Remove"}),
     ]
-    for objects, options, note in ((removed, {}, "Removed"), (removed, BACK, None), (EMPTY, {}, None)):
+    for objects, note in ((removed, "Removed"), (EMPTY, None)):
         desk = Desk(*objects, **BLIND)
-        promote(desk, **options)
-        assert says(desk.notes, note)
+        order = Order(action=Action.DEPLOY, release=desk.read("Release", "payments-2.0.0"), environment="production")
+        assert says("".join(map(str, read_consequences(desk, order))), note)
 
 
 @cases(

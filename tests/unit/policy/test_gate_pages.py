@@ -13,7 +13,18 @@ from lockflight.api.promotion import Outcome
 from lockflight.policy import upstream
 from lockflight.policy.changes import emergency, giving_way, standard, strategies
 from lockflight.policy.environments import clusters, revisions, starting_point, waves
-from lockflight.policy.gates import GATES, crashes, fixes, rejections, reviews, scans, together, unplaced, values_order
+from lockflight.policy.gates import (
+    GATES,
+    crashes,
+    dependents_first,
+    fixes,
+    rejections,
+    reviews,
+    scans,
+    together,
+    unplaced,
+    values_order,
+)
 from lockflight.policy.plans import add_ons, adoption, plan
 from lockflight.policy.provenance import judgment
 from lockflight.policy.source import claims
@@ -36,7 +47,7 @@ ALSO = {
     reasons.ORDER: (upstream, rejections, values_order, adoption.adopted_elsewhere, starting_point.refuse_adoption),
     reasons.SOAK: (crashes,),
     reasons.HOLD: (unplaced,),
-    reasons.REQUIRES: (together,),
+    reasons.REQUIRES: (together, dependents_first),
     reasons.CONCURRENCY: (giving_way,),
     reasons.VERSION: (fixes,),
     reasons.SOURCE: (claims,),

@@ -11,7 +11,6 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.standardchange import StandardChange
-from lockflight.policy.account.consequences import consequence_statements
 from lockflight.policy.account.content import content_statements
 from lockflight.policy.account.outcome import fate_statements, outcome_statements
 from lockflight.policy.account.request import (
@@ -57,7 +56,6 @@ def account_of(  # noqa: PLR0913
         *outcome_statements(change, stages, zone, stack),
         *fate_statements(fates, story, zone),
         *request_statements(change, zone, stack),
-        *consequence_statements(change, stack),
         *checklist(change, stages, story, zone, by_author=by_author),
         *content_statements(change, release, stack),
         *setback_statements(change, story, release, zone, stack),

@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta, tzinfo
-from typing import Final, Protocol
+from typing import Protocol
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
@@ -18,7 +18,6 @@ from lockflight.api.fixes import TakenBack
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
 from lockflight.api.removals import RemovalOptions
-from lockflight.policy.account.statements import Part, Statement, Weight
 from lockflight.policy.approvals.coverage import brings
 from lockflight.policy.changes.fixes.acceptance import is_stopped_by
 from lockflight.policy.changes.fixes.record import losses_shown
@@ -30,14 +29,6 @@ from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.commands import removal_flags, unhold_environment_command
 from lockflight.policy.terms.services import service_of
 from lockflight.policy.terms.versions import version_order
-
-_LABELS: Final = {
-    Kind.HELD: "Held",
-    Kind.BREAKS_DEPENDENT: "Breaks",
-    Kind.LACKS_REQUIREMENT: "Requires",
-    Kind.KEEPS_RUNNING: "Goes on running",
-    Kind.STILL_RUNS: "Rolled back elsewhere",
-}
 
 
 class Surroundings(Protocol):
@@ -141,15 +132,6 @@ def left_running(release: Release, environment: str, around: Surroundings) -> It
         message = f"{name} still runs in {environment}, but no longer in {fate.environment}. {fate.explain()[:512]}"
         command = around.command(f"rollback {application} --env {environment} --reason WHY")
         yield _consequence(Kind.STILL_RUNS, around.stack, environment, message, command, name)
-
-
-def consequence_statements(change: ChangeRequest, stack: str | None) -> Iterator[Statement]:
-    """What the operator has found. Each is a reason to discuss the change."""
-    for each in change.status.consequences or ():
-        if stack in (None, each.stack):
-            text = f"in {each.stack}, {each.message}" if change.spec.releases else each.message
-            label, more = _LABELS.get(each.kind, "Consequence"), (each.command,) if each.command else ()
-            yield Statement(Part.REQUEST, Weight.UNUSUAL, label, text, more, topics=(text,))
 
 
 def _consequence(

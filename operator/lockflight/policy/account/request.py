@@ -8,6 +8,7 @@ from typing import Final
 from lockflight.api.change_records import Bypass
 from lockflight.api.changerequest import ChangeRequest, Impact
 from lockflight.api.common import ChangeType, RiskLevel
+from lockflight.api.consequences import ConsequenceKind
 from lockflight.api.environment_rules import TemporaryAccess
 from lockflight.api.history import EventType
 from lockflight.api.routes import RouteKind
@@ -39,6 +40,13 @@ SKIPPED: Final = {
     Bypass.PAUSE_BETWEEN_CLUSTERS: "the pause between clusters",
 }
 """What an emergency skips with each gate."""
+_CONSEQUENCES: Final = {
+    ConsequenceKind.HELD: "Held",
+    ConsequenceKind.BREAKS_DEPENDENT: "Breaks",
+    ConsequenceKind.LACKS_REQUIREMENT: "Requires",
+    ConsequenceKind.KEEPS_RUNNING: "Goes on running",
+    ConsequenceKind.STILL_RUNS: "Rolled back elsewhere",
+}
 _ROUTES_OF_TYPES: Final = (RouteKind.STANDARD, RouteKind.EMERGENCY)
 _TAKEN_BACK: Final = (EventType.ROLLED_BACK, EventType.BACKED_OUT)
 
@@ -76,12 +84,22 @@ def request_statements(change: ChangeRequest, zone: tzinfo | None, stack: str | 
         text = "yes: detected by Lockflight, without an approved change"
         yield unusual(Part.REQUEST, "Unauthorized", text, "unauthorized")
     yield from _permissions(change)
+    yield from _consequences(change, stack)
     # The route of a bulk change has warnings about all of its stacks.
     yield from _route(change) if stack is None else ()
     if stack is None and (warning := names_warning(change)):
         yield unusual(Part.REQUEST, "Unknown names", warning)
     yield from _departures(change, zone)
     yield from _references(change)
+
+
+def _consequences(change: ChangeRequest, stack: str | None) -> Iterator[Statement]:
+    """What the operator has found. Each is a reason to discuss the change."""
+    for each in change.status.consequences or ():
+        if stack in (None, each.stack):
+            text = f"in {each.stack}, {each.message}" if change.spec.releases else each.message
+            label, more = _CONSEQUENCES.get(each.kind, "Consequence"), (each.command,) if each.command else ()
+            yield Statement(Part.REQUEST, Weight.UNUSUAL, label, text, more, topics=(text,))
 
 
 def _permissions(change: ChangeRequest) -> Iterator[Statement]:
