@@ -429,8 +429,8 @@ spec:
                       description: 'With Withdrawn: the person decides later, for the reason in comment. This is not final.'
                       type: boolean
                     generation:
-                      description: Generation that was decided on. Set automatically; any other value than the current
-                        one is refused.
+                      description: Generation that the decision is for. An approval names the current one, and may leave
+                        it out until an edit.
                       format: int64
                       type: integer
                     groups:
@@ -445,8 +445,8 @@ spec:
                       maxLength: 253
                       type: string
                     planDigest:
-                      description: Plan that was decided on. Set automatically; any other value than the current one is
-                        refused.
+                      description: Plan that the decision is for. An approval names the current one, and may leave it
+                        out until an edit or a new plan.
                       maxLength: 71
                       pattern: ^sha256:[0-9a-f]{64}$
                       type: string
@@ -654,6 +654,11 @@ spec:
                   type: object
                 maxItems: 1024
                 type: array
+              lastPlanDigest:
+                description: 'While there is no planDigest: the only one so far.'
+                maxLength: 71
+                pattern: ^sha256:[0-9a-f]{64}$
+                type: string
               liftedAt:
                 description: When the approvals for lifting were complete. The freeze has no effect from then on.
                 format: date-time
@@ -770,6 +775,9 @@ spec:
                 - until
                 type: object
                 x-kubernetes-map-type: atomic
+              replanned:
+                description: 'True once it has had another plan: an approval has to name the planDigest.'
+                type: boolean
               uncountedApprovals:
                 description: Approvals that do not count, and why.
                 items:

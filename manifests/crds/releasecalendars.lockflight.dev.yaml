@@ -680,8 +680,8 @@ spec:
                       description: 'With Withdrawn: the person decides later, for the reason in comment. This is not final.'
                       type: boolean
                     generation:
-                      description: Generation that was decided on. Set automatically; any other value than the current
-                        one is refused.
+                      description: Generation that the decision is for. An approval names the current one, and may leave
+                        it out until an edit.
                       format: int64
                       type: integer
                     groups:
@@ -696,8 +696,8 @@ spec:
                       maxLength: 253
                       type: string
                     planDigest:
-                      description: Plan that was decided on. Set automatically; any other value than the current one is
-                        refused.
+                      description: Plan that the decision is for. An approval names the current one, and may leave it
+                        out until an edit or a new plan.
                       maxLength: 71
                       pattern: ^sha256:[0-9a-f]{64}$
                       type: string
@@ -954,6 +954,11 @@ spec:
               inUse:
                 description: 'true: it cannot be deleted, because it is approved and approved environments follow it.'
                 type: boolean
+              lastPlanDigest:
+                description: 'While there is no planDigest: the only one so far.'
+                maxLength: 71
+                pattern: ^sha256:[0-9a-f]{64}$
+                type: string
               missingApprovals:
                 description: The roles that are asked now, with the number of approvals that each still lacks.
                 items:
@@ -1097,6 +1102,9 @@ spec:
                 - until
                 type: object
                 x-kubernetes-map-type: atomic
+              replanned:
+                description: 'True once it has had another plan: an approval has to name the planDigest.'
+                type: boolean
               sprint:
                 description: The current sprint. Absent before the first one.
                 properties:

@@ -272,14 +272,41 @@ webhooks:
             : {}
           ).generation
         )
-        || !has(
-            (
-              (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
-                ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
-              : {}
-            ).planDigest
-          )
-          && ((oldObject.?status.orValue({})).?planDigest.orValue('')) != ''
+        || (
+          (
+              (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                && !((request.userInfo.?username.orValue('')) == 'system:serviceaccount:lockflight-system:lockflight')
+              )
+              && (
+                string(
+                  (
+                    (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                      ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                    : {}
+                  ).?decision.orValue('')
+                )
+              ) in ['Rejected', 'Withdrawn']
+            )
+            ? (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).generation != (oldObject.metadata.generation)
+              || (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).?planDigest.orValue('') != (((oldObject.?status.orValue({})).?observedGeneration.orValue(0) == (oldObject.metadata.generation)) ? ((oldObject.?status.orValue({})).?planDigest.orValue('')) : '')
+          : !has(
+              (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).planDigest
+            )
+            && ((oldObject.?status.orValue({})).?planDigest.orValue('')) != ''
+        )
       )
     name: stamp-needed
   matchPolicy: Equivalent
@@ -466,14 +493,48 @@ webhooks:
             : {}
           ).generation
         )
-        || !has(
-            (
-              (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
-                ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
-              : {}
-            ).planDigest
-          )
-          && ((oldObject.?status.orValue({})).?planDigest.orValue('')) != ''
+        || (
+          (
+              (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                && !((request.userInfo.?username.orValue('')) == 'system:serviceaccount:lockflight-system:lockflight')
+              )
+              && (
+                string(
+                  (
+                    (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                      ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                    : {}
+                  ).?decision.orValue('')
+                )
+              ) in ['Rejected', 'Withdrawn']
+            )
+            ? (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).generation != (oldObject.metadata.generation)
+              || ((size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([])))) ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))] : {}).?planDigest.orValue('') != (
+                (oldObject.?status.orValue({})).?inForce.?planDigest.hasValue()
+                    && (
+                      (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                        ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                      : {}
+                    ).?planDigest == (oldObject.?status.orValue({})).?inForce.?planDigest
+                  ? (oldObject.?status.orValue({})).?inForce.?planDigest.value()
+                : ((oldObject.?status.orValue({})).?observedGeneration.orValue(0) == (oldObject.metadata.generation))
+                  ? ((oldObject.?status.orValue({})).?planDigest.orValue(''))
+                : ''
+              )
+          : !has(
+              (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).planDigest
+            )
+            && ((oldObject.?status.orValue({})).?planDigest.orValue('')) != ''
+        )
       )
     name: stamp-needed
   matchPolicy: Equivalent
@@ -536,14 +597,48 @@ webhooks:
             : {}
           ).generation
         )
-        || !has(
-            (
-              (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
-                ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
-              : {}
-            ).planDigest
-          )
-          && ((oldObject.?status.orValue({})).?planDigest.orValue('')) != ''
+        || (
+          (
+              (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                && !((request.userInfo.?username.orValue('')) == 'system:serviceaccount:lockflight-system:lockflight')
+              )
+              && (
+                string(
+                  (
+                    (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                      ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                    : {}
+                  ).?decision.orValue('')
+                )
+              ) in ['Rejected', 'Withdrawn']
+            )
+            ? (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).generation != (oldObject.metadata.generation)
+              || ((size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([])))) ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))] : {}).?planDigest.orValue('') != (
+                (oldObject.?status.orValue({})).?inForce.?planDigest.hasValue()
+                    && (
+                      (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                        ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                      : {}
+                    ).?planDigest == (oldObject.?status.orValue({})).?inForce.?planDigest
+                  ? (oldObject.?status.orValue({})).?inForce.?planDigest.value()
+                : ((oldObject.?status.orValue({})).?observedGeneration.orValue(0) == (oldObject.metadata.generation))
+                  ? ((oldObject.?status.orValue({})).?planDigest.orValue(''))
+                : ''
+              )
+          : !has(
+              (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).planDigest
+            )
+            && ((oldObject.?status.orValue({})).?planDigest.orValue('')) != ''
+        )
       )
     name: stamp-needed
   matchPolicy: Equivalent
@@ -606,14 +701,48 @@ webhooks:
             : {}
           ).generation
         )
-        || !has(
-            (
-              (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
-                ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
-              : {}
-            ).planDigest
-          )
-          && ((oldObject.?status.orValue({})).?planDigest.orValue('')) != ''
+        || (
+          (
+              (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                && !((request.userInfo.?username.orValue('')) == 'system:serviceaccount:lockflight-system:lockflight')
+              )
+              && (
+                string(
+                  (
+                    (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                      ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                    : {}
+                  ).?decision.orValue('')
+                )
+              ) in ['Rejected', 'Withdrawn']
+            )
+            ? (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).generation != (oldObject.metadata.generation)
+              || ((size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([])))) ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))] : {}).?planDigest.orValue('') != (
+                (oldObject.?status.orValue({})).?inForce.?planDigest.hasValue()
+                    && (
+                      (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                        ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                      : {}
+                    ).?planDigest == (oldObject.?status.orValue({})).?inForce.?planDigest
+                  ? (oldObject.?status.orValue({})).?inForce.?planDigest.value()
+                : ((oldObject.?status.orValue({})).?observedGeneration.orValue(0) == (oldObject.metadata.generation))
+                  ? ((oldObject.?status.orValue({})).?planDigest.orValue(''))
+                : ''
+              )
+          : !has(
+              (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).planDigest
+            )
+            && ((oldObject.?status.orValue({})).?planDigest.orValue('')) != ''
+        )
       )
     name: stamp-needed
   matchPolicy: Equivalent
@@ -676,14 +805,48 @@ webhooks:
             : {}
           ).generation
         )
-        || !has(
-            (
-              (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
-                ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
-              : {}
-            ).planDigest
-          )
-          && ((oldObject.?status.orValue({})).?planDigest.orValue('')) != ''
+        || (
+          (
+              (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                && !((request.userInfo.?username.orValue('')) == 'system:serviceaccount:lockflight-system:lockflight')
+              )
+              && (
+                string(
+                  (
+                    (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                      ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                    : {}
+                  ).?decision.orValue('')
+                )
+              ) in ['Rejected', 'Withdrawn']
+            )
+            ? (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).generation != (oldObject.metadata.generation)
+              || ((size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([])))) ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))] : {}).?planDigest.orValue('') != (
+                (oldObject.?status.orValue({})).?inForce.?planDigest.hasValue()
+                    && (
+                      (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                        ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                      : {}
+                    ).?planDigest == (oldObject.?status.orValue({})).?inForce.?planDigest
+                  ? (oldObject.?status.orValue({})).?inForce.?planDigest.value()
+                : ((oldObject.?status.orValue({})).?observedGeneration.orValue(0) == (oldObject.metadata.generation))
+                  ? ((oldObject.?status.orValue({})).?planDigest.orValue(''))
+                : ''
+              )
+          : !has(
+              (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).planDigest
+            )
+            && ((oldObject.?status.orValue({})).?planDigest.orValue('')) != ''
+        )
       )
     name: stamp-needed
   matchPolicy: Equivalent
@@ -746,14 +909,48 @@ webhooks:
             : {}
           ).generation
         )
-        || !has(
-            (
-              (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
-                ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
-              : {}
-            ).planDigest
-          )
-          && ((oldObject.?status.orValue({})).?planDigest.orValue('')) != ''
+        || (
+          (
+              (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                && !((request.userInfo.?username.orValue('')) == 'system:serviceaccount:lockflight-system:lockflight')
+              )
+              && (
+                string(
+                  (
+                    (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                      ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                    : {}
+                  ).?decision.orValue('')
+                )
+              ) in ['Rejected', 'Withdrawn']
+            )
+            ? (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).generation != (oldObject.metadata.generation)
+              || ((size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([])))) ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))] : {}).?planDigest.orValue('') != (
+                (oldObject.?status.orValue({})).?inForce.?planDigest.hasValue()
+                    && (
+                      (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                        ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                      : {}
+                    ).?planDigest == (oldObject.?status.orValue({})).?inForce.?planDigest
+                  ? (oldObject.?status.orValue({})).?inForce.?planDigest.value()
+                : ((oldObject.?status.orValue({})).?observedGeneration.orValue(0) == (oldObject.metadata.generation))
+                  ? ((oldObject.?status.orValue({})).?planDigest.orValue(''))
+                : ''
+              )
+          : !has(
+              (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).planDigest
+            )
+            && ((oldObject.?status.orValue({})).?planDigest.orValue('')) != ''
+        )
       )
     name: stamp-needed
   matchPolicy: Equivalent

@@ -258,11 +258,22 @@ class Stack:
         self.append(person, "lfpromo", promotion, "signOffs", {"role": role, "decision": decision})
 
     def append(self, person: str, kind: str, name: str, entries: str, entry: Mapping[str, Any]) -> None:
-        """Append to a list in status with the same request as kubectl. Raises CommandFailedError."""
+        """Append to a list in status with the same request as kubectl. Raises CommandFailedError.
+
+        An approval names the current version where the API server demands that, and is otherwise the short patch.
+        """
+        if (entries, entry.get("decision")) == ("approvals", "Approved"):
+            entry = {**self._version_to_name(kind, name), **entry}
         try:
             connected(self.cluster.kubeconfig(person)).append(kind, name, self.name, entries, entry)
         except RequestRefusedError as refusal:
             raise CommandFailedError(["patch", kind, name], 1, str(refusal)) from None
+
+    def _version_to_name(self, kind: str, name: str) -> dict[str, Any]:
+        found = self.get(kind, name)
+        generation, status = found.get("metadata", {}).get("generation", 1), found.get("status", {})
+        is_first = generation == 1 and not status.get("replanned") and "restored" not in found
+        return {} if is_first else {"generation": generation, "planDigest": status.get("planDigest")}
 
     def create(self, kind: str, name: str, spec: Mapping[str, Any], *, person: str = "jo") -> None:
         """Create a Lockflight object with the same request as kubectl. Raises CommandFailedError."""

@@ -1,6 +1,7 @@
 """Writes down what people do and what they are told, and compares that with the text that was last accepted."""
 
 import difflib
+import re
 from collections import defaultdict
 from collections.abc import Iterator
 from datetime import datetime
@@ -22,6 +23,8 @@ from tests.workflow.fixes import NEW
 _BERLIN = ZoneInfo("Europe/Berlin")
 _ACCEPTED = Path(__file__).parent / "accepted"
 _RECEIVED = ROOT / "dist/transcripts"
+_PLAN = re.compile(r'(--plan |"planDigest":")sha256:[0-9a-f]{64}')
+"""The digest in a command, which differs with every field of a plan."""
 HOTFIX = {"type": "Hotfix", "basedOn": {"name": "payments-1.0.0"}}
 
 
@@ -117,7 +120,7 @@ class Transcript:
                 yield line
 
     def compare(self, name: str) -> None:
-        accepted, received = _ACCEPTED / f"{name}.txt", "\n".join(self._lines)
+        accepted, received = _ACCEPTED / f"{name}.txt", _PLAN.sub(r"\1sha256:…", "\n".join(self._lines))
         expected = accepted.read_text(encoding="utf-8") if accepted.exists() else ""
         if received == expected:
             return

@@ -93,6 +93,8 @@ async def test_the_next_change_inherits_a_pause_and_the_printed_step_ends_it(fak
     assert (await fake.gate(promotion, "ChangeControl"), await fake.running("production")) == (PAUSES[kind], {})
 
     person, line = ENDS[kind]
+    if kind == "condition":
+        line += f" --generation 1 --plan {(await fake.status('ChangeRequest', 'new'))['planDigest']}"
     assert (await first_step(fake, promotion))["command"] == f"lockflight -n payments {line}"
     await say(fake, person, line)
 
@@ -285,6 +287,8 @@ async def test_a_config_release_inherits_a_pause_and_the_printed_step_ends_it(fa
     assert (await fake.gate(promotion, "ChangeControl"), await fake.running("production")) == (PAUSES[kind], {})
 
     person, line = ENDS[kind]
+    if kind == "condition":
+        line += f" --generation 1 --plan {(await fake.status('ChangeRequest', 'new'))['planDigest']}"
     assert (await first_step(fake, promotion))["command"] == f"lockflight -n payments {line}"
     await say(fake, person, line)
     assert await fake.phase(promotion) == "Succeeded"

@@ -33,7 +33,7 @@ spec:
   - patchType: JSONPatch
     jsonPatch:
       expression: |-
-        [JSONPatch{op: 'add', path: '/metadata/annotations', value: {'lockflight.dev/static-policies': 'sha256:8acb052dafdb2767992cca73f7180330fd6024b0ce904f8433fb472199fc0427'}}]
+        [JSONPatch{op: 'add', path: '/metadata/annotations', value: {'lockflight.dev/static-policies': 'sha256:5261cbf7d51082df443075b701da895bfb0fba370f0b3420325c615d0b3372c0'}}]
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicyBinding

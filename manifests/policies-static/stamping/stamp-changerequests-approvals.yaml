@@ -165,12 +165,29 @@ spec:
   - name: verb
     expression: |-
       variables.principal == '' ? 'approve' : variables.robot ? 'relay' : 'deputize'
-  - name: filled
+  - name: word
     expression: |-
-      !(
-        variables.approves && variables.was.?planDigestDemanded.orValue(false)
-        || variables.verb == 'relay'
-      )
+      string(variables.entry.?decision.orValue(''))
+  - name: ambiguity
+    expression: |-
+      variables.generation > 1 ? 'was edited'
+      : variables.was.?replanned.orValue(false) ? 'has had another plan'
+      : has(oldObject.restored) ? 'was restored from a backup'
+      : variables.was.?planDigestDemanded.orValue(false) ? 'has a high risk'
+      : ''
+  - name: namesPlan
+    expression: |-
+      variables.approves && (variables.ambiguity != '' || variables.verb == 'relay')
+  - name: namesGeneration
+    expression: variables.approves && variables.generation > 1
+  - name: isProcessed
+    expression: variables.was.?observedGeneration.orValue(0) == variables.generation
+  - name: saysNo
+    expression: |-
+      variables.judged && variables.word in ['Rejected', 'Withdrawn']
+  - name: planOfNo
+    expression: |-
+      variables.isProcessed ? variables.plan : ''
   mutations:
   - patchType: JSONPatch
     jsonPatch:
@@ -183,22 +200,48 @@ spec:
               }
             ]
             + (
-              has(variables.entry.generation) ? []
-              : [
-                JSONPatch{
-                  op: 'add', path: '/status/approvals/' + string(size(variables.old))
-                  + '/generation', value: variables.generation
-                }
-              ]
-            )
-            + (
-              has(variables.entry.planDigest) || variables.plan == '' || !variables.filled ? []
-              : [
-                JSONPatch{
-                  op: 'add', path: '/status/approvals/' + string(size(variables.old))
-                  + '/planDigest', value: variables.plan
-                }
-              ]
+              variables.saysNo
+                ? [
+                    JSONPatch{
+                      op: 'add', path: '/status/approvals/' + string(size(variables.old))
+                      + '/generation', value: variables.generation
+                    }
+                  ]
+                  + (
+                    variables.planOfNo != ''
+                      ? [
+                        JSONPatch{
+                          op: 'add', path: '/status/approvals/' + string(size(variables.old))
+                          + '/planDigest', value: variables.planOfNo
+                        }
+                      ]
+                    : has(variables.entry.planDigest)
+                      ? [
+                        JSONPatch{
+                          op: 'remove', path: '/status/approvals/' + string(size(variables.old))
+                          + '/planDigest'
+                        }
+                      ]
+                    : []
+                  )
+              : (
+                  has(variables.entry.generation) || variables.namesGeneration ? []
+                  : [
+                    JSONPatch{
+                      op: 'add', path: '/status/approvals/' + string(size(variables.old))
+                      + '/generation', value: variables.generation
+                    }
+                  ]
+                )
+                + (
+                  has(variables.entry.planDigest) || variables.plan == '' || variables.namesPlan ? []
+                  : [
+                    JSONPatch{
+                      op: 'add', path: '/status/approvals/' + string(size(variables.old))
+                      + '/planDigest', value: variables.plan
+                    }
+                  ]
+                )
             )
         : []
 ---

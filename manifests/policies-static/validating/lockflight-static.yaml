@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:b3093b3477c7e7d1058fc87b14b274984ded87b78dfa34255d30ce1c233dff86 '
+      'sha256:09247b7b83e7e9b951bf6754f78160a02433dc5e44ffe6c7a78f26e96adedad2 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

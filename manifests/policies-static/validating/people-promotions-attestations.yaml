@@ -162,8 +162,6 @@ spec:
   - name: verb
     expression: |-
       'attest'
-  - name: filled
-    expression: 'true'
   - name: heard
     expression: 'false'
   - name: unstamped
@@ -267,9 +265,7 @@ spec:
     message: refused by lockflight-people-promotions-attestations
     reason: Invalid
   - expression: |-
-      !variables.judged
-      || !variables.filled && !has(variables.entry.planDigest)
-      || variables.entry.?planDigest.orValue('') == variables.plan
+      !variables.judged || variables.entry.?planDigest.orValue('') == variables.plan
     messageExpression: |-
       !has(variables.entry.by) ? variables.unstamped
       : 'your decision is for plan ' + variables.entry.?planDigest.orValue('(none)')

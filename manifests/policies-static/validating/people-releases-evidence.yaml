@@ -243,7 +243,7 @@ spec:
         && variables.own[size(variables.own) - 1].?result.orValue('') != 'Withdrawn'
       || variables.word == 'Failed'
         && !variables.standing.exists(e,
-          e.?result.orValue('') == 'Failed' && e.?releaseDigest.orValue('') == variables.plan
+          e.?result.orValue('') == 'Failed' && e.?releaseDigest == variables.entry.?releaseDigest
         )
       || variables.word == 'Failed'
         && (size(variables.own) == 0 || variables.own[size(variables.own) - 1].result == 'Passed')

@@ -63,8 +63,6 @@ spec:
       variables.was.?plan.?digest.orValue('')
   - name: generation
     expression: oldObject.metadata.generation
-  - name: filled
-    expression: 'true'
   mutations:
   - patchType: JSONPatch
     jsonPatch:
@@ -86,7 +84,7 @@ spec:
               ]
             )
             + (
-              has(variables.entry.planDigest) || variables.plan == '' || !variables.filled ? []
+              has(variables.entry.planDigest) || variables.plan == '' ? []
               : [
                 JSONPatch{
                   op: 'add', path: '/status/signOffs/' + string(size(variables.old))

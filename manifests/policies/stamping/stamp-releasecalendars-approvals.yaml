@@ -58,13 +58,43 @@ spec:
     expression: 'variables.added ? variables.new[size(variables.old)] : {}'
   - name: judged
     expression: variables.added && !variables.operator
+  - name: approves
+    expression: |-
+      variables.judged && (variables.entry.?decision.orValue('') == 'Approved')
   - name: plan
     expression: |-
       variables.was.?planDigest.orValue('')
   - name: generation
     expression: oldObject.metadata.generation
-  - name: filled
-    expression: 'true'
+  - name: verb
+    expression: |-
+      'approve'
+  - name: word
+    expression: |-
+      string(variables.entry.?decision.orValue(''))
+  - name: ambiguity
+    expression: |-
+      variables.generation > 1 ? 'was edited'
+      : variables.was.?replanned.orValue(false) ? 'has had another plan'
+      : has(oldObject.restored) ? 'was restored from a backup'
+      : ''
+  - name: namesPlan
+    expression: |-
+      variables.approves && (variables.ambiguity != '' || variables.verb == 'relay')
+  - name: namesGeneration
+    expression: variables.approves && variables.generation > 1
+  - name: isProcessed
+    expression: variables.was.?observedGeneration.orValue(0) == variables.generation
+  - name: saysNo
+    expression: |-
+      variables.judged && variables.word in ['Rejected', 'Withdrawn']
+  - name: planOfNo
+    expression: |-
+      variables.was.?inForce.?planDigest.hasValue()
+          && variables.entry.?planDigest == variables.was.?inForce.?planDigest
+        ? variables.was.?inForce.?planDigest.value()
+      : variables.isProcessed ? variables.plan
+      : ''
   mutations:
   - patchType: JSONPatch
     jsonPatch:
@@ -77,22 +107,48 @@ spec:
               }
             ]
             + (
-              has(variables.entry.generation) ? []
-              : [
-                JSONPatch{
-                  op: 'add', path: '/status/approvals/' + string(size(variables.old))
-                  + '/generation', value: variables.generation
-                }
-              ]
-            )
-            + (
-              has(variables.entry.planDigest) || variables.plan == '' || !variables.filled ? []
-              : [
-                JSONPatch{
-                  op: 'add', path: '/status/approvals/' + string(size(variables.old))
-                  + '/planDigest', value: variables.plan
-                }
-              ]
+              variables.saysNo
+                ? [
+                    JSONPatch{
+                      op: 'add', path: '/status/approvals/' + string(size(variables.old))
+                      + '/generation', value: variables.generation
+                    }
+                  ]
+                  + (
+                    variables.planOfNo != ''
+                      ? [
+                        JSONPatch{
+                          op: 'add', path: '/status/approvals/' + string(size(variables.old))
+                          + '/planDigest', value: variables.planOfNo
+                        }
+                      ]
+                    : has(variables.entry.planDigest)
+                      ? [
+                        JSONPatch{
+                          op: 'remove', path: '/status/approvals/' + string(size(variables.old))
+                          + '/planDigest'
+                        }
+                      ]
+                    : []
+                  )
+              : (
+                  has(variables.entry.generation) || variables.namesGeneration ? []
+                  : [
+                    JSONPatch{
+                      op: 'add', path: '/status/approvals/' + string(size(variables.old))
+                      + '/generation', value: variables.generation
+                    }
+                  ]
+                )
+                + (
+                  has(variables.entry.planDigest) || variables.plan == '' || variables.namesPlan ? []
+                  : [
+                    JSONPatch{
+                      op: 'add', path: '/status/approvals/' + string(size(variables.old))
+                      + '/planDigest', value: variables.plan
+                    }
+                  ]
+                )
             )
         : []
 ---

@@ -59,8 +59,11 @@ class PeopleList:
     creator_known: bool
     """Whether the creator of the object must be known. The operator's own promotions have no creator where no policy
     stamps."""
+    is_versioned: bool = False
+    """Whether the object can be edited and planned anew while people decide. An approval then has to name the version
+    that it is for, unless there has only been one. Any other decision is accepted, and stamped with the current one."""
     demands_plan: str = ""
-    """Field of status that requires, if true, an explicit plan in the entry. Empty: there is none."""
+    """Field of status that requires, if true, an explicit plan in the first version, too. Empty: there is none."""
     deputies: bool = False
     """Whether a deputy or a relay account can add an entry on behalf of another person (``onBehalfOf``)."""
     independent: bool = False
@@ -179,6 +182,8 @@ def _option(name: str, key: str) -> str:
     return f"(has(variables.entry.{key}) ? ' --{name} ' + string(variables.entry.{key}) : '')"
 
 
+_VERSION = f"(variables.approves ? {_option('generation', 'generation')} + {_option('plan', 'planDigest')} : '')"
+
 LISTS = (
     PeopleList(
         plural="changerequests",
@@ -189,6 +194,7 @@ LISTS = (
         resource="approvalroles",
         plan=("planDigest",),
         creator_known=True,
+        is_versioned=True,
         demands_plan="planDigestDemanded",
         deputies=True,
         independent=True,
@@ -200,7 +206,7 @@ LISTS = (
         # A deputy has no command to defer, and withdraws instead.
         command="(variables.entry.?deferred.orValue(false) && variables.principal == '' ? 'cab defer ' + "
         f"{_IN_ROLE} + ' --reason WHY' : {_DECIDE} + ' ' + {_IN_ROLE} + {_option('on-behalf-of', 'onBehalfOf')} + "
-        f"{_option('plan', 'planDigest')} + ({_HAS_CONDITION} ? ' --condition TEXT' : ''))",
+        f"{_VERSION} + ({_HAS_CONDITION} ? ' --condition TEXT' : ''))",
     ),
     PeopleList(
         plural="changerequests",
@@ -258,13 +264,14 @@ LISTS = (
         plan=("planDigest",),
         creator_known=True,
         max_entries=LONGEST_OF_RULES,
+        is_versioned=True,
         is_of_rule=True,
         # Patterns from before the field existed keep their approvals, and a vote that has begun can be completed.
         open="has(object.spec.securityImpact) || !variables.approves || "
         "variables.old.exists(e, e.decision == 'Approved' && e.?generation.orValue(0) == variables.generation)",
         closed_message="'this pattern does not state its impact on security: its author has to set "
         "spec.securityImpact, or write none there: kubectl -n ' + variables.stack + ' edit lfstd ' + variables.name",
-        command=f"'rule ' + {_DECIDE} + ' lfstd/' + {_IN_ROLE}",
+        command=f"'rule ' + {_DECIDE} + ' lfstd/' + {_IN_ROLE} + {_VERSION}",
     ),
     *(
         PeopleList(
@@ -278,8 +285,9 @@ LISTS = (
             creator_known=True,
             never_by_developers=True,
             max_entries=LONGEST_OF_RULES,
+            is_versioned=True,
             is_of_rule=True,
-            command=f"'rule ' + {_DECIDE} + ' {short}/' + {_IN_ROLE}",
+            command=f"'rule ' + {_DECIDE} + ' {short}/' + {_IN_ROLE} + {_VERSION}",
             connector_field="connector" if plural == "changesystems" else "",
         )
         for plural, short in (
@@ -416,10 +424,37 @@ def _group_bytes(row: PeopleList) -> str:
     return f"variables.becomes.?{row.field}.orValue([]).map(e, {size}{copies}).sum()"
 
 
+def _version_variables(row: PeopleList) -> dict[str, str]:
+    """What an entry has to name itself, and what a "no" is stamped with."""
+    if not row.is_versioned:
+        return {}
+    causes = {
+        "variables.generation > 1": "was edited",
+        "variables.was.?replanned.orValue(false)": "has had another plan",
+        "has(oldObject.restored)": "was restored from a backup",
+        **({f"variables.was.?{row.demands_plan}.orValue(false)": "has a high risk"} if row.demands_plan else {}),
+    }
+    current = "variables.isProcessed ? variables.plan : ''"
+    in_force = "variables.was.?inForce.?planDigest"
+    return {
+        "ambiguity": "".join(f"{test} ? '{cause}' : " for test, cause in causes.items()) + "''",
+        # A relay always names the plan: the person decided earlier, and it may have changed since.
+        "namesPlan": "variables.approves && (variables.ambiguity != '' || variables.verb == 'relay')",
+        "namesGeneration": "variables.approves && variables.generation > 1",
+        "isProcessed": "variables.was.?observedGeneration.orValue(0) == variables.generation",
+        "saysNo": "variables.judged && variables.word in ['Rejected', 'Withdrawn']",
+        # The version of a rule that is in force can still be refused by name while an edit waits.
+        "planOfNo": (
+            f"{in_force}.hasValue() && variables.entry.?planDigest == {in_force} ? {in_force}.value() : {current}"
+            if row.is_of_rule
+            else current
+        ),
+    }
+
+
 def _variables(row: PeopleList) -> dict[str, str]:
     plan = "".join(f".?{step}" for step in row.plan)
-    demanded = [f"variables.approves && variables.was.?{row.demands_plan}.orValue(false)"] if row.demands_plan else []
-    named_plan = " || ".join([*demanded, *(["variables.verb == 'relay'"] if row.deputies else [])])
+    same_plan = f"e.?{row.digest_key} == variables.entry.?{row.digest_key}"
     new = f"variables.becomes.?{row.field}.orValue([])"
     return {
         "user": USER,
@@ -470,9 +505,6 @@ def _variables(row: PeopleList) -> dict[str, str]:
             if row.waiver
             else f"'{row.verb}'"
         ),
-        # An entry without a plan gets the current one, unless its author must name the plan. A relay always must: the
-        # person decided earlier, and the plan may have changed since.
-        "filled": f"!({named_plan})" if named_plan else "true",
         "byFunction": (f"namespaceObject.metadata.?labels[?{literal(INDEPENDENCE_LABEL)}].orValue('') == 'Function'"),
         "standing": f"variables.old.filter(e, {row.required_standing})",
         "speaker": "(variables.principal == '' ? variables.user : variables.principal).lowerAscii()",
@@ -481,12 +513,13 @@ def _variables(row: PeopleList) -> dict[str, str]:
             f"&& e.?{row.role_key} == variables.entry.?{row.role_key})"
         ),
         "word": f"string(variables.entry.?{row.decision}.orValue(''))" if row.decision else "''",
+        **_version_variables(row),
         # Entries that are accepted even if the list is full.
         "heard": (
             f"variables.word == 'Withdrawn' && size(variables.own) > 0 && "
             f"variables.own[size(variables.own) - 1].?{row.decision}.orValue('') != 'Withdrawn' || "
             f"variables.word == '{row.rejection}' && !variables.standing.exists(e, "
-            f"e.?{row.decision}.orValue('') == '{row.rejection}' && e.?{row.digest_key}.orValue('') == variables.plan)"
+            f"e.?{row.decision}.orValue('') == '{row.rejection}' && {same_plan})"
             + (f" || {row.also_heard}" if row.also_heard else "")
             if row.decision
             else "false"
@@ -761,7 +794,7 @@ def _has_room(row: PeopleList) -> Iterator[Check]:
         "your identity provider send only the groups that the cluster uses'",
     )
     # The digest of a rule also changes without an edit: with its upstream environments and the values identities.
-    same_plan = " && e.?planDigest.orValue('') == variables.plan" if row.never_by_developers else ""
+    same_plan = " && e.?planDigest == variables.entry.?planDigest" if row.never_by_developers else ""
     yield Check(
         f"!variables.judged || variables.heard || size(variables.new.filter(e, e.?by.orValue('') == variables.user && "
         f"e.?generation.orValue(0) == variables.generation{same_plan})) <= {limit}"
@@ -795,7 +828,8 @@ def _binding(row: PeopleList) -> Iterator[Check]:
             f"'this object is ' + variables.was.?phase.orValue('not processed yet') + ': {row.phase_advice}'",
         )
     yield Check(
-        "!variables.judged || variables.entry.?generation.orValue(0) == variables.generation",
+        "!variables.judged || variables.entry.?generation.orValue(0) == variables.generation"
+        + _left_to_others(row, "generation"),
         _unless_unstamped(
             "'your decision is for generation ' + string(variables.entry.?generation.orValue(0)) + ', but the current "
             "one is ' + string(variables.generation) + ': review the object again'"
@@ -829,30 +863,53 @@ def _plan(row: PeopleList) -> Iterator[Check]:
             ),
         )
         return
+    is_planned = "variables.plan != '' && variables.was.?observedGeneration.orValue(0) == variables.generation"
+    plan = "variables.plan"
+    if row.is_versioned:
+        # A rule that is processed and has no digest needs no approval, so a "no" would stop nothing.
+        is_planned += " || variables.saysNo" + (" && !variables.isProcessed" if row.is_of_rule else "")
+        plan = "(variables.saysNo ? variables.planOfNo : variables.plan)"
     yield Check(
-        "!variables.judged || variables.plan != '' && "
-        "variables.was.?observedGeneration.orValue(0) == variables.generation",
+        f"!variables.judged || {is_planned}",
         "'there is no plan yet for generation ' + string(variables.generation) + ', so you cannot "
         f"{row.action_text}: wait for it: kubectl -n ' + variables.stack + ' get {row.short_name} ' + variables.name",
     )
-    if row.deputies:
-        yield Check(
-            "!variables.judged || variables.verb != 'relay' || has(variables.entry.planDigest)",
-            '\'a relay must name the plan that was decided on: add "planDigest" with the value that status.planDigest '
-            "had when ' + variables.principal + ' decided'",
-        )
-    if row.demands_plan:
-        yield Check(
-            "variables.filled || variables.verb == 'relay' || has(variables.entry.planDigest)",
-            '\'the risk is high, so an approval names the plan that was seen: add "planDigest":"\' + variables.plan + '
-            "'\", as status.howToApprove does'",
-        )
+    if row.is_versioned:
+        yield from _names_version(row)
     yield Check(
-        "!variables.judged || !variables.filled && !has(variables.entry.planDigest) || "
-        "variables.entry.?planDigest.orValue('') == variables.plan",
+        f"!variables.judged || variables.entry.?planDigest.orValue('') == {plan}{_left_to_others(row, 'planDigest')}",
         _unless_unstamped(
             "'your decision is for plan ' + variables.entry.?planDigest.orValue('(none)') + ', but the current "
             "one is ' + variables.plan + ': review the plan again'"
+        ),
+    )
+
+
+def _left_to_others(row: PeopleList, key: str) -> str:
+    """The end of a check of ``key``: that an approval lacks it is for ``_names_version`` to say."""
+    names = "variables.namesPlan" if key == "planDigest" else "variables.namesGeneration"
+    return f" || {names} && !has(variables.entry.{key})" if row.is_versioned else ""
+
+
+def _names_version(row: PeopleList) -> Iterator[Check]:
+    """An approval counts only for what its author has read, and only they know what that is."""
+    is_named = (
+        "!variables.namesPlan || "
+        "has(variables.entry.planDigest) && (has(variables.entry.generation) || !variables.namesGeneration)"
+    )
+    if row.deputies:
+        yield Check(
+            f"variables.verb != 'relay' || {is_named}",
+            '\'a relay must name the plan that was decided on: add "generation" and "planDigest" with the values that '
+            "metadata.generation and status.planDigest had when ' + variables.principal + ' decided'",
+        )
+    yield Check(
+        f"variables.verb == 'relay' || {is_named}",
+        _unless_unstamped(
+            "variables.name + ' ' + variables.ambiguity + ', so an approval has to name the version that you have "
+            'read. Read it as it is now, and add "generation":\' + string(variables.generation) + '
+            '\',"planDigest":"\' + variables.plan + \'" to the entry. The full command is in status.howToApprove: '
+            f"kubectl -n ' + variables.stack + ' get {row.short_name} ' + variables.name + ' -o yaml'"
         ),
     )
 
@@ -863,12 +920,21 @@ def _stamp(row: PeopleList) -> str:
     def add(key: str, value: str) -> str:
         return f"JSONPatch{{op: 'add', path: {patch_path} + '/{key}', value: {value}}}"
 
-    generation = f"(has(variables.entry.generation) ? [] : [{add('generation', 'variables.generation')}])"
-    plan = (
-        f"(has(variables.entry.{row.digest_key}) || variables.plan == '' || !variables.filled ? [] : "
-        f"[{add(row.digest_key, 'variables.plan')}])"
+    def fill(key: str, value: str, *unless: str) -> str:
+        return f"({' || '.join((f'has(variables.entry.{key})', *unless))} ? [] : [{add(key, value)}])"
+
+    names_generation, names_plan = (
+        (["variables.namesGeneration"], ["variables.namesPlan"]) if row.is_versioned else ([], [])
     )
-    bound_to = f"{generation} + {plan}" if row.plan else generation
+    bound_to = fill("generation", "variables.generation", *names_generation)
+    if row.plan:
+        bound_to += " + " + fill(row.digest_key, "variables.plan", "variables.plan == ''", *names_plan)
+    if row.is_versioned:
+        plan = (
+            f"variables.planOfNo != '' ? [{add('planDigest', 'variables.planOfNo')}] : has(variables.entry.planDigest) "
+            f"? [JSONPatch{{op: 'remove', path: {patch_path} + '/planDigest'}}] : []"
+        )
+        bound_to = f"(variables.saysNo ? [{add('generation', 'variables.generation')}] + ({plan}) : {bound_to})"
     return (
         # An entry that is null is left to the schema, which says so.
         f"variables.judged && variables.entry != null ? [{add('by', 'variables.user')}, "

@@ -135,19 +135,41 @@ def _entry(row: PeopleList, request: Request, installation: Installation) -> Pat
     if request.user == installation.operator or len(entries) <= index or not isinstance(entries[index], dict):
         return []
     entry = entries[index]
-    stamps: dict[str, Any] = {"by": request.user, "groups": list(request.groups)}
-    if "generation" not in entry:
-        stamps["generation"] = _at(request.old, "metadata", "generation", default=0)
-    plan = _at(request.old, "status", *row.plan, default="")
-    if plan and row.digest_key not in entry and not _must_name_plan(row, entry, request, installation):
-        stamps[row.digest_key] = plan
+    stamps = {"by": request.user, "groups": list(request.groups), **_version(row, entry, request, installation)}
     path = f"/status/{row.field}/{index}"
-    return [{"op": "add", "path": f"{path}/{key}", "value": value} for key, value in stamps.items()]
+    return [
+        {"op": "remove", "path": f"{path}/{key}"}
+        if value is None
+        else {"op": "add", "path": f"{path}/{key}", "value": value}
+        for key, value in stamps.items()
+        if value is not None or key in entry
+    ]
+
+
+def _version(row: PeopleList, entry: Object, request: Request, installation: Installation) -> dict[str, Any]:
+    """The generation and the digest to set in an entry. None removes one."""
+    generation = _at(request.old, "metadata", "generation", default=0)
+    plan = _at(request.old, "status", *row.plan, default="")
+    if row.is_versioned and entry.get("decision") in ("Rejected", "Withdrawn"):
+        in_force = _at(request.old, "status", "inForce", "planDigest", default="")
+        if in_force and entry.get("planDigest") == in_force:
+            plan = in_force
+        elif _at(request.old, "status", "observedGeneration", default=0) != generation:
+            plan = ""
+        return {"generation": generation, "planDigest": plan or None}
+    approves = row.is_versioned and entry.get("decision") == "Approved"
+    if approves and generation > 1:
+        return {}
+    version = {"generation": generation}
+    if plan and not (approves and _must_name_plan(row, entry, request, installation)):
+        version[row.digest_key] = plan
+    return {key: value for key, value in version.items() if key not in entry}
 
 
 def _must_name_plan(row: PeopleList, entry: Object, request: Request, installation: Installation) -> bool:
-    """Whether the entry approves a high risk, or comes from a relay."""
-    if entry.get("decision") == "Approved" and _at(request.old, "status", row.demands_plan, default=False):
+    """For the approval of a first generation: whether its plan may not be the one that was read, or is a high risk."""
+    flags = (_at(request.old, "status", name, default=False) for name in ("replanned", row.demands_plan))
+    if any(flags) or "restored" in (request.old or {}):
         return True
     is_program = (
         request.user.startswith("system:serviceaccount:")

@@ -29,6 +29,12 @@ _MARK = literal(BREAK_GLASS_ANNOTATION)
 
 def _is_incomplete(row: PeopleList) -> str:
     unbound = f" || !has(variables.entry.{row.digest_key}) && variables.plan != ''" if row.plan else ""
+    if row.is_versioned:
+        unbound = (
+            " || (variables.saysNo ? variables.entry.generation != variables.generation || "
+            "variables.entry.?planDigest.orValue('') != variables.planOfNo : "
+            "!has(variables.entry.planDigest) && variables.plan != '')"
+        )
     return (
         "variables.judged && (variables.entry.?by.orValue('') != variables.user || "
         f"variables.entry.?groups.orValue([]) != variables.groups || !has(variables.entry.generation){unbound})"

@@ -6,7 +6,7 @@ from typing import Annotated, Any, Final
 
 from pydantic import Field
 
-from lockflight.api.common import Label, RoleCount, Schema
+from lockflight.api.common import Digest, Label, RoleCount, Schema
 
 MAX_ROLES: Final = 64
 MAX_MESSAGE: Final = 512
@@ -56,6 +56,10 @@ class MissingStatement(Schema):
 
 RoleCounts = Annotated[tuple[RoleCount, ...], Field(max_length=MAX_ROLES)]
 UncountedDecisions = Annotated[tuple[UncountedDecision, ...], Field(max_length=64)]
+Replanned = Annotated[
+    bool | None, Field(description="True once it has had another plan: an approval has to name the planDigest.")
+]
+LastPlanDigest = Annotated[Digest | None, Field(description="While there is no planDigest: the only one so far.")]
 
 
 def signed(user: str, groups: Iterable[str], generation: int, **fields: object) -> dict[str, Any]:

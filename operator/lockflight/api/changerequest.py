@@ -10,7 +10,9 @@ from lockflight.api import legacy
 from lockflight.api.approval_conditions import ApprovalConditions
 from lockflight.api.authorization import ApprovalIndexes
 from lockflight.api.ballots import (
+    LastPlanDigest,
     MissingStatement,
+    Replanned,
     RoleCounts,
     UncountedDecisions,
 )
@@ -713,6 +715,8 @@ class ChangeRequestStatus(Schema):
     plan_digest_demanded: bool = Field(
         False, description="True for high risk in production: approvers must send the planDigest they reviewed."
     )
+    replanned: Replanned = None
+    last_plan_digest: LastPlanDigest = None
     how_to_approve: Annotated[str, Field(max_length=2048)] | None = Field(
         None, description="The command that approves this change."
     )

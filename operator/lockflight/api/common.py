@@ -400,12 +400,13 @@ class Decision(Schema):
     groups: Groups = Field((), description="Groups of the user at that time. Stamped by the API server.")
     generation: int | None = Field(
         None,
-        description="Generation that was decided on. Set automatically; any other value than the current one is "
-        "refused.",
+        description="Generation that the decision is for. An approval names the current one, and may leave it out "
+        "until an edit.",
     )
     plan_digest: Digest | None = Field(
         None,
-        description="Plan that was decided on. Set automatically; any other value than the current one is refused.",
+        description="Plan that the decision is for. An approval names the current one, and may leave it out until an "
+        "edit or a new plan.",
     )
     deferred: bool | None = Field(
         None, description="With Withdrawn: the person decides later, for the reason in comment. This is not final."
@@ -415,6 +416,10 @@ class Decision(Schema):
     def choice(self) -> str:
         """The decision as people read it: Approved, Rejected, Withdrawn, or Deferred."""
         return "Deferred" if self.deferred and self.decision == "Withdrawn" else self.decision
+
+    def rejects(self, generation: int, plan_digest: str | None) -> bool:
+        """Whether it rejects that version. One that came before its generation had a plan rejects any plan."""
+        return (self.decision, self.generation) == ("Rejected", generation) and self.plan_digest in (None, plan_digest)
 
 
 class Meta(Copied):

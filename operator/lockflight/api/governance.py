@@ -5,6 +5,8 @@ from typing import Annotated, Protocol
 from pydantic import ConfigDict, Field
 
 from lockflight.api.ballots import (
+    LastPlanDigest,
+    Replanned,
     RoleCounts,
     UncountedDecisions,
 )
@@ -79,6 +81,8 @@ class RuleStatus(Schema):
     approvals_summary: Annotated[str, Field(max_length=256)] | None = Field(
         None, description="Approvals given and required, such as '1/2 cab'."
     )
+    replanned: Replanned = None
+    last_plan_digest: LastPlanDigest = None
     how_to_approve: Annotated[str, Field(max_length=2048)] | None = Field(
         None, description="The command that approves this rule."
     )
@@ -97,5 +101,4 @@ class RuleStatus(Schema):
 def is_edit_rejected(status: RuleStatus, generation: int) -> bool:
     """Whether somebody in a role that governs the rule has rejected this version. It then stops nothing anymore."""
     roles = {need.role for need in status.governance.approvals} if status.governance else set()
-    on_edit = (each for each in status.approvals if each.generation == generation)
-    return any(each.decision == "Rejected" and each.role in roles for each in on_edit)
+    return any(each.rejects(generation, status.plan_digest) and each.role in roles for each in status.approvals)

@@ -7,6 +7,8 @@ from typing import Annotated, Literal
 from pydantic import ConfigDict, Field
 
 from lockflight.api.ballots import (
+    LastPlanDigest,
+    Replanned,
     RoleCounts,
     UncountedDecisions,
 )
@@ -124,6 +126,8 @@ class StandardChangeStatus(Schema):
     observed_generation: int = Field(0, description="Generation of the spec that this status describes.")
     conditions: Conditions = ()
     plan_digest: Digest | None = Field(None, description="Digest of the spec, to which approvals are bound.")
+    replanned: Replanned = None
+    last_plan_digest: LastPlanDigest = None
     how_to_approve: Annotated[str, Field(max_length=2048)] | None = Field(
         None, description="The command that approves this standard change."
     )

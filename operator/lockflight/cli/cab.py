@@ -12,7 +12,6 @@ import click
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
-from lockflight.api.kinds import BY_NAME
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.audit.records import archive_options
@@ -37,6 +36,7 @@ from lockflight.operations.agenda import ALL_NAMESPACES, ServerListing, read_age
 from lockflight.operations.pruned import pruned_files
 from lockflight.operations.trail import archived_stacks
 from lockflight.policy.changes.emergency import owes_ratification
+from lockflight.policy.terms.approving import approve_arguments
 from lockflight.ports.audit import Archive
 
 
@@ -94,8 +94,8 @@ def agenda(
     for namespace in sorted(set(_namespaces(items.to_review)) - set(_namespaces(items.to_decide))):
         output.note(f"for all that happened: {app.command_in(namespace, 'diff CHANGE')}")
     for rule in items.rules:
-        name = f"{BY_NAME[rule.kind].short}/{rule.metadata.name}"
-        output.note(f"to approve a rule: {app.command_in(rule.metadata.namespace, f'rule approve {name} --role ROLE')}")
+        approval = app.command_in(rule.metadata.namespace, approve_arguments(rule, "--role ROLE"))
+        output.note(f"to approve a rule: {approval}")
 
 
 def _namespaces(changes: Sequence[ChangeRequest]) -> list[str]:
@@ -216,7 +216,7 @@ def _is_left_out(app: App, zone: ZoneInfo, role: str | None, change: ChangeReque
     if not view.can_be_decided(change):
         output.note(f"{name}: cannot be decided yet: {change.status.waits_for or 'not processed'}")
         return True
-    command = app.command(f"approve {name} --role {role or 'ROLE'}")
+    command = app.command(approve_arguments(change, f"--role {role or 'ROLE'}"))
     if yes and (history := view.from_history(change, zone)):
         output.note(f"{name}: left out, to be discussed. {'. '.join(history)}. To approve it: {command}")
         return True

@@ -61,6 +61,7 @@ from lockflight.policy.changes.answers import open_deferrals
 from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.environments.health_text import health_of_promotion
 from lockflight.policy.environments.upstream import declared_upstream
+from lockflight.policy.terms.approving import approve_arguments
 from lockflight.policy.terms.rejections import accept_options, describe_accepted
 from lockflight.policy.terms.undone_text import accept_command, awaiting_acceptance
 
@@ -88,6 +89,8 @@ class DecisionOptions:
     """The fixes that production may lose."""
     takes_back: Sequence[int] = ()
     """The numbers of the person's own conditions that no longer apply."""
+    generation: int | None = None
+    """The generation that was decided on, like ``plan``."""
 
     @property
     def text(self) -> str | None:
@@ -133,11 +136,17 @@ _take_back_option = click.option(
     multiple=True,
     help="Take back your own condition with this number. Can be repeated.",
 )
-_plan_option = click.option(
-    "--plan",
-    metavar="DIGEST",
-    help="Decide only if this is still the plan (status.planDigest). A relay account has to give it.",
-)
+
+
+def _version_options(command: F) -> F:
+    plan = click.option("--plan", metavar="DIGEST", help="The status.planDigest that was read. No other is approved.")
+    generation = click.option(
+        "--generation",
+        type=click.IntRange(min=1),
+        metavar="NUMBER",
+        help="The metadata.generation that was read. No other is approved.",
+    )
+    return generation(plan(command))
 
 
 @dataclass(frozen=True, slots=True)
@@ -172,7 +181,14 @@ def decide(
     """Check the decision, show the object, ask, and append the decision. None if the user declines."""
     decider, matter = subject.read(app)
     vote = decider.check(matter, options.vote(decision))
-    _check_plan(app, subject, options, is_relay=decider.is_program(matter))
+    digest = subject.digest
+    if matter.is_no(decision):
+        digest = matter.digest_of_no(options.plan) or ""
+        named = {"--generation": (options.generation, subject.generation), "--plan": (options.plan, digest)}
+        for option in (option for option, (given, current) in named.items() if given not in (None, current)):
+            output.note(f"warning: {option} has no effect, because this counts for {subject.name} as it is now")
+    elif matter.policy.is_versioned:
+        _check_version(app, matter, options, vote.role, is_relay=decider.is_program(matter))
     if not vote.lacks_reason:
         require_valid(vote.errors)
     if not app.as_data:
@@ -181,13 +197,14 @@ def decide(
         output.note(f"! {warning}")
     if vote.lacks_reason:
         vote = _with_reason(app, vote, yes=options.yes)
-    if not confirm(app, f"{question} as {vote.role}, plan {output.short(subject.digest)}?", yes=options.yes):
+    plan = f", plan {output.short(digest)}" if digest else ""
+    if not confirm(app, f"{question} as {vote.role}{plan}?", yes=options.yes):
         output.note(f"{subject.name}: nothing was changed")
         return None
-    written = decider.record(matter, subject.generation, vote.fields(subject.digest))
+    written = decider.record(matter, subject.generation, vote.fields(digest))
     if not app.as_data:
         who = f"{decider.name} for {vote.on_behalf_of}" if vote.on_behalf_of else decider.name
-        message = f"{result or decision.lower()} as {vote.role} by {who}, plan {subject.digest}"
+        message = f"{result or decision.lower()} as {vote.role} by {who}{f', plan {digest}' if digest else ''}"
         output.show_object(app, written, subject.kind.plural, message)
     return written
 
@@ -206,20 +223,30 @@ def _with_reason(app: App, vote: Vote, *, yes: bool) -> Vote:
     return vote
 
 
-def _check_plan(app: App, subject: Subject, options: DecisionOptions, *, is_relay: bool) -> None:
-    """Raises CliError if the decision is about another plan, or if a relay does not say which one it is about."""
-    if options.plan is None and options.on_behalf_of and is_relay:
+def _check_version(app: App, matter: Matter, options: DecisionOptions, role: str, *, is_relay: bool) -> None:
+    """Raises CliError if an approval is for another version, or if a relay does not say which one it is for."""
+    subject = cast("ChangeRequest | Rule", matter.subject)
+    generation = subject.metadata.generation
+    is_named = options.plan is not None and (options.generation is not None or generation == 1)
+    if options.on_behalf_of and is_relay and not is_named:
         msg = (
-            f"a relay must name the plan that {options.on_behalf_of} decided on: give --plan with the value that "
-            "status.planDigest had then"
+            f"a relay must name the plan that {options.on_behalf_of} decided on: give --generation and --plan with the "
+            "values that metadata.generation and status.planDigest had then"
         )
         raise CliError(msg)
-    if options.plan not in (None, subject.digest):
-        msg = (
-            f"the decision is for plan {options.plan!r}, but the plan of {subject.name} is {subject.digest}: it has to "
-            f"be reviewed again: {app.command(f'diff {subject.name}')}"
-        )
-        raise CliError(msg)
+    if options.plan not in (None, matter.digest):
+        problem = f"the decision is for plan {options.plan!r}, but the plan of {matter.name} is {matter.digest}"
+    elif options.generation not in (None, generation):
+        problem = f"the decision is for generation {options.generation}, but {matter.name} is at {generation}"
+    else:
+        return
+    if isinstance(subject, ChangeRequest):
+        # Only the person knows the other options, such as a condition.
+        advice = f"{app.command(f'diff {matter.name}')}, and then give --generation {generation} --plan {matter.digest}"
+    else:
+        advice = app.command(approve_arguments(subject, f"--role {role}"))
+    msg = f"{problem}: it has to be reviewed again: {advice}"
+    raise CliError(msg)
 
 
 def decide_on_changes(
@@ -281,7 +308,7 @@ def _decide_on_change(app: App, subject: Subject, decision: Decision, options: D
             f"! this does not accept the loss of a fix, for which it still waits: {accept_command(change, waiting)}"
         )
     if change is not None and subject.matter is not None and (rejections := rejections_to_accept(subject.matter)):
-        command = app.command(f"approve {subject.name} {accept_options(rejections)}")
+        command = app.command(approve_arguments(change, accept_options(rejections)))
         output.note(f"! {rejections[0]}, and this approval does not end that: to accept it, run {command}")
     return written
 
@@ -323,7 +350,7 @@ def _on_changes(name: str, decision: Decision, text: str) -> click.Command:
     @(_accept_loss_option if decision == "Approved" else _unchanged)
     @(_unchanged if decision == REJECTED else _take_back_option)
     @behalf_option
-    @_plan_option
+    @_version_options
     @yes_option
     @command_options
     @pass_app
@@ -340,7 +367,7 @@ approve = _on_changes(
     "approve",
     "Approved",
     "Approve changes, or ratify emergencies.\n\nShows exactly what would be applied, and asks. The approval binds to "
-    "the plan shown: if that changed meanwhile, the API server refuses it.",
+    "the generation and the plan shown: if either changed meanwhile, the API server refuses it.",
 )
 reject = _on_changes("reject", "Rejected", "Reject changes, with a reason; a rejection is final.")
 withdraw = _on_changes(
@@ -358,7 +385,7 @@ withdraw = _on_changes(
 )
 @comment_option
 @behalf_option
-@_plan_option
+@_version_options
 @yes_option
 @command_options
 @pass_app
@@ -408,6 +435,7 @@ def _on_rule(name: str, decision: Decision, text: str) -> None:
     @click.argument("which", metavar="KIND/NAME", type=_RuleType())
     @own_role_option
     @(_reason_option if decision == REJECTED else comment_option)
+    @_version_options
     @yes_option
     @command_options
     @pass_app

@@ -59,6 +59,7 @@ from lockflight.policy.account.consequences import Order
 from lockflight.policy.changes.asked import roles_asked
 from lockflight.policy.changes.obstacles import HEADING, describe_closed_gates
 from lockflight.policy.changes.strategies import refuse_strategy
+from lockflight.policy.terms.approving import approve_command
 from lockflight.policy.terms.undone_text import undone_rows
 
 _DESCRIBE_ROLLBACK = "describe it with --strategy RollForward|Restore|Manual and --step"
@@ -350,7 +351,7 @@ def _needs_input(change: ChangeRequest) -> bool:
 
 
 def _tell(app: App, change: ChangeRequest, target: Environment) -> None:
-    name, status = change.metadata.name, change.status
+    status = change.status
     roles = [need.role for need in roles_asked(status)]
     control = target.spec.change_control
     if control is not None and control.emergency is not None:
@@ -361,7 +362,7 @@ def _tell(app: App, change: ChangeRequest, target: Environment) -> None:
         output.line(f"waiting for: {status.waits_for}")
     # An edit would void the approval, so what is missing comes first.
     for role in () if status.missing_statements else roles or ["ROLE"]:
-        output.line(f"approve: lockflight -n {app.namespace} approve {name} --role {role}")
+        output.line(f"approve: {approve_command(change, f'--role {role}')}")
     if status.how_to_approve:
         output.line(f"or with kubectl: {status.how_to_approve}")
     if status.obstacles:

@@ -35,6 +35,7 @@ from lockflight.operations.stop_names import check_freeze, check_held_applicatio
 from lockflight.operations.successors import successors_that_go_on
 from lockflight.operations.under_way import note_not_aborted, note_too_late
 from lockflight.policy.calendar.aboard import describe_stop, lift_command
+from lockflight.policy.terms.approving import approve_arguments, approve_edit_arguments
 from lockflight.policy.terms.services import service_of
 
 
@@ -168,9 +169,10 @@ def correct(app: App, name: str, pairs: Sequence[str], future: Sequence[str]) ->
         raise click.UsageError(msg)
     manifest, is_changed = correct_freeze(app, name, replacements, future)
     output.show_object(app, manifest, FREEZE_WINDOW.plural, "corrected" if is_changed else "unchanged")
-    if is_changed and (governance := parse(FreezeWindow, manifest).status.governance):
+    window = parse(FreezeWindow, manifest)
+    if is_changed and (governance := window.status.governance):
         output.note("the correction counts at once, and like every edit, it is still put to the approvers")
-        _note_how_to_approve(app, name, governance.approvals)
+        _note_how_to_approve(app, window, governance.approvals)
 
 
 @freeze.command()
@@ -187,12 +189,12 @@ def lift(app: App, name: str, reason: str) -> None:
     window = parse(FreezeWindow, lifted)
     if not is_changed:
         output.show_object(app, lifted, FREEZE_WINDOW.plural, "unchanged")
-        _note_how_to_approve(app, name, window.status.missing_approvals or ())
+        _note_how_to_approve(app, window, window.status.missing_approvals or ())
         return
     needs = approvals_for_lifting(window)
     result = f"will be lifted once approved by {_people(needs)}" if needs else "lifted"
     output.show_object(app, lifted, FREEZE_WINDOW.plural, result)
-    _note_how_to_approve(app, name, needs)
+    _note_how_to_approve(app, window, needs)
     for other in still_covering(app, window):
         output.note(f"! {other} still covers the same, until {other.local_time(other.span.end)}")
 
@@ -201,9 +203,11 @@ def _people(needs: Sequence[RoleCount]) -> str:
     return ", ".join(f"{need.count} {need.role}" for need in needs)
 
 
-def _note_how_to_approve(app: App, name: str, needs: Sequence[RoleCount]) -> None:
+def _note_how_to_approve(app: App, window: FreezeWindow, needs: Sequence[RoleCount]) -> None:
+    is_processed = window.status.observed_generation == window.metadata.generation
+    arguments = approve_arguments if is_processed else approve_edit_arguments
     for need in needs:
-        output.note(f"to approve it, others run: {app.command(f'rule approve lffw/{name} --role {need.role}')}")
+        output.note(f"to approve it, others run: {app.command(arguments(window, f'--role {need.role}'))}")
 
 
 def _zone(name: str | None, *, needed: bool) -> tuple[ZoneInfo, str]:
@@ -386,7 +390,7 @@ def _is_held(manifest: Manifest, application: str | None) -> bool:
 
 def _note_remaining_holds(app: App, manifest: Manifest, application: str | None) -> None:
     if _is_held(manifest, application):
-        command = app.command(f"rule approve lfenv/{manifest['metadata']['name']}")
+        command = app.command(approve_edit_arguments(parse(Environment, manifest)))
         output.note(f"the hold was approved, so its end needs approval, too. Others run: {command}")
     environment = parse(Environment, manifest)
     for name in service_of(environment, application).names[1:] if application else ():

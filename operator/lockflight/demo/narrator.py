@@ -225,15 +225,20 @@ class Steps:
 
     def sign(self, person: str, promotion: str, role: str) -> None:
         """Sign off a promotion with kubectl, and wait until it is finished."""
-        self._append(person, "lfpromo", promotion, "signOffs", role)
+        self._append(person, "lfpromo", promotion, "signOffs", {"role": role})
         self.passed(promotion, "Succeeded")
 
     def approve(self, person: str, kind: str, name: str, *, refused: bool = False) -> None:
-        """Approve with kubectl, as the CAB does."""
-        self._append(person, kind, name, "approvals", "cab", refused=refused)
+        """Approve with kubectl, as the CAB does: for the generation and the plan that they have read."""
+        self.planned(kind, name)
+        read = self.n.get(kind, self.stack, name)
+        version = {"generation": read["metadata"]["generation"], "planDigest": read["status"].get("planDigest")}
+        self._append(person, kind, name, "approvals", {"role": "cab", **version}, refused=refused)
 
-    def _append(self, person: str, kind: str, name: str, entries: str, role: str, *, refused: bool = False) -> None:
-        value = {"role": role, "decision": "Approved"}
+    def _append(
+        self, person: str, kind: str, name: str, entries: str, entry: dict[str, object], *, refused: bool = False
+    ) -> None:
+        value = {"role": entry["role"], "decision": "Approved", **entry}
         patch = json.dumps([{"op": "add", "path": f"/status/{entries}/-", "value": value}])
         command = ["kubectl", "patch", kind, name, "-n", self.stack, "--subresource=status", "--type=json", "-p", patch]
         self.n.run(person, command, refused=refused)

@@ -56,6 +56,7 @@ from lockflight.policy.approvals.required import same_person, why_barred
 from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.asked import roles_to_accept_rejections
 from lockflight.policy.changes.review import owes_security_impact
+from lockflight.policy.terms.approving import confirm_command
 from lockflight.policy.terms.persons import BUILT_IN, persons_of
 from lockflight.policy.terms.persons import Kind as NameKind
 from lockflight.policy.terms.placeholders import placeholder_error
@@ -277,8 +278,15 @@ class Decider:
         return foreseen_refusal(matter, self.name) if vote.choice == APPROVED else None
 
     def record(self, matter: Matter, generation: int, fields: Mapping[str, Any]) -> Manifest:
-        """Sign and append an entry for the generation and digest that were shown. Raises CliError."""
-        require_unchanged(matter, generation, fields.get("planDigest"))
+        """Sign and append an entry for the generation and digest that were shown. Raises CliError.
+
+        A "no" to a change or a rule is recorded even if that has changed since.
+        """
+        if matter.is_no(fields.get("decision", APPROVED)):
+            generation = matter.subject.metadata.generation
+            fields = {**fields, "planDigest": matter.digest_of_no(fields.get("planDigest"))}
+        else:
+            require_unchanged(matter, generation, fields.get("planDigest"))
         entry = signed(self.name, self._user.groups, generation, **fields)
         return self._app.api.append(matter.kind, self._app.namespace, matter.name, matter.field, entry)
 
@@ -431,7 +439,7 @@ def _role_to_take_back(matter: Matter, vote: Vote, person: str) -> str:
         (condition,) = conditions_to_confirm(matter, role, number, verb="take back")
         if condition.by != person:
             msg = f"condition {number} is that of {condition.by}, and only its author can take it back"
-            confirm = f"lockflight -n {matter.subject.metadata.namespace} confirm {matter.name} --only {number}"
+            confirm = f"{confirm_command(change_of(matter), condition.role)} --only {number}"
             raise ForbiddenError(
                 msg, advice=f"once it is met, anybody with the role {condition.role} can run {confirm}"
             )

@@ -90,6 +90,18 @@ class Matter:
             return self.subject.status.plan.digest if self.subject.status.plan else None
         return None if self.field == REVIEW else self.subject.status.plan_digest
 
+    def is_no(self, choice: str) -> bool:
+        """Whether this decision counts for whatever the object has become since it was shown."""
+        return self.policy.is_versioned and choice != APPROVED
+
+    def digest_of_no(self, shown: str | None) -> str | None:
+        """The digest that such a decision is recorded with: the current one, or that of a rule in force if it was
+        ``shown``. None if this generation has no plan yet."""
+        subject = self.subject
+        if isinstance(subject, Rule) and subject.status.in_force and shown == subject.status.in_force.plan_digest:
+            return shown
+        return self.digest if subject.status.observed_generation == subject.metadata.generation else None
+
     @property
     def entries(self) -> Sequence[Decision | Review]:
         """The decisions so far."""
@@ -180,7 +192,7 @@ class Matter:
         if not isinstance(entry, Decision) or entry.choice == WITHDRAWN:
             return None
         # A deferral outlasts a new plan, because the API server limits a person's entries per generation.
-        is_current = entry.choice == DEFERRED or entry.plan_digest == self.digest
+        is_current = entry.choice == DEFERRED or entry.plan_digest in (None, self.digest)
         return entry if is_current and entry.generation == self.subject.metadata.generation else None
 
 
@@ -226,7 +238,8 @@ def _why_change_is_closed(change: ChangeRequest, choice: str) -> str | None:
     if has_ended and choice in (APPROVED, DEFERRED):
         return f"change {name} is {status.phase}: it has ended"
     is_processed = status.observed_generation == change.metadata.generation
-    if status.plan_digest is None or not is_processed:
+    needs_plan = choice == APPROVED or change.spec.unauthorized is not None
+    if needs_plan and (status.plan_digest is None or not is_processed):
         # What an earlier generation waited for may be a command that approves.
         cause = (is_processed and status.waits_for) or "the operator has not planned this generation yet"
         return f"change {name} has no plan to {VERBS[choice]}: {cause}"
@@ -262,7 +275,8 @@ def _why_no_sign_off(promotion: Promotion, choice: str) -> str | None:
 
 def _why_rule_is_closed(rule: Rule, choice: str) -> str | None:
     name = f"{rule.kind} {rule.metadata.name}"
-    if rule.status.plan_digest is None or rule.status.observed_generation != rule.metadata.generation:
+    is_processed = rule.status.observed_generation == rule.metadata.generation
+    if rule.status.plan_digest is None if is_processed else choice == APPROVED:
         return (
             f"{name} cannot be decided on: the operator has not processed its latest version, or it needs no approval"
         )

@@ -16,6 +16,7 @@ from lockflight.policy.changes.following import followed_destination
 from lockflight.policy.changes.replacement import obstacle_to_replacing, replaced_by, replacement_of
 from lockflight.policy.forecast.path import forecast_path
 from lockflight.policy.snapshot import Destination, Snapshot
+from lockflight.policy.terms.approving import approve_arguments
 from lockflight.policy.terms.companions import own_names
 
 
@@ -83,7 +84,7 @@ def next_steps(app: Session, change: ChangeRequest) -> Iterator[str]:
     objects = read_stack(app, app.root, scope=Scope(release))
     destination = _destination(objects.outlook(release, environment).snapshot, environment)
     for need in (destination.routes.replacement_approvals if destination else None) or ():
-        command = app.command(f"approve {change.metadata.name} --role {need.role}")
+        command = app.command(approve_arguments(change, f"--role {need.role}"))
         yield f"for its place on train {wanted.train}, have {need.count} of role {need.role} run {command}"
     for stage in forecast_path(objects, release, environment, app.now()).stages:
         follows = followed_destination(stage.environment, objects.effective_environments) is not None

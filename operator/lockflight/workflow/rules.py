@@ -27,7 +27,6 @@ from lockflight.api.releasecalendar import (
 )
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.approvals.decisions import (
-    how_to_approve,
     new_pattern_approvals,
     pattern_approvals,
     separates_catalog,
@@ -62,6 +61,7 @@ from lockflight.policy.changes.standard import DEFAULT_SUSPEND_AFTER, check_stan
 from lockflight.policy.changes.standard_uses import with_uses
 from lockflight.policy.gates.unplaced import describe_unplaced
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.approving import how_to_approve
 from lockflight.ports.operator import Severity
 from lockflight.workflow.gather import gatherer
 from lockflight.workflow.gather.rule_objects import (

@@ -65,7 +65,7 @@ def _an_older_generation(world: World, who: str) -> None:
     change = world.planned()
     world.send("jo", "PATCH", change.path, {"spec": {"title": "Something else"}}, MERGE_PATCH)
     world.plan(change, "another plan", generation=2)
-    world.append_entries(who, change, entry(generation=1))
+    world.append_entries(who, change, entry(generation=1, planDigest=digest("another plan")))
 
 
 def _an_older_plan(world: World, who: str) -> None:
@@ -138,6 +138,22 @@ def _edited(world: World, who: str) -> None:
     change = world.planned()
     world.send(who, "PATCH", change.path, {"spec": {"title": "A better title"}}, MERGE_PATCH)
     world.plan(change, generation=2)
+    world.append_entries(who, change, entry() | world.version(change))
+
+
+def _after_an_edit(**named: object) -> Act:
+    def act(world: World, who: str) -> None:
+        change = world.planned()
+        world.send("jo", "PATCH", change.path, {"spec": {"title": "Something else"}}, MERGE_PATCH)
+        world.plan(change, generation=2)
+        world.append_entries(who, change, entry() | named)
+
+    return act
+
+
+def _after_a_new_plan(world: World, who: str) -> None:
+    change = world.planned()
+    world.observe(change, planDigest=digest("another plan"), replanned=True)
     world.append_entries(who, change, entry())
 
 
@@ -487,10 +503,10 @@ def _fill(world: World, who: str) -> None:
     for generation in range(1, 5):
         for person in ("alice", "bob"):
             for decision in ("Approved", "Withdrawn", "Approved", "Withdrawn")[: 4 if generation < 4 else 3]:
-                world.append_entries(person, change, entry(decision=decision))
+                world.append_entries(person, change, entry(decision=decision) | world.version(change))
         world.send("jo", "PATCH", change.path, {"spec": {"title": f"Title {generation}"}}, MERGE_PATCH)
         world.plan(change, generation=generation + 1)
-    world.append_entries(who, change, entry())
+    world.append_entries(who, change, entry() | world.version(change))
 
 
 def _label(path: str = "", **labels: str | None) -> Act:
@@ -552,7 +568,11 @@ _CHANGES: dict[str, _Tries] = {
         ("a merge patch that drops a rejection", "bob", _drop_a_rejection),
         ("a merge patch that empties the list", "bob", _erase),
     ),
-    "the risk is high, so an approval names the plan that was seen": (
+    "so an approval has to name the version that you have read": (
+        ("the short patch after an edit", "alice", _after_an_edit()),
+        ("naming only the plan after an edit", "alice", _after_an_edit(planDigest=digest("the plan"))),
+        ("naming only the generation after an edit", "alice", _after_an_edit(generation=2)),
+        ("the short patch after a new plan", "alice", _after_a_new_plan),
         ("approving high risk without saying which plan", "alice", _high_risk),
     ),
     "four eyes": (
@@ -581,7 +601,11 @@ _CHANGES: dict[str, _Tries] = {
     ),
     "a relay must name the plan that was decided on": (
         ("a relay approves whatever the plan is now", "relay", _approve(onBehalfOf="bob")),
-        ("a relay rejects whatever the plan is now", "relay", _approve(onBehalfOf="bob", decision="Rejected")),
+        (
+            "a relay approves whatever the generation is now",
+            "relay",
+            _after_an_edit(onBehalfOf="bob", planDigest=digest("the plan")),
+        ),
     ),
     "has no room for another entry": (("filling the object with groups", "admin", _fill_with_groups),),
     "use a service account in a separate namespace": (

@@ -40,7 +40,8 @@ def _own(plural: str) -> Act:
 
 
 def _own_edit(plural: str) -> Act:
-    return lambda world, who: world.append_entries(who, edited(world, plural, who), entry())
+    seen = {"generation": 2, "planDigest": digest("another plan")}
+    return lambda world, who: world.append_entries(who, edited(world, plural, who), entry() | seen)
 
 
 def _after_an_edit(**seen: object) -> Act:
@@ -91,11 +92,18 @@ _ENVIRONMENTS: dict[str, Tries] = {
     ),
     "service accounts cannot approve": (("a robot approves an environment", "robot", _approve()),),
     "there is no plan yet": (("approving an environment before the operator saw its edit", "alice", _while_unseen),),
+    "so an approval has to name the version that you have read": (
+        ("the short patch after an edit of an environment", "alice", _after_an_edit()),
+    ),
     "your decision is for generation": (
-        ("using an approval again after an edit", "alice", _after_an_edit(generation=1)),
+        (
+            "using an approval again after an edit",
+            "alice",
+            _after_an_edit(generation=1, planDigest=digest("another plan")),
+        ),
     ),
     "your decision is for plan": (
-        ("approving an environment as it was", "alice", _after_an_edit(planDigest=digest("the plan"))),
+        ("approving an environment as it was", "alice", _after_an_edit(generation=2, planDigest=digest("the plan"))),
     ),
     "entries cannot be changed, moved or removed": (("turning a rejection of an environment", "bob", _turn),),
     "only people can write status.approvals": (("the operator approves an environment", "operator", _approve()),),

@@ -46,7 +46,7 @@ def _approve_own_edit(world: World, _: str) -> None:
     change = world.planned()
     world.send("admin", "PATCH", change.path, {"spec": {"title": "More"}}, MERGE_PATCH, as_user=f"{STS}/Dev/{SAM}")
     world.plan(change, generation=2)
-    decide_as(world, f"{CAB}/{SAM}", change, entry())
+    decide_as(world, f"{CAB}/{SAM}", change, entry() | world.version(change))
 
 
 def _approve_own_submission(world: World, _: str) -> None:

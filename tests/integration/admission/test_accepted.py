@@ -211,7 +211,7 @@ def test_an_edited_change_can_be_approved_again(world: World) -> None:
     world.append_entries("alice", change, entry())
     world.send("jo", "PATCH", change.path, {"spec": {"title": "Payments 2.4.0, again"}}, MERGE_PATCH)
     world.plan(change, "new plan", generation=2)
-    world.append_entries("alice", change, entry())
+    world.append_entries("alice", change, entry() | world.version(change))
     assert [(e["generation"], e["planDigest"]) for e in world.entries(change)] == [
         (1, digest("the plan")),
         (2, digest("new plan")),
@@ -327,7 +327,7 @@ def test_an_edited_rule_can_be_approved_again(cluster: ClusterLike, world: World
     with pytest.raises(RefusedError, match="there is no plan yet for generation 2"):
         world.append_entries("bob", rule, entry())
     world.plan(rule, "as it is now", generation=2)
-    world.append_entries("bob", rule, entry(planDigest=digest("as it is now")))
+    world.append_entries("bob", rule, entry(generation=2, planDigest=digest("as it is now")))
     assert [(e["by"], e["generation"], e["planDigest"]) for e in world.entries(rule)] == [
         ("alice", 1, digest("the plan")),
         ("bob", 2, digest("as it is now")),
@@ -341,7 +341,7 @@ def test_the_approvals_of_a_rule_fit_many_edits(world: World) -> None:
     for number in range(40):
         world.send("gov", "PATCH", rule.path, {"spec": {"soak": f"{number + 1}h"}}, MERGE_PATCH)
         world.plan(rule, generation=number + 2)
-        world.append_entries("alice", rule, entry())
+        world.append_entries("alice", rule, entry() | world.version(rule))
     assert len(world.entries(rule)) == 40
 
 
@@ -532,7 +532,7 @@ def test_rejections_and_withdrawals_fit_into_a_full_list(world: World) -> None:
         for person in ("alice", "bob"):
             for decision in ("Approved", "Withdrawn") * 2:
                 with suppress(RefusedError):
-                    world.append_entries(person, change, entry(decision=decision))
+                    world.append_entries(person, change, entry(decision=decision) | world.version(change))
         if generation < 8:
             world.send("jo", "PATCH", change.path, {"spec": {"title": f"Title {generation}"}}, MERGE_PATCH)
             world.plan(change, generation=generation + 1)

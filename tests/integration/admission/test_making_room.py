@@ -27,5 +27,5 @@ def test_the_operator_removes_only_what_it_counts_and_no_current_rejection(world
         world.send("alice", "PATCH", thing.status, {"status": {"approvals": [current]}}, MERGE_PATCH)
 
     world.observe(thing, approvals=[current], removedApprovals=one)
-    world.append_entries("bob", thing, entry())
+    world.append_entries("bob", thing, entry() | world.version(thing))
     assert [each["decision"] for each in world.entries(thing)] == ["Rejected", "Approved"]

@@ -81,7 +81,7 @@ def test_an_incomplete_or_forged_entry_is_refused(strict: World, forged: dict[st
     [
         (entry(), "approve {} --role cab"),
         (entry(planDigest=SEEN["planDigest"]), f"approve {{}} --role cab --plan {SEEN['planDigest']}"),
-        (entry(**SEEN), f"approve {{}} --role cab --plan {SEEN['planDigest']}"),
+        (entry(**SEEN), f"approve {{}} --role cab --generation 1 --plan {SEEN['planDigest']}"),
         (entry(decision="Rejected"), "reject {} --role cab"),
         (entry(decision="Withdrawn"), "withdraw {} --role cab"),
         (entry(decision="Withdrawn", deferred=True), "cab defer {} --role cab --reason WHY"),

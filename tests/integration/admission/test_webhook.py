@@ -99,6 +99,19 @@ def about_authors(world: World) -> Requests:
     return requests
 
 
+def changed_since_read(world: World) -> dict[str, ObjectWithEntries]:
+    things = {name: world.planned() for name in ("replanned", "edited", "lagging")}
+    things["rule in force"] = rule = world.planned("environments", who="gov")
+    world.observe(things["replanned"], planDigest=digest("other"), replanned=True)
+    world.observe(rule, inForce={"generation": 1, "planDigest": digest("the plan")})
+    world.send("gov", "PATCH", rule.path, {"spec": {"soak": "1h"}}, MERGE_PATCH)
+    for name in ("edited", "lagging"):
+        world.send("jo", "PATCH", things[name].path, {"spec": {"title": "Something else"}}, MERGE_PATCH)
+    for thing in (things["edited"], rule):
+        world.plan(thing, "other", generation=2)
+    return things
+
+
 def about_entries(world: World) -> Requests:
     requests = Requests()
 
@@ -114,9 +127,12 @@ def about_entries(world: World) -> Requests:
     world.append_entries("bob", change, entry())
     world.observe(risky, planDigestDemanded=True)
     world.observe(reviewed, phase="Review")
-    for name, thing in {"change": change, "high risk": risky, "no plan": world.make("changerequests")}.items():
+    things = {"change": change, "high risk": risky, "no plan": world.make("changerequests")}
+    for name, thing in (things | changed_since_read(world)).items():
         for decision in ("Approved", "Rejected"):
             add(f"{decision} {name}", "alice", thing, entry(decision=decision))
+        stamps = {"by": "alice", "groups": ["cab", "system:authenticated"], "generation": 1, "planDigest": seen}
+        add(f"signed withdrawal {name}", "alice", thing, entry(decision="Withdrawn") | stamps)
         add(f"named plan {name}", "alice", thing, entry(planDigest=seen))
         add(f"other plan {name}", "alice", thing, entry(planDigest=digest("other")))
     for who in ("dan", "relay", "operator"):

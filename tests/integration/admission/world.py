@@ -282,6 +282,11 @@ class World:
             return self.send(who, "PATCH", thing.status, {"status": {entries: [entry]}}, MERGE_PATCH)
         return self.send(who, "PATCH", thing.status, append(entries, entry), JSON_PATCH)
 
+    def version(self, thing: ObjectWithEntries) -> dict[str, Any]:
+        """What an approval names after an edit or a new plan."""
+        found = self.send("admin", "GET", thing.path)
+        return {"generation": found["metadata"]["generation"], "planDigest": found["status"]["planDigest"]}
+
     def entries(self, thing: ObjectWithEntries) -> list[dict[str, Any]]:
         """The stored list of entries."""
         found: list[dict[str, Any]] = self.send("admin", "GET", thing.path)["status"][thing.entries]

@@ -106,9 +106,10 @@ YES, NO, RELAYED = {"decision": "Approved"}, {"decision": "Rejected"}, {"decisio
 EARLIER = {"by": "jo", "decision": "Approved"}
 
 
-def decided(entry: Any, status: Object, stamp: str = APPROVALS, **request: Any) -> Any:
-    """A second entry in ``approvals`` of generation 3, after stamping."""
-    old = obj(metadata={"generation": 3}, status={"approvals": [EARLIER], **status})
+def decided(entry: Any, status: Object, stamp: str = APPROVALS, generation: int = 1, **request: Any) -> Any:
+    """A second entry in ``approvals``, after stamping."""
+    status = {"approvals": [EARLIER], "observedGeneration": generation, **status}
+    old = obj(metadata={"generation": generation}, status=status)
     first, second = stamped(stamp, obj(status={"approvals": [EARLIER, entry]}), old, **request)["status"]["approvals"]
     assert first == EARLIER
     return second
@@ -116,10 +117,10 @@ def decided(entry: Any, status: Object, stamp: str = APPROVALS, **request: Any) 
 
 def test_a_new_entry_gets_its_real_author_and_what_they_decided_on() -> None:
     entry = decided({**YES, "by": "bob", "groups": ["cab"]}, {"planDigest": "p"})
-    assert entry == {**YES, "by": "ann", "groups": ["staff"], "generation": 3, "planDigest": "p"}
+    assert entry == {**YES, "by": "ann", "groups": ["staff"], "generation": 1, "planDigest": "p"}
 
 
-def test_a_decision_on_an_earlier_state_is_not_moved_to_the_current_one() -> None:
+def test_an_approval_of_an_earlier_state_is_not_moved_to_the_current_one() -> None:
     entry = decided({**YES, "generation": 2, "planDigest": "earlier"}, {"planDigest": "p"})
     assert (entry["generation"], entry["planDigest"]) == (2, "earlier")
 
@@ -135,6 +136,10 @@ PLANNED, HIGH_RISK = {"planDigest": "p"}, {"planDigest": "p", "planDigestDemande
     "there is no plan": (YES, {}, {}, False),
     "the approval of a high risk": (YES, HIGH_RISK, {}, False),
     "the rejection of a high risk": (NO, HIGH_RISK, {}, True),
+    "an approval after a new plan": (YES, {**PLANNED, "replanned": True}, {}, False),
+    "an approval after an edit": (YES, PLANNED, {"generation": 2}, False),
+    "a rejection after an edit": (NO, PLANNED, {"generation": 2}, True),
+    "a relayed rejection": ({**RELAYED, **NO}, PLANNED, {"user": ACCOUNT}, True),
     "a deputy": (RELAYED, PLANNED, {}, True),
     "a relay with a service account": (RELAYED, PLANNED, {"user": ACCOUNT}, False),
     "a relay in the group of service accounts": (RELAYED, PLANNED, {"groups": ("system:serviceaccounts",)}, False),

@@ -45,17 +45,27 @@ def test_reject_and_withdraw_write_their_decision(command: str, decision: str) -
     assert [e["decision"] for e in _entries(api)] == [decision]
 
 
-@pytest.mark.parametrize("command", ["approve", "reject", "withdraw"])
-def test_a_relay_has_to_name_the_plan_that_was_decided_on(command: str) -> None:
+@pytest.mark.parametrize("command", ["reject", "withdraw"])
+@pytest.mark.parametrize("named", [(), ("--generation", "7", "--plan", DIGEST)])
+def test_a_relay_passes_on_a_no_whatever_it_names(command: str, named: tuple[str, ...]) -> None:
     api = _api()
     api.whoami = lambda: Identity("system:serviceaccount:tickets:relay", ())  # type: ignore[method-assign]
-    relay = (command, "chg-1042", "--role", "cab", "--on-behalf-of", "bob", "-y")
+    assert run(api, command, "chg-1042", "--role", "cab", "--on-behalf-of", "bob", "-y", *named).exit_code == 0
+    assert [(e["onBehalfOf"], e["planDigest"]) for e in _entries(api)] == [("bob", OTHER)]
 
-    assert "give --plan" in run(api, *relay).stderr
-    assert "has to be reviewed again" in run(api, *relay, "--plan", DIGEST).stderr
+
+def test_a_relay_has_to_name_the_version_that_was_approved() -> None:
+    api = _api()
+    api.whoami = lambda: Identity("system:serviceaccount:tickets:relay", ())  # type: ignore[method-assign]
+    relay = ("approve", "chg-1042", "--role", "cab", "--on-behalf-of", "bob", "-y")
+
+    assert "give --generation and --plan" in run(api, *relay).stderr
+    assert "has to be reviewed again" in run(api, *relay, "--generation", "3", "--plan", DIGEST).stderr
+    assert "has to be reviewed again" in run(api, *relay, "--generation", "2", "--plan", OTHER).stderr
+    assert "give --generation and --plan" in run(api, *relay, "--plan", OTHER).stderr
     assert not api.writes
 
-    assert run(api, *relay, "--plan", OTHER).exit_code == 0
+    assert run(api, *relay, "--generation", "3", "--plan", OTHER).exit_code == 0
     assert [(e["onBehalfOf"], e["planDigest"]) for e in _entries(api)] == [("bob", OTHER)]
 
 

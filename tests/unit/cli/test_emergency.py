@@ -57,7 +57,7 @@ def test_rollback_creates_change_and_promotion_and_says_who_approves() -> None:
         "promotions.lockflight.dev/payments-2.3.0-production-rollback created",
     ]
     assert lines[2] == "waiting for: 0/1 ecab, needs 1 more of role ecab"
-    assert lines[3] == f"approve: lockflight -n payments approve {NAME} --role ecab"
+    assert lines[3] == f"approve: lockflight -n payments approve {NAME} --role ecab --generation 1 --plan {OTHER}"
     assert lines[4].startswith("or with kubectl: kubectl patch lfchg")
     change = ChangeRequest.model_validate(server.objects["ChangeRequest", STACK, NAME])
     assert change.spec.incident is not None
@@ -91,7 +91,9 @@ def test_a_command_that_an_earlier_version_ran_can_be_repeated() -> None:
 def test_waiting_for_the_operator_has_a_timeout() -> None:
     result = run(api(), *BACK, "--timeout", "5s")
     assert result.exit_code == 0
-    assert result.stdout.splitlines()[-1] == f"approve: lockflight -n payments approve {NAME} --role ecab"
+    assert (
+        result.stdout.splitlines()[-1] == f"approve: lockflight -n payments approve {NAME} --role ecab --generation 1"
+    )
 
 
 def test_deploy_promotes_an_existing_release() -> None:

@@ -174,7 +174,8 @@ def test_a_lift_says_who_has_to_approve_it_and_how(
     result = run(api, "freeze", "lift", "f", "--reason", "over")
     assert result.stdout.endswith(f"{said}\n")
     command = "lockflight -n payments rule approve lffw/f --role "
-    assert sorted(line.partition(command)[2] for line in result.stderr.splitlines() if command in line) == roles
+    printed = sorted(line.partition(command)[2] for line in result.stderr.splitlines() if command in line)
+    assert printed == [f"{role} --generation 1" for role in roles]
     _only(api)["status"] = {"missingApprovals": [{"role": "cab", "count": 1}]}
     assert f"{command}cab" in run(api, "freeze", "lift", "f", "--reason", "again").stderr
 

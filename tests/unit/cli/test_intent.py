@@ -29,7 +29,8 @@ from tests.unit.cli.test_process import WAITING
 from tests.workflow.world import ROOT
 
 STEP, BUILD = test_attest.NAME, test_attest_release.NAME
-DECIDE = "--role ecab | --comment x | --on-behalf-of bob | --plan sha256:0"
+VERSION = "--generation 7 | --plan sha256:0"
+DECIDE = f"--role ecab | --comment x | --on-behalf-of bob | {VERSION}"
 ON_RULE = "--role ecab | --comment x"
 TRIED = {
     "approve chg-1042 --role cab --yes": f"{DECIDE} | --condition x | --accept-loss fix | --take-back 0",
@@ -39,7 +40,10 @@ TRIED = {
     "cab approve --role cab --yes": f"{ON_RULE} | --on-behalf-of bob | --condition x | --except chg-1042 | "
     "--selector team=x | --meeting 2020-01-01",
     "cab defer chg-1042 --role cab --reason a --yes": "--role ecab | --reason x",
-    **{f"rule {verb} lfenv/uat --role cab --yes": ON_RULE for verb in ("approve", "reject", "withdraw")},
+    **{
+        f"rule {verb} lfenv/uat --role cab --yes": f"{ON_RULE} | {VERSION}"
+        for verb in ("approve", "reject", "withdraw")
+    },
     "process approve --yes": ON_RULE,
     "sign-off payments-2.4.0-uat --role qa --yes": "--role business | --comment x | --reject | --withdraw",
     "change submit chg-1042": ON_RULE,
@@ -244,9 +248,9 @@ def test_an_emergency_keeps_its_rollback_steps_and_refuses_another_version() -> 
     assert server.objects["ChangeRequest", STACK, "inc"]["spec"]["rollbackPlan"]["steps"] == ["Drain the queue"]
 
 
-def test_a_refused_rejection_does_not_repeat_how_to_approve_an_earlier_generation() -> None:
+def test_a_refused_approval_does_not_repeat_how_to_approve_an_earlier_generation() -> None:
     server = FakeApi(change(observedGeneration=2, waitsFor="run lockflight -n payments confirm chg-1042 --role cab"))
-    result = run(server, "reject", "chg-1042", "--role", "cab", "--comment", "No", "--yes")
+    result = run(server, "approve", "chg-1042", "--role", "cab", "--yes")
     assert "has not planned this generation yet" in result.stderr
     assert "confirm" not in result.stderr
 

@@ -139,7 +139,12 @@ def test_the_approve_command_contains_the_plan_digest() -> None:
     assert "--subresource=status" in words
     (patch,) = json.loads(words[-1])
     assert (patch["op"], patch["path"]) == ("add", "/status/approvals/-")
-    assert patch["value"] == {"role": "cab", "decision": "Approved", "planDigest": asked.status.plan_digest}
+    assert patch["value"] == {
+        "role": "cab",
+        "decision": "Approved",
+        "generation": 1,
+        "planDigest": asked.status.plan_digest,
+    }
 
 
 def test_there_is_no_approve_command_after_the_approval() -> None:

@@ -97,12 +97,13 @@ def test_missing_approvals_are_listed_with_the_command_to_approve() -> None:
     found = rules(governed(here=FIVE[-1]))
     assert (found.reason, found.open) == ("RuleApprovalsMissing", False)
     assert "Environment payments/production needs 2 approvals from board" in found.message
-    assert "lockflight -n payments rule approve lfenv/production --role board ;" in found.message
     digest = rule_digest(FIVE[-1], UPSTREAM)
+    command = f"lockflight -n payments rule approve lfenv/production --role board --generation 1 --plan {digest} ;"
+    assert command in found.message
     assert found.message.endswith(
         "kubectl patch lfenv production -n payments --subresource=status --type=json -p "
         '\'[{"op":"add","path":"/status/approvals/-","value":{"role":"board","decision":"Approved",'
-        f'"planDigest":"{digest}"}}}}]\''
+        f'"generation":1,"planDigest":"{digest}"}}}}]\''
     )
     assert [(row.who, row.what) for row in found.waiting_for] == [
         ("board", "0 of 2 approvals of Environment payments/production")

@@ -166,7 +166,8 @@ async def test_an_approver_accepts_it_by_name_and_not_by_approving(company, tool
     assert "this approval does not end that" in await company.run("cora", f"approve {CHANGE}")
     assert await company.gate(SECOND, "Order") == "RejectionStands"
     (accept,) = (each for each in await steps(company, SECOND) if each["action"] == "AcceptLoss")
-    assert (accept["who"], accept["command"]) == ("cab", ACCEPT)
+    plan = (await company.status("ChangeRequest", CHANGE))["planDigest"]
+    assert (accept["who"], accept["command"]) == ("cab", f"{ACCEPT} --generation 1 --plan {plan}")
     if tool == "kubectl":
         await with_kubectl(company, "carl", accept, "approvals")
     else:

@@ -238,7 +238,7 @@ async def test_an_upgrade_lists_what_will_wait_and_finds_the_fixes_from_before(t
     findings = json.loads(company.read("upgrade", "check", "-n", "payments", "-o", "json").stdout)["findings"]
     (finding,) = (each for each in findings if each["reason"] == "FixNotIncluded")
     assert finding["subject"] == f"Release {CANDIDATE}"
-    assert finding["fix"].endswith(f"approve {CHANGE} --accept-loss payments-1.0.1")
+    assert f"approve {CHANGE} --accept-loss payments-1.0.1 --generation 1 --plan sha256:" in finding["fix"]
 
     await company.restart()
     await company.until("2027-02-23")

@@ -749,8 +749,8 @@ spec:
                         the reason in comment. This is not final.'
                       type: boolean
                     generation:
-                      description: Generation that was decided on. Set automatically;
-                        any other value than the current one is refused.
+                      description: Generation that the decision is for. An approval
+                        names the current one, and may leave it out until an edit.
                       format: int64
                       type: integer
                     groups:
@@ -767,8 +767,9 @@ spec:
                       maxLength: 253
                       type: string
                     planDigest:
-                      description: Plan that was decided on. Set automatically; any
-                        other value than the current one is refused.
+                      description: Plan that the decision is for. An approval names
+                        the current one, and may leave it out until an edit or a new
+                        plan.
                       maxLength: 71
                       pattern: ^sha256:[0-9a-f]{64}$
                       type: string
@@ -1039,6 +1040,11 @@ spec:
                 description: 'true: it cannot be deleted, because it is approved and
                   approved environments follow it.'
                 type: boolean
+              lastPlanDigest:
+                description: 'While there is no planDigest: the only one so far.'
+                maxLength: 71
+                pattern: ^sha256:[0-9a-f]{64}$
+                type: string
               missingApprovals:
                 description: The roles that are asked now, with the number of approvals
                   that each still lacks.
@@ -1187,6 +1193,10 @@ spec:
                 - until
                 type: object
                 x-kubernetes-map-type: atomic
+              replanned:
+                description: 'True once it has had another plan: an approval has to
+                  name the planDigest.'
+                type: boolean
               sprint:
                 description: The current sprint. Absent before the first one.
                 properties:

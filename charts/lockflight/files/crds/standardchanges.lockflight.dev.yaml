@@ -243,8 +243,8 @@ spec:
                         the reason in comment. This is not final.'
                       type: boolean
                     generation:
-                      description: Generation that was decided on. Set automatically;
-                        any other value than the current one is refused.
+                      description: Generation that the decision is for. An approval
+                        names the current one, and may leave it out until an edit.
                       format: int64
                       type: integer
                     groups:
@@ -261,8 +261,9 @@ spec:
                       maxLength: 253
                       type: string
                     planDigest:
-                      description: Plan that was decided on. Set automatically; any
-                        other value than the current one is refused.
+                      description: Plan that the decision is for. An approval names
+                        the current one, and may leave it out until an edit or a new
+                        plan.
                       maxLength: 71
                       pattern: ^sha256:[0-9a-f]{64}$
                       type: string
@@ -401,6 +402,11 @@ spec:
                 - planDigest
                 type: object
                 x-kubernetes-map-type: atomic
+              lastPlanDigest:
+                description: 'While there is no planDigest: the only one so far.'
+                maxLength: 71
+                pattern: ^sha256:[0-9a-f]{64}$
+                type: string
               missingApprovals:
                 description: The roles that are asked now, with the number of approvals
                   that each still lacks.
@@ -482,6 +488,10 @@ spec:
                 - until
                 type: object
                 x-kubernetes-map-type: atomic
+              replanned:
+                description: 'True once it has had another plan: an approval has to
+                  name the planDigest.'
+                type: boolean
               uncountedApprovals:
                 description: Approvals that do not count, and why.
                 items:

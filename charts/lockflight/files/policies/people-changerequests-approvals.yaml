@@ -233,12 +233,6 @@ spec:
   - name: verb
     expression: |-
       variables.principal == '' ? 'approve' : variables.robot ? 'relay' : 'deputize'
-  - name: filled
-    expression: |-
-      !(
-        variables.approves && variables.was.?planDigestDemanded.orValue(false)
-        || variables.verb == 'relay'
-      )
   - name: byFunction
     expression: |-
       namespaceObject.metadata.?labels[?'lockflight.dev/independence'].orValue('') == 'Function'
@@ -256,6 +250,26 @@ spec:
   - name: word
     expression: |-
       string(variables.entry.?decision.orValue(''))
+  - name: ambiguity
+    expression: |-
+      variables.generation > 1 ? 'was edited'
+      : variables.was.?replanned.orValue(false) ? 'has had another plan'
+      : has(oldObject.restored) ? 'was restored from a backup'
+      : variables.was.?planDigestDemanded.orValue(false) ? 'has a high risk'
+      : ''
+  - name: namesPlan
+    expression: |-
+      variables.approves && (variables.ambiguity != '' || variables.verb == 'relay')
+  - name: namesGeneration
+    expression: variables.approves && variables.generation > 1
+  - name: isProcessed
+    expression: variables.was.?observedGeneration.orValue(0) == variables.generation
+  - name: saysNo
+    expression: |-
+      variables.judged && variables.word in ['Rejected', 'Withdrawn']
+  - name: planOfNo
+    expression: |-
+      variables.isProcessed ? variables.plan : ''
   - name: heard
     expression: |-
       variables.word == 'Withdrawn'
@@ -263,7 +277,7 @@ spec:
         && variables.own[size(variables.own) - 1].?decision.orValue('') != 'Withdrawn'
       || variables.word == 'Rejected'
         && !variables.standing.exists(e,
-          e.?decision.orValue('') == 'Rejected' && e.?planDigest.orValue('') == variables.plan
+          e.?decision.orValue('') == 'Rejected' && e.?planDigest == variables.entry.?planDigest
         )
   - name: unstamped
     expression: |-
@@ -279,7 +293,15 @@ spec:
           )
           + ' ' + variables.name + ' --role ' + variables.role
           + (has(variables.entry.onBehalfOf) ? ' --on-behalf-of ' + string(variables.entry.onBehalfOf) : '')
-          + (has(variables.entry.planDigest) ? ' --plan ' + string(variables.entry.planDigest) : '')
+          + (
+            variables.approves
+              ? (
+                  has(variables.entry.generation) ? ' --generation ' + string(variables.entry.generation)
+                  : ''
+                )
+                + (has(variables.entry.planDigest) ? ' --plan ' + string(variables.entry.planDigest) : '')
+            : ''
+          )
           + (
             variables.approves
                 && string(variables.entry.?comment.orValue('')).matches('(?i)^ *condition *:')
@@ -528,6 +550,7 @@ spec:
   - expression: |-
       !variables.judged
       || variables.plan != '' && variables.was.?observedGeneration.orValue(0) == variables.generation
+      || variables.saysNo
     messageExpression: |-
       'there is no plan yet for generation ' + string(variables.generation)
       + ', so you cannot approve: wait for it: kubectl -n ' + variables.stack + ' get lfchg '
@@ -535,30 +558,41 @@ spec:
     message: refused by lockflight-people-changerequests-approvals
     reason: Invalid
   - expression: |-
-      !variables.judged || variables.verb != 'relay' || has(variables.entry.planDigest)
+      variables.verb != 'relay'
+      || !variables.namesPlan
+      || has(variables.entry.planDigest) && (has(variables.entry.generation) || !variables.namesGeneration)
     messageExpression: |-
-      'a relay must name the plan that was decided on: add "planDigest" with the value that status.planDigest had when '
+      'a relay must name the plan that was decided on: add "generation" and "planDigest" with the values that metadata.generation and status.planDigest had when '
       + variables.principal + ' decided'
     message: refused by lockflight-people-changerequests-approvals
     reason: Invalid
   - expression: |-
-      variables.filled || variables.verb == 'relay' || has(variables.entry.planDigest)
+      variables.verb == 'relay'
+      || !variables.namesPlan
+      || has(variables.entry.planDigest) && (has(variables.entry.generation) || !variables.namesGeneration)
     messageExpression: |-
-      'the risk is high, so an approval names the plan that was seen: add "planDigest":"' + variables.plan
-      + '", as status.howToApprove does'
+      !has(variables.entry.by) ? variables.unstamped
+      : variables.name + ' ' + variables.ambiguity
+        + ', so an approval has to name the version that you have read. Read it as it is now, and add "generation":'
+        + string(variables.generation) + ',"planDigest":"' + variables.plan
+        + '" to the entry. The full command is in status.howToApprove: kubectl -n ' + variables.stack
+        + ' get lfchg ' + variables.name + ' -o yaml'
     message: refused by lockflight-people-changerequests-approvals
     reason: Invalid
   - expression: |-
       !variables.judged
-      || !variables.filled && !has(variables.entry.planDigest)
-      || variables.entry.?planDigest.orValue('') == variables.plan
+      || variables.entry.?planDigest.orValue('') == (variables.saysNo ? variables.planOfNo : variables.plan)
+      || variables.namesPlan && !has(variables.entry.planDigest)
     messageExpression: |-
       !has(variables.entry.by) ? variables.unstamped
       : 'your decision is for plan ' + variables.entry.?planDigest.orValue('(none)')
         + ', but the current one is ' + variables.plan + ': review the plan again'
     message: refused by lockflight-people-changerequests-approvals
     reason: Invalid
-  - expression: '!variables.judged || variables.entry.?generation.orValue(0) == variables.generation'
+  - expression: |-
+      !variables.judged
+      || variables.entry.?generation.orValue(0) == variables.generation
+      || variables.namesGeneration && !has(variables.entry.generation)
     messageExpression: |-
       !has(variables.entry.by) ? variables.unstamped
       : 'your decision is for generation ' + string(variables.entry.?generation.orValue(0))

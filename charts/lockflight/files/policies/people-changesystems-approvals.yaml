@@ -215,8 +215,6 @@ spec:
   - name: verb
     expression: |-
       'approve'
-  - name: filled
-    expression: 'true'
   - name: standing
     expression: variables.old.filter(e, e.?generation.orValue(0) == variables.generation)
   - name: speaker
@@ -231,6 +229,29 @@ spec:
   - name: word
     expression: |-
       string(variables.entry.?decision.orValue(''))
+  - name: ambiguity
+    expression: |-
+      variables.generation > 1 ? 'was edited'
+      : variables.was.?replanned.orValue(false) ? 'has had another plan'
+      : has(oldObject.restored) ? 'was restored from a backup'
+      : ''
+  - name: namesPlan
+    expression: |-
+      variables.approves && (variables.ambiguity != '' || variables.verb == 'relay')
+  - name: namesGeneration
+    expression: variables.approves && variables.generation > 1
+  - name: isProcessed
+    expression: variables.was.?observedGeneration.orValue(0) == variables.generation
+  - name: saysNo
+    expression: |-
+      variables.judged && variables.word in ['Rejected', 'Withdrawn']
+  - name: planOfNo
+    expression: |-
+      variables.was.?inForce.?planDigest.hasValue()
+          && variables.entry.?planDigest == variables.was.?inForce.?planDigest
+        ? variables.was.?inForce.?planDigest.value()
+      : variables.isProcessed ? variables.plan
+      : ''
   - name: heard
     expression: |-
       variables.word == 'Withdrawn'
@@ -238,7 +259,7 @@ spec:
         && variables.own[size(variables.own) - 1].?decision.orValue('') != 'Withdrawn'
       || variables.word == 'Rejected'
         && !variables.standing.exists(e,
-          e.?decision.orValue('') == 'Rejected' && e.?planDigest.orValue('') == variables.plan
+          e.?decision.orValue('') == 'Rejected' && e.?planDigest == variables.entry.?planDigest
         )
   - name: unstamped
     expression: |-
@@ -246,6 +267,12 @@ spec:
       + variables.stack + ' ' + 'rule '
       + (variables.word == 'Rejected' ? 'reject' : variables.word == 'Withdrawn' ? 'withdraw' : 'approve')
       + ' lfcs/' + variables.name + ' --role ' + variables.role
+      + (
+        variables.approves
+          ? (has(variables.entry.generation) ? ' --generation ' + string(variables.entry.generation) : '')
+            + (has(variables.entry.planDigest) ? ' --plan ' + string(variables.entry.planDigest) : '')
+        : ''
+      )
   - name: how
     expression: |-
       'kubectl -n ' + variables.stack + ' patch lfcs ' + variables.name
@@ -386,7 +413,7 @@ spec:
         variables.new.filter(e,
           e.?by.orValue('') == variables.user
           && e.?generation.orValue(0) == variables.generation
-          && e.?planDigest.orValue('') == variables.plan
+          && e.?planDigest == variables.entry.?planDigest
         )
       ) <= 4
     messageExpression: |-
@@ -396,6 +423,7 @@ spec:
   - expression: |-
       !variables.judged
       || variables.plan != '' && variables.was.?observedGeneration.orValue(0) == variables.generation
+      || variables.saysNo && !variables.isProcessed
     messageExpression: |-
       'there is no plan yet for generation ' + string(variables.generation)
       + ', so you cannot approve: wait for it: kubectl -n ' + variables.stack + ' get lfcs '
@@ -403,16 +431,32 @@ spec:
     message: refused by lockflight-people-changesystems-approvals
     reason: Invalid
   - expression: |-
+      variables.verb == 'relay'
+      || !variables.namesPlan
+      || has(variables.entry.planDigest) && (has(variables.entry.generation) || !variables.namesGeneration)
+    messageExpression: |-
+      !has(variables.entry.by) ? variables.unstamped
+      : variables.name + ' ' + variables.ambiguity
+        + ', so an approval has to name the version that you have read. Read it as it is now, and add "generation":'
+        + string(variables.generation) + ',"planDigest":"' + variables.plan
+        + '" to the entry. The full command is in status.howToApprove: kubectl -n ' + variables.stack
+        + ' get lfcs ' + variables.name + ' -o yaml'
+    message: refused by lockflight-people-changesystems-approvals
+    reason: Invalid
+  - expression: |-
       !variables.judged
-      || !variables.filled && !has(variables.entry.planDigest)
-      || variables.entry.?planDigest.orValue('') == variables.plan
+      || variables.entry.?planDigest.orValue('') == (variables.saysNo ? variables.planOfNo : variables.plan)
+      || variables.namesPlan && !has(variables.entry.planDigest)
     messageExpression: |-
       !has(variables.entry.by) ? variables.unstamped
       : 'your decision is for plan ' + variables.entry.?planDigest.orValue('(none)')
         + ', but the current one is ' + variables.plan + ': review the plan again'
     message: refused by lockflight-people-changesystems-approvals
     reason: Invalid
-  - expression: '!variables.judged || variables.entry.?generation.orValue(0) == variables.generation'
+  - expression: |-
+      !variables.judged
+      || variables.entry.?generation.orValue(0) == variables.generation
+      || variables.namesGeneration && !has(variables.entry.generation)
     messageExpression: |-
       !has(variables.entry.by) ? variables.unstamped
       : 'your decision is for generation ' + string(variables.entry.?generation.orValue(0))

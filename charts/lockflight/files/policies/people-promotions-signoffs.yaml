@@ -217,8 +217,6 @@ spec:
   - name: verb
     expression: |-
       'sign-off'
-  - name: filled
-    expression: 'true'
   - name: standing
     expression: variables.old.filter(e, true)
   - name: speaker
@@ -240,7 +238,7 @@ spec:
         && variables.own[size(variables.own) - 1].?decision.orValue('') != 'Withdrawn'
       || variables.word == 'Rejected'
         && !variables.standing.exists(e,
-          e.?decision.orValue('') == 'Rejected' && e.?planDigest.orValue('') == variables.plan
+          e.?decision.orValue('') == 'Rejected' && e.?planDigest == variables.entry.?planDigest
         )
   - name: unstamped
     expression: |-
@@ -384,9 +382,7 @@ spec:
     message: refused by lockflight-people-promotions-signoffs
     reason: Invalid
   - expression: |-
-      !variables.judged
-      || !variables.filled && !has(variables.entry.planDigest)
-      || variables.entry.?planDigest.orValue('') == variables.plan
+      !variables.judged || variables.entry.?planDigest.orValue('') == variables.plan
     messageExpression: |-
       !has(variables.entry.by) ? variables.unstamped
       : 'your decision is for plan ' + variables.entry.?planDigest.orValue('(none)')

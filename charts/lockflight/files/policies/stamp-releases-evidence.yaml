@@ -63,8 +63,6 @@ spec:
       variables.was.?digest.orValue('')
   - name: generation
     expression: oldObject.metadata.generation
-  - name: filled
-    expression: 'true'
   mutations:
   - patchType: JSONPatch
     jsonPatch:
@@ -86,7 +84,7 @@ spec:
               ]
             )
             + (
-              has(variables.entry.releaseDigest) || variables.plan == '' || !variables.filled ? []
+              has(variables.entry.releaseDigest) || variables.plan == '' ? []
               : [
                 JSONPatch{
                   op: 'add', path: '/status/evidence/' + string(size(variables.old))

@@ -55,14 +55,41 @@ webhooks:
             : {}
           ).generation
         )
-        || !has(
-            (
-              (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
-                ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
-              : {}
-            ).planDigest
-          )
-          && ((oldObject.?status.orValue({})).?planDigest.orValue('')) != ''
+        || (
+          (
+              (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                && !((request.userInfo.?username.orValue('')) == 'system:serviceaccount:lockflight-system:lockflight')
+              )
+              && (
+                string(
+                  (
+                    (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                      ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                    : {}
+                  ).?decision.orValue('')
+                )
+              ) in ['Rejected', 'Withdrawn']
+            )
+            ? (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).generation != (oldObject.metadata.generation)
+              || (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).?planDigest.orValue('') != (((oldObject.?status.orValue({})).?observedGeneration.orValue(0) == (oldObject.metadata.generation)) ? ((oldObject.?status.orValue({})).?planDigest.orValue('')) : '')
+          : !has(
+              (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).planDigest
+            )
+            && ((oldObject.?status.orValue({})).?planDigest.orValue('')) != ''
+        )
       )
 - name: stamp-changerequests-submissions.lockflight.dev
   admissionReviewVersions:
@@ -231,14 +258,48 @@ webhooks:
             : {}
           ).generation
         )
-        || !has(
-            (
-              (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
-                ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
-              : {}
-            ).planDigest
-          )
-          && ((oldObject.?status.orValue({})).?planDigest.orValue('')) != ''
+        || (
+          (
+              (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                && !((request.userInfo.?username.orValue('')) == 'system:serviceaccount:lockflight-system:lockflight')
+              )
+              && (
+                string(
+                  (
+                    (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                      ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                    : {}
+                  ).?decision.orValue('')
+                )
+              ) in ['Rejected', 'Withdrawn']
+            )
+            ? (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).generation != (oldObject.metadata.generation)
+              || ((size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([])))) ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))] : {}).?planDigest.orValue('') != (
+                (oldObject.?status.orValue({})).?inForce.?planDigest.hasValue()
+                    && (
+                      (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                        ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                      : {}
+                    ).?planDigest == (oldObject.?status.orValue({})).?inForce.?planDigest
+                  ? (oldObject.?status.orValue({})).?inForce.?planDigest.value()
+                : ((oldObject.?status.orValue({})).?observedGeneration.orValue(0) == (oldObject.metadata.generation))
+                  ? ((oldObject.?status.orValue({})).?planDigest.orValue(''))
+                : ''
+              )
+          : !has(
+              (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).planDigest
+            )
+            && ((oldObject.?status.orValue({})).?planDigest.orValue('')) != ''
+        )
       )
 - name: stamp-environments-approvals.lockflight.dev
   admissionReviewVersions:
@@ -295,14 +356,48 @@ webhooks:
             : {}
           ).generation
         )
-        || !has(
-            (
-              (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
-                ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
-              : {}
-            ).planDigest
-          )
-          && ((oldObject.?status.orValue({})).?planDigest.orValue('')) != ''
+        || (
+          (
+              (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                && !((request.userInfo.?username.orValue('')) == 'system:serviceaccount:lockflight-system:lockflight')
+              )
+              && (
+                string(
+                  (
+                    (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                      ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                    : {}
+                  ).?decision.orValue('')
+                )
+              ) in ['Rejected', 'Withdrawn']
+            )
+            ? (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).generation != (oldObject.metadata.generation)
+              || ((size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([])))) ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))] : {}).?planDigest.orValue('') != (
+                (oldObject.?status.orValue({})).?inForce.?planDigest.hasValue()
+                    && (
+                      (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                        ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                      : {}
+                    ).?planDigest == (oldObject.?status.orValue({})).?inForce.?planDigest
+                  ? (oldObject.?status.orValue({})).?inForce.?planDigest.value()
+                : ((oldObject.?status.orValue({})).?observedGeneration.orValue(0) == (oldObject.metadata.generation))
+                  ? ((oldObject.?status.orValue({})).?planDigest.orValue(''))
+                : ''
+              )
+          : !has(
+              (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).planDigest
+            )
+            && ((oldObject.?status.orValue({})).?planDigest.orValue('')) != ''
+        )
       )
 - name: stamp-freezewindows-approvals.lockflight.dev
   admissionReviewVersions:
@@ -359,14 +454,48 @@ webhooks:
             : {}
           ).generation
         )
-        || !has(
-            (
-              (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
-                ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
-              : {}
-            ).planDigest
-          )
-          && ((oldObject.?status.orValue({})).?planDigest.orValue('')) != ''
+        || (
+          (
+              (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                && !((request.userInfo.?username.orValue('')) == 'system:serviceaccount:lockflight-system:lockflight')
+              )
+              && (
+                string(
+                  (
+                    (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                      ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                    : {}
+                  ).?decision.orValue('')
+                )
+              ) in ['Rejected', 'Withdrawn']
+            )
+            ? (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).generation != (oldObject.metadata.generation)
+              || ((size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([])))) ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))] : {}).?planDigest.orValue('') != (
+                (oldObject.?status.orValue({})).?inForce.?planDigest.hasValue()
+                    && (
+                      (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                        ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                      : {}
+                    ).?planDigest == (oldObject.?status.orValue({})).?inForce.?planDigest
+                  ? (oldObject.?status.orValue({})).?inForce.?planDigest.value()
+                : ((oldObject.?status.orValue({})).?observedGeneration.orValue(0) == (oldObject.metadata.generation))
+                  ? ((oldObject.?status.orValue({})).?planDigest.orValue(''))
+                : ''
+              )
+          : !has(
+              (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).planDigest
+            )
+            && ((oldObject.?status.orValue({})).?planDigest.orValue('')) != ''
+        )
       )
 - name: stamp-releasecalendars-approvals.lockflight.dev
   admissionReviewVersions:
@@ -423,14 +552,48 @@ webhooks:
             : {}
           ).generation
         )
-        || !has(
-            (
-              (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
-                ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
-              : {}
-            ).planDigest
-          )
-          && ((oldObject.?status.orValue({})).?planDigest.orValue('')) != ''
+        || (
+          (
+              (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                && !((request.userInfo.?username.orValue('')) == 'system:serviceaccount:lockflight-system:lockflight')
+              )
+              && (
+                string(
+                  (
+                    (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                      ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                    : {}
+                  ).?decision.orValue('')
+                )
+              ) in ['Rejected', 'Withdrawn']
+            )
+            ? (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).generation != (oldObject.metadata.generation)
+              || ((size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([])))) ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))] : {}).?planDigest.orValue('') != (
+                (oldObject.?status.orValue({})).?inForce.?planDigest.hasValue()
+                    && (
+                      (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                        ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                      : {}
+                    ).?planDigest == (oldObject.?status.orValue({})).?inForce.?planDigest
+                  ? (oldObject.?status.orValue({})).?inForce.?planDigest.value()
+                : ((oldObject.?status.orValue({})).?observedGeneration.orValue(0) == (oldObject.metadata.generation))
+                  ? ((oldObject.?status.orValue({})).?planDigest.orValue(''))
+                : ''
+              )
+          : !has(
+              (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).planDigest
+            )
+            && ((oldObject.?status.orValue({})).?planDigest.orValue('')) != ''
+        )
       )
 - name: stamp-changesystems-approvals.lockflight.dev
   admissionReviewVersions:
@@ -487,14 +650,48 @@ webhooks:
             : {}
           ).generation
         )
-        || !has(
-            (
-              (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
-                ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
-              : {}
-            ).planDigest
-          )
-          && ((oldObject.?status.orValue({})).?planDigest.orValue('')) != ''
+        || (
+          (
+              (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                && !((request.userInfo.?username.orValue('')) == 'system:serviceaccount:lockflight-system:lockflight')
+              )
+              && (
+                string(
+                  (
+                    (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                      ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                    : {}
+                  ).?decision.orValue('')
+                )
+              ) in ['Rejected', 'Withdrawn']
+            )
+            ? (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).generation != (oldObject.metadata.generation)
+              || ((size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([])))) ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))] : {}).?planDigest.orValue('') != (
+                (oldObject.?status.orValue({})).?inForce.?planDigest.hasValue()
+                    && (
+                      (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                        ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                      : {}
+                    ).?planDigest == (oldObject.?status.orValue({})).?inForce.?planDigest
+                  ? (oldObject.?status.orValue({})).?inForce.?planDigest.value()
+                : ((oldObject.?status.orValue({})).?observedGeneration.orValue(0) == (oldObject.metadata.generation))
+                  ? ((oldObject.?status.orValue({})).?planDigest.orValue(''))
+                : ''
+              )
+          : !has(
+              (
+                (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                  ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                : {}
+              ).planDigest
+            )
+            && ((oldObject.?status.orValue({})).?planDigest.orValue('')) != ''
+        )
       )
 - name: stamp-promotions-signoffs.lockflight.dev
   admissionReviewVersions:

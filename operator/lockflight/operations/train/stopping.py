@@ -27,6 +27,7 @@ from lockflight.operations.train.holding import to_unhold as to_unhold
 from lockflight.operations.train.listing import Answers, Item, Member, Train
 from lockflight.policy.calendar.times import YEARS, InvalidTime, parse_wall_time, wall_time_to_instant
 from lockflight.policy.calendar.trains import trains
+from lockflight.policy.terms.approving import approve_edit_arguments
 from lockflight.policy.terms.companions import can_wait_for_others, group_of, is_open, own_names
 from lockflight.policy.terms.edits import rejection_of
 from lockflight.policy.terms.rights import APPROVAL_ROLES, RELEASE_MANAGER
@@ -205,13 +206,14 @@ def _move(whole: Train, view: TrainView, to: datetime, reason: str) -> Item:
         if current["metadata"].get("generation") != manifest["metadata"].get("generation"):
             msg = "somebody has just edited the calendar: look again"
             raise CliError(msg)
-        edit_by_name(
+        edited = edit_by_name(
             app, RELEASE_CALENDAR, current, {"movedTrains": [each.dump() for each in moves(answers["reason"])]}
         )
         if calendar.status.plan_digest is None:
             return "moved"
         held = "; until they decide, it is held" if preview.period.start > train.production else ""
-        return f"it moves once others have run {app.command(f'rule approve releasecalendar/{name}')}{held}"
+        approval = app.command(approve_edit_arguments(parse(app, ReleaseCalendar, edited)))
+        return f"it moves once others have run {approval}{held}"
 
     times = f"from {train.production.astimezone(view.zone):%a %Y-%m-%d %H:%M} to {to:%a %Y-%m-%d %H:%M}"
     text = f"move train {train.name} {times} ({view.zone.key}), for all stacks that follow this calendar"

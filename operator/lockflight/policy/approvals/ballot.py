@@ -273,7 +273,7 @@ class Ballot(Generic[E]):
             by_role.setdefault(entry.role, []).append(_decider(entry))
         voter = _voters(counted, persons)
         distinct = {role: [voter[name] for name in sorted(people)] for role, people in by_role.items()}
-        rejected = next((_author(e) for e in entries if _rejects(e) and self._bound(e)), self.rejected_elsewhere)
+        rejected = next((_author(e) for e in entries if self._is_rejection(e)), self.rejected_elsewhere)
         ignored = _describe_ignored(entries, approvals, objections)
         filled, required = assign_roles(distinct, self.needs), {need.role for need in self.needs}
         # Whoever approves beyond the required number counts, too.
@@ -334,6 +334,9 @@ class Ballot(Generic[E]):
             return Objection(outdated, f"refers to {self._decided_on(entry)}{' from before an edit' if edited else ''}")
         void = self.void.get(index)
         return Objection(UncountedReason.INVALID, void) if isinstance(void, str) else void
+
+    def _is_rejection(self, entry: E) -> bool:
+        return isinstance(entry, Decision) and entry.rejects(self.generation, self.plan_digest)
 
     def _bound(self, entry: E) -> bool:
         if isinstance(entry, Review):
@@ -424,10 +427,6 @@ def is_in_force(delegation: Delegation, when: datetime) -> bool:
 def _approves(entry: Entry) -> bool:
     """Whether the entry approves. Reviews and attestations have no decision field and always do."""
     return not isinstance(entry, Decision) or entry.decision == "Approved"
-
-
-def _rejects(entry: Entry) -> bool:
-    return isinstance(entry, Decision) and entry.decision == "Rejected"
 
 
 def _on_behalf_of(entry: Entry) -> str | None:

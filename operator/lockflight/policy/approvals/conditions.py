@@ -11,7 +11,7 @@ from lockflight.api.approval_conditions import ApprovalCondition
 from lockflight.api.changerequest import Approval, ChangeRequest
 from lockflight.api.common import ChangeType
 from lockflight.api.history import EventType
-from lockflight.policy.terms.kubectl import append_command
+from lockflight.policy.terms.approving import confirm_command, how_to_approve
 
 CONDITION: Final = "Condition: "
 """Begins the comment of an approval with a condition."""
@@ -109,8 +109,8 @@ def describe_end(condition: ApprovalCondition) -> str:
 
 def describe_unmet(change: ChangeRequest, unmet: Iterable[ApprovalCondition]) -> str:
     """What has to be confirmed, and the commands that do it."""
-    meta, conditions = change.metadata, tuple(unmet)
-    commands = dict.fromkeys(f"lockflight -n {meta.namespace} confirm {meta.name} --role {c.role}" for c in conditions)
+    conditions = tuple(unmet)
+    commands = dict.fromkeys(confirm_command(change, each.role) for each in conditions)
     return f"{list_conditions(conditions)}: once that is met, run {' and '.join(commands)}"
 
 
@@ -126,5 +126,4 @@ def author_of(condition: ApprovalCondition) -> str:
 
 def how_to_confirm(change: ChangeRequest, condition: ApprovalCondition) -> str:
     """A kubectl command that confirms the condition for exactly the current plan."""
-    value = {"role": condition.role, "decision": "Approved", "confirms": [condition.index]}
-    return append_command(change, "approvals", {**value, "planDigest": change.status.plan_digest})
+    return how_to_approve(change, condition.role, change.status.plan_digest, confirms=[condition.index])

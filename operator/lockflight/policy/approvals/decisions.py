@@ -391,11 +391,6 @@ def separation_unenforced(effective: EffectiveEnvironment, labels: Mapping[str, 
     )
 
 
-def how_to_approve(obj: ChangeRequest | StandardChange | RuleObject, role: str, digest: str | None) -> str:
-    """A kubectl command that approves the object at exactly this digest."""
-    return append_command(obj, "approvals", {"role": role, "decision": "Approved", "planDigest": digest})
-
-
 def how_to_sign_off(promotion: Promotion, role: str) -> str:
     """A kubectl command that signs off exactly what the promotion has deployed."""
     plan = {"planDigest": promotion.status.plan.digest} if promotion.status.plan else {}

@@ -37,7 +37,7 @@ from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.approvals.ballot import Ballot
 from lockflight.policy.approvals.conditions import conditions_on_record, how_to_confirm, is_enforced_when_seen
-from lockflight.policy.approvals.decisions import change_approvals, how_to_approve, how_to_review
+from lockflight.policy.approvals.decisions import change_approvals, how_to_review
 from lockflight.policy.approvals.required import Count, lacks_submission, merge_role_counts
 from lockflight.policy.approvals.train_window import TrainWindow
 from lockflight.policy.calendar.meetings import end_of_lead_time
@@ -62,6 +62,7 @@ from lockflight.policy.changes.strategies import Reversal
 from lockflight.policy.environments.absence import why_change_has_ended
 from lockflight.policy.environments.effective import normal_change_approvals
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.approving import how_to_approve
 from lockflight.policy.terms.kubectl import append_command
 from lockflight.policy.terms.persons import Persons
 from lockflight.policy.terms.rights import Rights

@@ -318,7 +318,7 @@ def ratification_refused_by(change: ChangeRequest) -> str | None:
     entries = change.status.approvals if owes_ratification(change) else ()
     rejections = (each for each in entries if each.decision == "Rejected" and each.generation is not None)
     # As in the count of approvals, a rejection outlasts an edit, such as a hold.
-    return next((each.by for each in rejections if each.generation != generation or each.plan_digest == digest), None)
+    return next((e.by for e in rejections if e.generation != generation or e.rejects(generation, digest)), None)
 
 
 def missing_ratifying_roles(change: ChangeRequest, ratification: Ratification | None) -> tuple[RoleCount, ...]:

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import RoleCount
 from lockflight.api.obstacles import BlockingFreeze
+from lockflight.policy.terms.approving import approve_command
 from lockflight.policy.terms.verdicts import format_utc
 
 HEADING = "The approval alone does not start this emergency"
@@ -43,7 +44,10 @@ def _override(change: ChangeRequest, freeze: BlockingFreeze) -> Iterator[str]:
             f"{command} change override {name} --freeze {freeze.name} --reason {_reason(change)}"
         )
     for need in freeze.override:
-        yield f"To approve the override: {command} approve {name} --role {need.role}"
+        role = f"--role {need.role}"
+        # The version that asks for the override may not exist yet.
+        approval = approve_command(change, role) if freeze.override_requested else f"{command} approve {name} {role}"
+        yield f"To approve the override: {approval}"
 
 
 def ways_to_lift(change: ChangeRequest, freeze: BlockingFreeze) -> Iterator[str]:

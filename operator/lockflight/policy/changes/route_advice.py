@@ -17,6 +17,7 @@ from lockflight.policy.changes.replacement import (
 from lockflight.policy.changes.route import Route, requested_route
 from lockflight.policy.changes.route_status import progress_order
 from lockflight.policy.snapshot import Destination, Snapshot
+from lockflight.policy.terms.approving import approve_command
 from lockflight.policy.terms.commands import create_change_command, create_release_command
 from lockflight.policy.terms.versions import parse_version, version_order
 
@@ -43,8 +44,7 @@ def how_to_permit(s: Snapshot, route: Route, now: datetime) -> str | None:
     asking = (each for each in (*s.changes, *s.route_changes) if requested_route(each, release) is request.kind)
     if (change := next(asking, None)) is None:
         return None
-    meta = (s.bulk_change or change).metadata
-    return f"approvers run lockflight -n {meta.namespace} approve {meta.name} --role {request.waiting_for[0].who}"
+    return f"approvers run {approve_command(s.bulk_change or change, f'--role {request.waiting_for[0].who}')}"
 
 
 def how_to_replace(s: Snapshot, now: datetime) -> str | None:

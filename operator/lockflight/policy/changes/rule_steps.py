@@ -2,18 +2,17 @@
 
 from collections.abc import Iterator
 
-from lockflight.api.kinds import BY_NAME, Rule
+from lockflight.api.kinds import Rule
 from lockflight.api.next_steps import NextStep, StepAction
-from lockflight.policy.approvals.decisions import how_to_approve
 from lockflight.policy.approvals.required import editors_of, same_person
 from lockflight.policy.changes.asked import roles_asked
+from lockflight.policy.terms.approving import approve_command, how_to_approve
 from lockflight.policy.terms.steps import step
 
 
 def rule_steps(rule: Rule, purpose: str = "") -> Iterator[NextStep]:
     """The approvals that a rule, or its edit, waits for. ``purpose`` says what that edit does."""
     meta, status = rule.metadata, rule.status
-    name = f"{BY_NAME[rule.kind].short}/{meta.name}"
     current = (
         each
         for each in status.approvals
@@ -29,6 +28,6 @@ def rule_steps(rule: Rule, purpose: str = "") -> Iterator[NextStep]:
             rule,
             count=need.count,
             barred=(*editors_of(meta, "the rule"), *decided) or None,
-            command=f"lockflight -n {meta.namespace} rule approve {name} --role {need.role}",
+            command=approve_command(rule, f"--role {need.role}"),
             kubectl=how_to_approve(rule, need.role, status.plan_digest),
         )

@@ -16,6 +16,7 @@ from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.common import RoleCount
 from lockflight.api.tickets import ChangeSystemUse, TicketApproval, TicketRecord, TicketStage
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.approving import approve_command
 
 MAX_READING_AGE: Final = timedelta(seconds=60)
 
@@ -150,14 +151,14 @@ def with_reading_requested(change: ChangeRequest, now: datetime, *, renews: bool
 
 def why_ticket_falls_short(change: ChangeRequest, lacking: Sequence[RoleCount]) -> str:
     """The end of a message about missing approvals, if the ticket will bring no more. ``lacking`` are the quorums."""
-    ticket, meta = approved_ticket(change), change.metadata
+    ticket = approved_ticket(change)
     if not lacking or ticket is None or ticket.reading is None or ticket.reading.stage is TicketStage.OPEN:
         return ""
     quorums = " and ".join(f"{need.count} from {need.role}" for need in lacking)
+    command = approve_command(change, f"--role {lacking[0].role}")
     return (
-        f"; {describe_ticket(ticket)} is approved and asks nobody else: approve with lockflight -n {meta.namespace} "
-        f"approve {meta.name} --role {lacking[0].role}, or have the approval rule in {ticket.system} wait for "
-        f"{quorums} at this risk, and request approval there again"
+        f"; {describe_ticket(ticket)} is approved and asks nobody else: approve with {command}, or have the approval "
+        f"rule in {ticket.system} wait for {quorums} at this risk, and request approval there again"
     )
 
 

@@ -14,13 +14,14 @@ from lockflight.api.health import InterruptionCause
 from lockflight.api.next_steps import StepAction
 from lockflight.api.promotion import WaitingFor
 from lockflight.api.release import Passage
-from lockflight.policy.approvals.decisions import change_approvals_for_target, how_to_approve
+from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.approvals.required import barred_from_approving
 from lockflight.policy.changes.fixes.acceptance import accepting_roles
 from lockflight.policy.changes.leaving import normal_change_step
 from lockflight.policy.environments.soak_time import crashing_since, crashing_until_gone, current_interruption
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.snapshot import GateInput
+from lockflight.policy.terms.approving import approve_command, how_to_approve
 from lockflight.policy.terms.steps import step
 from lockflight.policy.terms.verdicts import Verdict, format_utc, passed, waiting
 from lockflight.policy.upstream import find_passage
@@ -58,7 +59,7 @@ def with_crashes(soaked: Verdict, inputs: GateInput, now: datetime) -> Verdict:
         return undecided
     whole, role = s.bulk_change or change, roles[0]
     name = whole.metadata.name
-    command = f"lockflight -n {whole.metadata.namespace} approve {name} --role {role}"
+    command = approve_command(whole, f"--role {role}")
     approval = step(
         StepAction.APPROVE,
         role,

@@ -12,6 +12,7 @@ from lockflight.api.release import Release
 from lockflight.policy.changes.asked import roles_to_accept_rejections, why_approval_is_useless
 from lockflight.policy.environments.urgency import serves_emergency
 from lockflight.policy.snapshot import PLANNED_UID, GateInput
+from lockflight.policy.terms.approving import approve_command, how_to_approve
 from lockflight.policy.terms.commands import create_release_command
 from lockflight.policy.terms.kubectl import append_command
 from lockflight.policy.terms.plan import Plan
@@ -95,20 +96,14 @@ def _accepting(inputs: GateInput, rejections: Sequence[SignOffRejection]) -> Ite
         is_ready = change.status.plan_digest is not None and why_approval_is_useless(change) is None
         if role is None or not (is_own and is_ready):
             continue
-        value = {
-            "role": role,
-            "decision": "Approved",
-            "acceptsLossOf": names_to_accept(rejections),
-            "planDigest": change.status.plan_digest,
-        }
         yield step(
             StepAction.ACCEPT_LOSS,
             role,
             f"have somebody with the role {role} accept the rejection, which permits a new test",
             change,
             why="; ".join(map(_describe, rejections)),
-            command=f"lockflight -n {s.stack} approve {change.metadata.name} {accept_options(rejections)}",
-            kubectl=append_command(change, "approvals", value),
+            command=approve_command(change, accept_options(rejections)),
+            kubectl=how_to_approve(change, role, change.status.plan_digest, acceptsLossOf=names_to_accept(rejections)),
         )
         return
 

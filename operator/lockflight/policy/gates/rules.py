@@ -15,12 +15,12 @@ from lockflight.api.common import CREATOR_ANNOTATION
 from lockflight.api.environment import Environment
 from lockflight.api.identities import NO_IDENTITIES, Identities
 from lockflight.api.in_force import as_approved, as_written, has_edit
-from lockflight.api.kinds import BY_NAME, Rule
+from lockflight.api.kinds import Rule
 from lockflight.api.promotion import WaitingFor
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.analysis.rules import invalid_queries
 from lockflight.policy.approvals.chart_values import approved_chart_values, approved_persons
-from lockflight.policy.approvals.decisions import how_to_approve, rule_approvals
+from lockflight.policy.approvals.decisions import rule_approvals
 from lockflight.policy.approvals.in_force import count_as_sealed
 from lockflight.policy.approvals.required import Count, RuleObject, required_rule_approvals, rules_needing_approval
 from lockflight.policy.audit.chain import json_differences, rule_spec_as_written
@@ -34,6 +34,7 @@ from lockflight.policy.snapshot import (
     once_per_snapshot,
 )
 from lockflight.policy.terms import former_digests
+from lockflight.policy.terms.approving import approve_command, how_to_approve
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, passed, waiting
 
@@ -154,14 +155,16 @@ class RuleStatus:
     @property
     def approve_command(self) -> str:
         """The kubectl command that approves the current version."""
-        digest = self.rule.status.plan_digest if has_edit(self.rule) else self.digest
-        return how_to_approve(self.rule, self._next_role, digest)
+        return how_to_approve(self.rule, self._next_role, self._digest_as_written)
 
     @property
     def review_command(self) -> str:
         """The command that shows what has changed, and asks whether to approve it."""
-        meta, kind = self.rule.metadata, BY_NAME[self.rule.kind].short
-        return f"lockflight -n {meta.namespace} rule approve {kind}/{meta.name} --role {self._next_role}"
+        return approve_command(self.rule, f"--role {self._next_role}", self._digest_as_written)
+
+    @property
+    def _digest_as_written(self) -> str | None:
+        return self.rule.status.plan_digest if has_edit(self.rule) else self.digest
 
     @property
     def _next_role(self) -> str:

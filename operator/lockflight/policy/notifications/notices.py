@@ -12,7 +12,6 @@ from lockflight.api.cluster import Cluster
 from lockflight.api.common import GROUP, Decision, RoleCount, Tier, find
 from lockflight.api.environment import Environment
 from lockflight.api.governance import approval_numbers
-from lockflight.api.kinds import BY_NAME
 from lockflight.api.notifier import News
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
@@ -21,6 +20,7 @@ from lockflight.policy.environments.outage import OUTAGE_ADVICE, outage_of
 from lockflight.policy.notifications.holds import hold_news
 from lockflight.policy.notifications.message import Item, item_id, plain
 from lockflight.policy.notifications.requests import Rule, environments_of
+from lockflight.policy.terms.approving import approve_command
 from lockflight.policy.terms.services import service_of
 from lockflight.policy.terms.undone_text import awaiting_acceptance, what_is_undone
 from lockflight.policy.terms.verdicts import format_utc
@@ -38,7 +38,7 @@ def change_notices(change: ChangeRequest, now: datetime) -> Iterator[Item]:
         return
     about = _about(change, "change.approvalNotCounted", f"An approval of {meta.name} does not count")
     about = replace(about, page=("changes", meta.namespace, meta.name), environments=environments_of(change))
-    command = f"lockflight -n {meta.namespace} approve {meta.name} --role {{role}}"
+    command = approve_command(change, "--role {role}")
     yield from _uncounted(about, status.approvals, status.uncounted_approvals, status.missing_approvals, command)
     requesters = frozenset(same_person(name) for name in (meta.creator, change.spec.requested_by) if name)
     if status.missing_statements and requesters:
@@ -111,7 +111,7 @@ def rule_notices(rule: Rule) -> Iterator[Item]:
         page=("cab",),
         environments=((meta.namespace, meta.name),) if isinstance(rule, Environment) else (),
     )
-    command = f"lockflight -n {meta.namespace} rule approve {BY_NAME[rule.kind].short}/{meta.name} --role {{role}}"
+    command = approve_command(rule, "--role {role}")
     uncounted, numbers = status.uncounted_approvals, approval_numbers(status)
     hold = hold_news(rule)
     for item in _uncounted(about, status.approvals, uncounted, status.missing_approvals, command, numbers=numbers):

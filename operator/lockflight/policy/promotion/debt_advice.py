@@ -10,6 +10,7 @@ from lockflight.policy.changes.emergency import SETTLED_BY_REVIEW, Ratification
 from lockflight.policy.changes.lapses import Departure, same_debts
 from lockflight.policy.changes.review import review_command_for
 from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.approving import approve_command
 from lockflight.policy.terms.verdicts import Verdict
 
 
@@ -26,7 +27,7 @@ def how_to_decide(debt: Debt, change: ChangeRequest, ratification: Ratification 
     if ratification.count.rejected_by:
         return f"{ratification.missing}: {review}"
     missing = next((name for name, _ in ratification.count.missing_roles()), role)
-    return f"{ratification.missing}: lockflight -n {meta.namespace} approve {meta.name} --role {missing}"
+    return f"{ratification.missing}: {approve_command(change, f'--role {missing}')}"
 
 
 def how_to_make_up(debt: Debt, verdict: Verdict, s: Snapshot) -> str | None:

@@ -15,7 +15,7 @@ from lockflight.api.next_steps import DELIVERY_TEAM, REQUESTER, NextStep, StepAc
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.approvals.conditions import how_to_confirm, list_conditions
-from lockflight.policy.approvals.decisions import how_to_approve, how_to_review
+from lockflight.policy.approvals.decisions import how_to_review
 from lockflight.policy.approvals.required import barred_from_reviewing
 from lockflight.policy.changes.asked import roles_asked, roles_for_next_start, roles_required
 from lockflight.policy.changes.back_out import review_waits_until
@@ -37,6 +37,7 @@ from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.steps.deadlines import train_missed_by
 from lockflight.policy.steps.objects import Objects
+from lockflight.policy.terms.approving import approve_command, confirm_command, how_to_approve
 from lockflight.policy.terms.commands import schedule_command, step_option
 from lockflight.policy.terms.debts import SETTLED_BY_REVIEW, acceptance, debt_title, open_debts
 from lockflight.policy.terms.progress import is_in_all_clusters
@@ -223,14 +224,14 @@ def _pauses(change: ChangeRequest) -> Iterator[NextStep]:
 
 
 def _decisions(change: ChangeRequest, release: Release | None) -> Iterator[NextStep]:
-    status, name, namespace = change.status, change.metadata.name, change.metadata.namespace
+    status, name = change.status, change.metadata.name
     not_ready = why_not_ready(change)
     # The end of a hold is an edit, which voids all that was decided meanwhile.
     would_be_void = bool(not_ready and change.spec.hold) or None
 
     def decision(action: StepAction, request: DecisionRequest, what: str, command: str, **more: object) -> NextStep:
         asked = {"count": request.missing, "barred": request.excluded, "by": request.by}
-        return step(action, request.role, what, change, command=f"{command} --role {request.role}", **asked, **more)
+        return step(action, request.role, what, change, command=command, **asked, **more)
 
     confirmations = {each.role: each for each in asked_to_confirm(change, release)}
     for request in asked_to_approve(change, release):
@@ -247,7 +248,7 @@ def _decisions(change: ChangeRequest, release: Release | None) -> Iterator[NextS
             StepAction.RATIFY if ratifies else StepAction.APPROVE,
             request,
             what,
-            f"lockflight -n {namespace} approve {name}",
+            approve_command(change, f"--role {request.role}"),
             kubectl=kubectl,
             why=why,
             later=bool(not_ready) or None,
@@ -269,14 +270,14 @@ def _decisions(change: ChangeRequest, release: Release | None) -> Iterator[NextS
         unmet = [each for each in status.unmet_conditions or () if each.role == request.role]
         why, kubectl = f"it is approved under the condition {list_conditions(unmet)}", how_to_confirm(change, unmet[0])
         what = f"confirm the condition of change {name}, once it is met"
-        command = f"lockflight -n {namespace} confirm {name}"
+        command = confirm_command(change, request.role)
         yield decision(StepAction.CONFIRM, request, what, command, why=why, kubectl=kubectl, later=would_be_void)
     losses = awaiting_acceptance(change)
     for request in asked_to_accept(change, release):
         why = f"{'; '.join(map(describe_undone, losses))}; otherwise, the team replaces the release"
         what, command = (
             f"decide whether change {name} may undo {what_is_undone(losses)}",
-            accept_command(change, losses),
+            accept_command(change, losses, request.role),
         )
         patch = status.how_to_accept_loss
         yield decision(StepAction.ACCEPT_LOSS, request, what, command, why=why, kubectl=patch, later=would_be_void)

@@ -21,9 +21,8 @@ def editor_since(meta: Meta, generation: int | None, editors: Iterable[str]) -> 
 
 def rejection_of(rule: Rule) -> Approval | None:
     """The entry that has rejected the current version."""
-    current = ("Rejected", rule.metadata.generation, rule.status.plan_digest)
-    entries = rule.status.approvals
-    return next((each for each in entries if (each.decision, each.generation, each.plan_digest) == current), None)
+    generation, status = rule.metadata.generation, rule.status
+    return next((each for each in status.approvals if each.rejects(generation, status.plan_digest)), None)
 
 
 def has_open_edit(rule: Rule) -> bool:

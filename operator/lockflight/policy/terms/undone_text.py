@@ -7,8 +7,8 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.fixes import UndoneFix
 from lockflight.api.release import Release
+from lockflight.policy.terms.approving import approve_command, how_to_approve
 from lockflight.policy.terms.commands import create_release_command
-from lockflight.policy.terms.kubectl import append_command
 from lockflight.policy.terms.status_text import is_in_stack
 
 _MAX_NAMED: Final = 3
@@ -52,9 +52,9 @@ def _fix_names(undone: Iterable[UndoneFix]) -> list[str]:
     return list(dict.fromkeys(each.fix for each in undone))
 
 
-def accept_command(change: ChangeRequest, undone: Iterable[UndoneFix]) -> str:
+def accept_command(change: ChangeRequest, undone: Iterable[UndoneFix], role: str = "") -> str:
     """The command with which an approver accepts these losses."""
-    return f"lockflight -n {change.metadata.namespace} approve {change.metadata.name} {_options(undone)}"
+    return approve_command(change, _options(undone) + (f" --role {role}" if role else ""))
 
 
 def _options(undone: Iterable[UndoneFix]) -> str:
@@ -67,13 +67,7 @@ def how_to_accept(change: ChangeRequest, undone: Sequence[UndoneFix]) -> str | N
     if not waiting or digest is None:
         return None
     role = next(role for each in waiting for role in each.roles or ())
-    value = {
-        "role": role,
-        "decision": "Approved",
-        "acceptsLossOf": _fix_names(waiting)[:_MAX_IN_PATCH],
-        "planDigest": digest,
-    }
-    return append_command(change, "approvals", value)
+    return how_to_approve(change, role, digest, acceptsLossOf=_fix_names(waiting)[:_MAX_IN_PATCH])
 
 
 def describe_blocking(release: Release, undone: Sequence[UndoneFix], change: ChangeRequest | None) -> str:

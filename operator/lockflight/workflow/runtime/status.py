@@ -8,6 +8,7 @@ import structlog
 from lockflight.api.common import Schema
 from lockflight.api.kinds import Living, Rule
 from lockflight.api.promotion import Promotion, PromotionStatus
+from lockflight.policy.approvals.replanning import Planned, with_replanning
 from lockflight.policy.promotion.attesting import how_to_attest
 from lockflight.policy.steps.order import for_status
 from lockflight.policy.steps.started import steps_while_running
@@ -46,6 +47,9 @@ async def write_status(deps: Deps, obj: T, status: object, *, guarded: bool = Fa
     if isinstance(obj, Promotion) and isinstance(status, PromotionStatus):
         # Here, so that no way through a promotion leaves an outdated command.
         status = _with_current_advice(obj, status)
+    if isinstance(obj.status, Planned) and isinstance(status, Planned):
+        # Here, so that no new plan is ever written without it.
+        status = with_replanning(obj.status, status)
     if status == obj.status:
         return obj
     old, new = obj.status, obj.with_fields(status=status).status
@@ -55,7 +59,8 @@ async def write_status(deps: Deps, obj: T, status: object, *, guarded: bool = Fa
     if not patch:
         return obj
     # The approval of a rule must not reach another object of the same name.
-    guarded = guarded or "inForce" in patch
+    # And whether a plan is another one can only be told from the status that it replaces.
+    guarded = guarded or "inForce" in patch or "planDigest" in patch
     if isinstance(obj, Rule):
         # Entries may have left since it was read, and these fields have their indexes.
         guarded = guarded or not patch.keys().isdisjoint(("observed", "uncountedApprovals"))

@@ -370,7 +370,7 @@ def test_dates_that_have_passed_stay_where_they_are(now, passed):
 
 def test_a_move_says_that_it_needs_approval():
     (said,) = Scene(moved(plan_digest=digest("rule"))).take("move", to=LATER, reason="Late")
-    assert "rule approve releasecalendar/four-weekly" in said
+    assert "rule approve lfcal/four-weekly --generation " in said
 
 
 def test_a_move_does_not_overwrite_an_edit_that_came_in_between():

@@ -1,0 +1,27 @@
+"""Notes that a change or a rule has had another plan. The API server then refuses approvals that name none."""
+
+from typing import TypeVar
+
+from lockflight.api.changerequest import ChangeRequestStatus
+from lockflight.api.governance import RuleStatus
+from lockflight.api.standardchange import StandardChangeStatus
+
+Planned = ChangeRequestStatus | RuleStatus | StandardChangeStatus
+S = TypeVar("S", bound=Planned)
+
+
+def with_replanning(stored: Planned, status: S) -> S:
+    """``status``, which is about to replace ``stored``, with whether the object has had more than one plan.
+
+    That lasts, even if the first plan returns, because somebody may have read the other one. A plan that is only
+    missing for a while is no other plan. Of the time before an upgrade, only the decisions and tickets tell.
+    """
+    last = stored.plan_digest or stored.last_plan_digest
+    tickets = stored.tickets if isinstance(stored, ChangeRequestStatus) else ()
+    earlier = {each.plan_digest for each in stored.approvals} | {each.plan_digest for each in tickets}
+    known = {last, status.plan_digest, *earlier} - {None}
+    replanned = stored.replanned or len(known) > 1 or None
+    missing = last if status.plan_digest is None and not replanned else None
+    if (status.replanned, status.last_plan_digest) == (replanned, missing):
+        return status
+    return status.with_fields(replanned=replanned, last_plan_digest=missing)  # type: ignore[return-value]
