@@ -66,6 +66,7 @@ from lockflight.api.pauses import InheritedPauses
 from lockflight.api.removals import RemovalOptions, Removals, WithRemovalOptions
 from lockflight.api.replacing import MAX_REPLACED, ImmutableChange
 from lockflight.api.restored import Restorable
+from lockflight.api.rollbacks import RollbackWay
 from lockflight.api.routes import Replacement, RouteStatus
 from lockflight.api.routine import MAX_OPENINGS, Opening
 from lockflight.api.scans import MAX_SUMMARIES, ScanSummary
@@ -362,6 +363,9 @@ class ChangeRequestSpec(WithRemovalOptions):
         "Deploy.",
     )
     removal: RemovalOptions | None = None
+    earlier_secrets: bool | None = Field(
+        None, description="true: if the change is for a rollback, that also brings back the earlier secret values."
+    )
     releases: (
         Annotated[tuple[StackRelease, ...], Field(min_length=1, max_length=16, json_schema_extra=keyed("stack"))] | None
     ) = Field(None, description="For a bulk change in the operator's namespace: the release to deploy in each stack.")
@@ -560,6 +564,7 @@ class ChangePlan(Schema):
     removals: Removals | None = Field(
         None, description="What the promotion and its rollback would remove, the worst first."
     )
+    rollback: RollbackWay | None = Field(None, description="If the change is for a rollback: how that is done.")
     adoption: bool | None = Field(None, description="true: what already runs becomes the starting point, untested.")
     soak_without_upstream: Duration | None = Field(
         None, description="The soak that the rules ask for, if nothing soaks because no environment comes before."

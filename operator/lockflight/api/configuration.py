@@ -60,7 +60,16 @@ class ReturningValues(Schema):
         False, description="true: some of today's were not deployed with what runs, so its change does not cover them."
     )
 
+    def without_secrets(self) -> "ReturningValues | None":
+        """Only the values that do not come from Secrets; None if there are none."""
+        plain = self.with_fields(
+            pointers=self.pointers[self.from_secrets :], count=self.count - self.from_secrets, from_secrets=0
+        )
+        return plain if plain.count else None
+
     def __str__(self) -> str:
+        if not self.pointers:
+            return f"{self.count} other setting{'s' * (self.count > 1)}"
         names = [f"{each} (from a Secret)" for each in self.pointers[: self.from_secrets]]
         more = self.count - len(self.pointers)
         return ", ".join((*names, *self.pointers[self.from_secrets :])) + (f" and {more} more" if more else "")

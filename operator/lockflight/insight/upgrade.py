@@ -327,17 +327,28 @@ def _exchanged_changes(stack: str, objects: Sequence[AnyObject], shared: Sequenc
 
 
 def _replanned_rollbacks(objects: Sequence[AnyObject]) -> Iterator[Finding]:
-    """The open changes for a lower version that somebody has approved. Only the operator can compare their plans."""
+    """The open changes for a lower version that somebody has approved, and that are still to be carried out.
+
+    Only the operator can compare their plans. But the environment names other values, which the plan has not shown.
+    """
     releases = {each.metadata.name: each for each in objects if isinstance(each, Release)}
     environments = {each.metadata.name: each for each in objects if isinstance(each, Environment)}
     for change in (each for each in objects if isinstance(each, ChangeRequest) and _is_open_change(each)):
         release = releases.get(change.spec.release)
-        if release is None or not change.status.approvals or change.status.used_by or change.spec.removes:
+        if release is None or not change.status.approvals or change.spec.removes:
             continue
-        named = filter(None, map(environments.get, change.spec.environments))
-        running = (target for each in named for target in each.targets_of(release.spec.application))
-        if any(goes_back(each.version, release.spec.version) for each in running):
-            message = "it will be planned from the revision that it restores, and needs new approvals if that differs"
+        done = {use.environment for use in change.status.used_by if use.finished or not use.rollback}
+        for environment in filter(
+            None, (environments.get(name) for name in change.spec.environments if name not in done)
+        ):
+            running = environment.targets_of(release.spec.application)
+            if not any(goes_back(each.version, release.spec.version) for each in running):
+                continue
+            message = f"its plan in {environment.metadata.name} will be what the rollback applies"
+            if (returning := environment.values_returning_with(release.metadata.name)) is not None:
+                message += f", which voids its approvals unless it has currentValues: its values of {returning} differ"
+            else:
+                message += ", and needs new approvals if that differs, which only the new operator can check"
             fix = f"after the upgrade, see lockflight -n {change.metadata.namespace} why {change.metadata.name}"
             yield _about(change, Level.ATTENTION, reasons.PLAN_CHANGED, message, fix)
 

@@ -29,7 +29,6 @@ from lockflight.policy.changes.counted import counted_approvals
 from lockflight.policy.changes.tickets import current_ticket
 from lockflight.policy.changes.unauthorized import change_application as change_application
 from lockflight.policy.custody.facts import custody_facts
-from lockflight.policy.environments.revisions import with_restored_images
 from lockflight.policy.retention.finished import KEPT_PROMOTIONS as KEPT_PROMOTIONS
 from lockflight.policy.retention.finished import FinishedObjects as FinishedObjects
 from lockflight.policy.retention.finished import ended_at as ended_at
@@ -68,8 +67,7 @@ def applied_entry(snapshot: Snapshot, rules: Iterable[Living], removes: Sequence
     """The audit entry before a promotion's first Helm action, with its plan, verdicts, and rules."""
     promotion, release, change = snapshot.promotion, snapshot.release, snapshot.change
     status, stack = promotion.status, promotion.metadata.namespace
-    restored = with_restored_images(snapshot)
-    scans = relied_on(restored, began) if (began := started_at(promotion)) else None
+    scans = relied_on(snapshot, began) if (began := started_at(promotion)) else None
     facts = _promotion_facts(promotion) | {
         "tier": snapshot.environment.spec.tier.value if snapshot.environment else None,
         **(_release_facts(release, snapshot) | custody_facts(release, snapshot) if release else {}),
@@ -83,7 +81,7 @@ def applied_entry(snapshot: Snapshot, rules: Iterable[Living], removes: Sequence
         "verdicts": _verdicts(promotion),
         "authorization": status.authorization.dump() if status.authorization else None,
         **({"route": status.route.dump()} if status.route else {}),
-        "artifacts": _dumped(artifacts_of_start(restored)),
+        "artifacts": _dumped(artifacts_of_start(snapshot)),
         "change": _change_facts(_without_other_stacks(change, stack))
         if change is not None and status.change == change_name_in_stack(change, stack)
         else None,
@@ -439,6 +437,7 @@ def _promotion_facts(promotion: Promotion) -> dict[str, Any]:
         "adoption": status.adoption,
         **({"removal": spec.removal.dump()} if spec.removal else {}),
         **({"currentValues": True} if spec.current_values else {}),
+        **({"earlierSecrets": True} if spec.earlier_secrets else {}),
         **({"follows": spec.follows.dump()} if spec.follows else {}),
         **({"confirmed": True} if spec.confirmed else {}),
         **({"editors": sorted(promotion.metadata.editors)} if spec.follows or spec.confirmed else {}),

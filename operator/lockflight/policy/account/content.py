@@ -30,6 +30,10 @@ def content_statements(change: ChangeRequest, release: Release | None, stack: st
         if plan.immutable:
             label = f"Immutable fields change in {plan.environment}"
             yield unusual(Part.CONTENT, label, join_names(map(str, plan.immutable)), "changes immutable fields")
+        if plan.rollback is not None and (secrets := plan.rollback.describe()):
+            label, text = f"Secret values in {plan.environment}", f"the rollback {secrets}"
+            warning = unusual(Part.CONTENT, label, text, "brings back secret values")
+            yield warning if plan.rollback.count else key(Part.CONTENT, label, text)
         if plan.adoption:
             text = f"what already runs in {plan.environment} becomes the starting point; it was not tested"
             yield unusual(Part.CONTENT, "Adopted", text)

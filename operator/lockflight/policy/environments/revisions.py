@@ -1,7 +1,6 @@
 """Reads Helm's history: which revisions a promotion starts from or returns to, and what a removal deletes."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from typing import Any
 
 from lockflight.api import reasons
@@ -27,35 +26,17 @@ def rollback_revisions(s: Snapshot) -> Mapping[str, int]:
 
 
 def rollback_targets(s: Snapshot) -> Mapping[str, Revision | None]:
-    """For a rollback: by Helm release, the newest revision of the wanted release that was verified here.
-
-    With today's values, it restores none, and applies the charts again.
-    """
-    return {} if s.promotion.spec.current_values else earlier_revisions(s)
+    """By Helm release, the revision that a rollback restores. It has none for those that its plan renders again."""
+    way = s.plan.rollback if isinstance(s.plan, Plan) else None
+    targets = {} if s.promotion.spec.current_values else earlier_revisions(s)
+    return {name: revision for name, revision in targets.items() if way is None or name not in way.rendered}
 
 
 def earlier_revisions(s: Snapshot) -> Mapping[str, Revision | None]:
-    """The same, whichever values the rollback asks for."""
+    """For a rollback: by Helm release, the newest revision of the wanted release that was verified here."""
     if s.promotion.spec.action is not Action.ROLLBACK or s.release is None:
         return {}
     return way_back(TargetHistory.of(s), s.release, undoing=deployments_under_change(s)).revisions
-
-
-def with_restored_images(s: Snapshot) -> Snapshot:
-    """The snapshot with the images that a rollback brings back. If Helm's history lacks a part, its plan has today's.
-
-    A passage has the images of only one cluster, so the plan stays as it is if there are several.
-    """
-    targets = rollback_targets(s)
-    if not isinstance(s.plan, Plan) or s.release is None or s.environment is None or len(s.waves) > 1:
-        return s
-    uid = s.environment.metadata.uid
-    images = next((each.images for each in s.release.status.environments if each.environment_uid == uid), ())
-    components = (
-        replace(each, images=images) if images and targets.get(each.helm_release) else each
-        for each in s.plan.components
-    )
-    return replace(s, plan=replace(s.plan, components=tuple(components)))
 
 
 def revision_is_verified(s: Snapshot, revision: Revision) -> bool:

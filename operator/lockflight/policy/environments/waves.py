@@ -385,7 +385,7 @@ def _is_done(s: Snapshot, digest: str) -> bool:
         r is not None
         and r.release_digest == wanted
         # A rollback restores the configuration of that time, a deployment brings the current one.
-        and (r == returns_to.get(r.helm_release) if returns_to else r.plan == short_digest(digest))
+        and (r == returns_to[r.helm_release] if r.helm_release in returns_to else r.plan == short_digest(digest))
         and revision_is_verified(s, r)
         and not _lacks_watch(s, r)
         for r in settled

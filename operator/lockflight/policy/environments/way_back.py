@@ -284,5 +284,5 @@ def changed_only_values(deployment: Promotion, peers: Iterable[Promotion]) -> bo
         for plan in (old, new)
     }
     has_unknown_secrets = new.uses_secrets and new.secrets_digest is None
-    # The plan of a rollback has the values of its day, not those that it brought back.
+    # The digests in the plan of a rollback do not tell whether it had the environment's values.
     return len(values) > 1 or has_unknown_secrets or before.spec.action is Action.ROLLBACK

@@ -21,7 +21,6 @@ from lockflight.api.release import Release
 from lockflight.policy.artifacts import facts
 from lockflight.policy.artifacts.listing import original_names, plan_artifacts
 from lockflight.policy.artifacts.rules import Requirement, artifact_rules, requirements
-from lockflight.policy.environments.revisions import with_restored_images
 from lockflight.policy.provenance import origins
 from lockflight.policy.signatures.trust import signer_names
 from lockflight.policy.snapshot import GateInput, Snapshot
@@ -81,7 +80,7 @@ def checked_artifacts(s: Snapshot, now: datetime) -> tuple[CheckedArtifact, ...]
 
 def deployed_artifacts(s: Snapshot, now: datetime) -> tuple[CheckedArtifact, ...]:
     """Return the charts and images of a start, with those of the clusters before."""
-    earlier, here = s.promotion.status.artifacts or (), checked_artifacts(with_restored_images(s), now)
+    earlier, here = s.promotion.status.artifacts or (), checked_artifacts(s, now)
     return tuple({each.artifact: each for each in (*earlier, *here)}.values())
 
 

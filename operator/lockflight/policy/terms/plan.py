@@ -11,6 +11,7 @@ from lockflight.api.address import namespace_in
 from lockflight.api.common import GROUP
 from lockflight.api.deployer import DEFAULT_NAMESPACES, DeployerType, Tool
 from lockflight.api.environment_rules import DataClass, DataRules
+from lockflight.api.rollbacks import RollbackWay
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,6 +171,8 @@ class PlannedComponent:
     """``Canary/name`` of Flagger's Canaries for anything but a Deployment."""
     generated: tuple[tuple[str, frozenset[str]], ...] = ()
     """The Secrets with values that the chart generates, and their keys. The plan's digest does not name them."""
+    secret_paths: tuple[str, ...] = ()
+    """Digests of the paths of its values from Secrets. ``values_digest`` covers them."""
     other_images: tuple[str, ...] = ()
     """Those in further fields of custom resources. They follow from the manifests, too."""
 
@@ -283,6 +286,8 @@ class Plan:
     digest_version: int = DIGEST_VERSION
     hands_over: bool = False
     """Whether ``removes`` keep running."""
+    rollback: RollbackWay | None = None
+    """For a rollback that does not take today's values: how it is carried out."""
 
     @property
     def is_gone(self) -> bool:

@@ -16,6 +16,7 @@ from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import WITHHELD, Release
 from lockflight.api.removals import UNINSTALL, Removal, RemovalOptions
 from lockflight.api.replacing import MAX_REPLACED, ImmutableChange
+from lockflight.api.rollbacks import RollbackWay
 from lockflight.policy.changes import risk as policy
 from lockflight.policy.changes.bound_rules import rules_of, with_starting_commit_of
 from lockflight.policy.changes.risk import (
@@ -41,7 +42,7 @@ from lockflight.policy.environments.waves import (
     recorded_deployment,
     without_nothing_to_remove,
 )
-from lockflight.policy.environments.way_back import WayBack, way_back
+from lockflight.policy.environments.way_back import WayBack
 from lockflight.policy.plans.adoption import nothing_changes
 from lockflight.policy.plans.definitions import goes_back
 from lockflight.policy.plans.difference import (
@@ -54,6 +55,7 @@ from lockflight.policy.plans.difference import (
     whole_changes,
 )
 from lockflight.policy.plans.removals import staying_objects, with_staying, worst_first
+from lockflight.policy.plans.rollback import RollbackOrder, deciding_promotion, for_next_attempt, is_for_rollback
 from lockflight.policy.plans.stand_ins import restore_secrets, scalars
 from lockflight.policy.plans.whole_difference import WholeChange, pack, room_for_plan, shortened
 from lockflight.policy.promotion.change_decision import ACTIVITY_RECHECK_INTERVAL, check_activity
@@ -91,7 +93,7 @@ from lockflight.workflow.plans.kept_digest import with_kept_digest
 from lockflight.workflow.plans.planning import plan_for, used_no_secrets
 from lockflight.workflow.plans.removals import find_removals
 from lockflight.workflow.plans.rendering import redact, render
-from lockflight.workflow.plans.rollback import plan_rollback
+from lockflight.workflow.plans.rollback import objects_without_secrets, plan_rollback
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, target_value
@@ -134,6 +136,12 @@ class Assessment:
     """The releases of the application, and while it is renamed those of its old name."""
 
     @property
+    def rollback(self) -> RollbackWay | None:
+        """How it is carried out if it is a rollback: in a cluster that loses its secret values, if there is one."""
+        ways = [each.plan.rollback for each in self.by_cluster.values() or (self,) if each.plan.rollback]
+        return max(ways, key=lambda way: way.drops_secrets, default=None)
+
+    @property
     def reversals(self) -> tuple[Reversal, ...]:
         """How it can be taken back in each cluster, as far as that is known."""
         return tuple(each.reversal for each in self.by_cluster.values() or (self,) if each.reversal)
@@ -158,6 +166,7 @@ async def assess(  # noqa: PLR0913
     removes: bool = False,
     stored: StoredDigest | None = None,
     removal: RemovalOptions | None = None,
+    change: ChangeRequest | None = None,
 ) -> Assessment | PlanProblem:
     """Assess one environment. ``ignored_promotions`` are UIDs of promotions to leave out of the failure history.
 
@@ -168,7 +177,15 @@ async def assess(  # noqa: PLR0913
     assessed = await asyncio.gather(
         *(
             _assess_target(
-                deps, release, e, effective, ignored_promotions, removes=removes, stored=stored, removal=removal
+                deps,
+                release,
+                e,
+                effective,
+                ignored_promotions,
+                removes=removes,
+                stored=stored,
+                removal=removal,
+                change=change,
             )
             for e in environment.by_cluster()
         )
@@ -255,36 +272,46 @@ def _summary_by_cluster(assessments: Mapping[str, Assessment], unreachable: Coll
     return summary if len(summary) <= _SUMMARY else summary[: _SUMMARY - 1] + "…"
 
 
-async def _as_rollback(  # noqa: PLR0913
+async def _rollback_order(
     deps: Deps,
-    planned: Planned | PlanProblem,
     release: Release,
     environment: Environment,
-    effective: EffectiveEnvironment,
     revisions: tuple[Revision, ...] | PlanProblem,
+    change: ChangeRequest | None,
     uses: Collection[str],
-) -> Planned | PlanProblem:
-    """The plan of a change, which does not say that it is for a rollback. Its promotion or its lower version does.
-
-    ``uses`` are the UIDs of the promotions that have used it. They keep its plan the same after the rollback.
-    """
+) -> RollbackOrder | None:
+    """The rollback that a change is for, if any. ``uses`` are the UIDs of the promotions that have used it."""
     meta, application = environment.metadata, release.spec.application
     promotions = deps.store.by_index(
         Promotion, Index.PROMOTIONS_INTO_TARGET, meta.namespace, target_value(application, meta.name)
     )
-    own = [p for p in promotions if p.spec.release_ref.name == release.metadata.name]
-    asked = [p.spec for p in own if p.metadata.uid in uses] or [p.spec for p in own if is_open(p)]
-    if isinstance(revisions, PlanProblem) or any(s.current_values or s.action is not Action.ROLLBACK for s in asked):
-        return planned
-    if not asked and not goes_back(running_version(revisions), release.spec.version):
-        return planned
+    promotion = deciding_promotion(release, promotions, change.metadata.name if change else "", uses)
+    if isinstance(revisions, PlanProblem) or not is_for_rollback(release, promotion, revisions):
+        return None
     here = TargetPromotions.of(promotions_in(environment, promotions))
     recorded = only_on_record(await recorded_in_target(deps, environment, release), here, environment)
     siblings = deps.store.siblings(meta.namespace, application)
-    targets = way_back(
-        TargetHistory(meta.name, meta.uid, here, siblings, revisions, recorded=recorded), release
-    ).revisions
-    return await plan_rollback(deps, planned, targets, release, environment, effective, has_own_change=True)
+    history = TargetHistory(meta.name, meta.uid, here, siblings, revisions, recorded=recorded)
+    return RollbackOrder(history, environment.cluster, for_next_attempt(promotion), change)
+
+
+async def _plan(
+    deps: Deps,
+    release: Release,
+    environment: Environment,
+    effective: EffectiveEnvironment,
+    order: RollbackOrder | None,
+    stored: StoredDigest | None,
+) -> Planned | PlanProblem:
+    """The plan of the rollback or, without one, of a deployment. Raises PortError."""
+    allowed = await secrets_allowed(deps, release, environment, effective)
+    if order is not None:
+        return await plan_rollback(deps, order, release, environment, effective, secrets=allowed)
+    stack, target = environment.metadata.namespace, environment.target_namespace(release.spec.application)
+    planned = await plan_for(deps, stack, release, environment, effective, target, secrets=allowed)
+    if isinstance(planned, PlanProblem) or environment.cluster:
+        return planned
+    return await with_kept_digest(deps, planned, release, effective, stored)
 
 
 async def _assess_target(  # noqa: PLR0913
@@ -297,6 +324,7 @@ async def _assess_target(  # noqa: PLR0913
     removes: bool,
     stored: StoredDigest | None,
     removal: RemovalOptions | None,
+    change: ChangeRequest | None,
 ) -> Assessment | PlanProblem:
     stack, application = environment.metadata.namespace, release.spec.application
     if removes:
@@ -306,21 +334,16 @@ async def _assess_target(  # noqa: PLR0913
     try:
         revisions = await _unless_gone(deps, namespace, revisions) if removes else revisions
         if not removes:
-            allowed = await secrets_allowed(deps, release, environment, effective)
-            planned = await plan_for(deps, stack, release, environment, effective, namespace, secrets=allowed)
+            order = await _rollback_order(deps, release, environment, revisions, change, ignored_promotions)
+            planned = await _plan(deps, release, environment, effective, order, stored)
         elif isinstance(revisions, PlanProblem):
             planned = revisions
         else:
             planned = plan_removal(deps, release, environment, effective, revisions, removal, ignored_promotions)
     except PortError as error:
         return PlanProblem(reasons.CANNOT_EVALUATE, str(error))
-    if isinstance(planned, Planned) and not environment.cluster:
+    if removes and isinstance(planned, Planned) and not environment.cluster:
         planned = await with_kept_digest(deps, planned, release, effective, stored)
-    planned = (
-        planned
-        if removes
-        else await _as_rollback(deps, planned, release, environment, effective, revisions, ignored_promotions)
-    )
     if isinstance(planned, PlanProblem):
         return planned
     if release.awaits_adoption and not removes:
@@ -528,8 +551,6 @@ def _summary(
     if (row := environment.moving_from(release.spec.application)) is not None:
         yield f"moves to {plan.namespace}, and leaves {row.version} running in {row.namespace}, with its data"
     yield difference if isinstance(difference, str) else difference.summary
-    if (returning := environment.values_returning_with(release.metadata.name)) is not None:
-        yield f"a rollback without currentValues also brings back the earlier values of {returning}"
     for each in plan.components:
         yield f"{each.helm_release}: chart {each.chart_digest[7:19]}, {', '.join(each.images) or 'no images'}"
     releases = deps.store.siblings(release.metadata.namespace, release.spec.application)
@@ -653,6 +674,7 @@ async def _changed_fields(deps: Deps, assessment: Assessment) -> Sequence[WholeC
 
     is_random = any(each.unstable for each in planned.plan.components)
     fates = await find_fates(deps, planned, assessment.revisions) if is_random else None
+    harmless = await objects_without_secrets(deps, assessment.release, planned) if planned.disguised else None
 
     def compared() -> Sequence[WholeChange]:
         # Helm rendered placeholders instead of secrets. Restore the values to compare them; they are masked afterwards.
@@ -662,8 +684,8 @@ async def _changed_fields(deps: Deps, assessment: Assessment) -> Sequence[WholeC
         readable_lines = (
             _manifest_lines(new) | public if any(secrets) and any(each.secrets for each in running) else None
         )
-        if planned.secrets and not planned.charts:
-            readable_lines = public
+        if harmless is not None:
+            readable_lines = _manifest_lines(harmless) | public
         changes = whole_changes(
             before,
             new,
@@ -699,9 +721,9 @@ async def _render(
 ) -> tuple[Objects, Objects]:
     """A component rendered without secrets, twice if its output differs each time.
 
-    A plan from Helm's history has no charts, and its objects contain the real secrets.
+    A revision that a rollback restores has no chart, and its objects contain the real secrets.
     """
-    if not assessment.planned.charts:
+    if component.name not in assessment.planned.charts:
         restored = (await asyncio.to_thread(assessment.planned.approved[component.name].of, 1)).planned
         return restored, restored
     job = HelmJob(

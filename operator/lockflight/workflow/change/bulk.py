@@ -149,7 +149,9 @@ async def _assess_targets(
         if release is None or environment is None or effective is None or name in finished_environments:
             return None
         stored = stored_in_change(bulk_change, name)
-        assessment = await assess_target(deps, release, environment, effective, own_promotions, stored=stored)
+        assessment = await assess_target(
+            deps, release, environment, effective, own_promotions, stored=stored, change=bulk_change
+        )
         return replace(assessment, environment=name) if isinstance(assessment, Assessment) else assessment
 
     rows = tuple(targets)

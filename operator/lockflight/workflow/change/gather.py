@@ -465,6 +465,7 @@ async def _assess_environments(
                 removes=removes,
                 removal=change.spec.removal,
                 stored=stored_in_change(change, n),
+                change=change,
             )
             for n in names
         )
@@ -521,7 +522,7 @@ def _plan_for_environment(change: ChangeRequest, assessment: EnvironmentAssessme
     A plan that differs from that one, as after a failed attempt, is approved anew, and so has to be described anew.
     """
     row = ChangePlan(environment=assessment.environment, digest=assessment.plan.digest, summary=assessment.summary)
-    row = with_version(change, row, assessment.plan.digest_version)
+    row = with_version(change, row.with_fields(rollback=assessment.rollback), assessment.plan.digest_version)
     row = row.with_fields(immutable=assessment.immutable, removals=assessment.removals or None)
     before = next((plan for plan in change.status.plans if plan.environment == assessment.environment), None)
     if before is not None and assessment.environment in used_environments(change) and not change.spec.removes:

@@ -31,7 +31,6 @@ from lockflight.policy.changes.adverse import was_deployed_since, with_voiding_e
 from lockflight.policy.changes.risk import running_digest
 from lockflight.policy.changes.route_status import earlier_candidates
 from lockflight.policy.environments.handovers import is_unwatched
-from lockflight.policy.environments.revisions import rollback_targets
 from lockflight.policy.environments.settings import drift_mode
 from lockflight.policy.environments.starting_point import lost_starting_point
 from lockflight.policy.environments.waves import (
@@ -44,9 +43,9 @@ from lockflight.policy.environments.waves import (
     planned_waves,
     unlisted_cluster,
 )
-from lockflight.policy.environments.way_back import deployments_under_change
 from lockflight.policy.gates import applies, may_read_secrets
 from lockflight.policy.live.manifest_comparison import Drift
+from lockflight.policy.plans.rollback import follows_history, order_of_promotion
 from lockflight.policy.scans.judgment import scan_questions, scan_rule
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.builds import config_bases
@@ -181,13 +180,6 @@ async def fresh_snapshot_without_helm(deps: Deps, promotion: Promotion) -> Snaps
     """The same, read from the API server again. Raises PortError; GoneError if the promotion was deleted."""
     with deps.shared_reads.step():
         return await _add_rights(deps, build_snapshot(deps, await _read_objects(deps, promotion)), fresh=True)
-
-
-def _has_begun_with(promotion: Promotion, planned: Planned | PlanProblem) -> bool:
-    status = promotion.status
-    if status.execution is None or status.plan is None or isinstance(planned, PlanProblem):
-        return False
-    return planned.plan.digest in (status.plan.digest, *(wave.plan_digest for wave in status.waves))
 
 
 def _is_rollback(promotion: Promotion) -> bool:
@@ -511,6 +503,9 @@ async def _read_bound_target(
         running_releases=releases_in_production(snapshot, replaced, effective),
         helm_release_owners=helm_releases_of_others(deps, release, environment, revisions),
     )
+    if (order := order_of_promotion(snapshot)) is not None:
+        allowed = _may_read_secrets(deps, snapshot, release, effective)
+        plan = await plan_rollback(deps, order, release, environment, effective, secrets=allowed)
     is_under_change = effective.spec.change_control is not None and snapshot.change is not None
     if is_under_change or (isinstance(plan, Planned) and plan.plan.other_images):
         async with deps.working_on(target):
@@ -525,12 +520,9 @@ async def _read_bound_target(
     snapshot = replace(snapshot, drift=drift)
     if plan is None:
         plan = plan_removal(deps, release, environment, effective, revisions, snapshot.promotion.spec.removal)
-    if isinstance(plan, Planned) and not environment.cluster:
+    if isinstance(plan, Planned) and order is None and not environment.cluster:
         stored = stored_for_promotion(snapshot.promotion, snapshot.change)
         plan = await with_kept_digest(deps, plan, release, effective, stored)
-    if any((targets := rollback_targets(snapshot)).values()) and not _has_begun_with(snapshot.promotion, plan):
-        is_own = snapshot.change is not None and not deployments_under_change(snapshot)
-        plan = await plan_rollback(deps, plan, targets, release, environment, effective, has_own_change=is_own)
     if isinstance(plan, Planned) and release.spec.adopts is not None:
         plan = await _starting_point_problem(deps, snapshot, release, effective, plan) or plan
     if isinstance(plan, PlanProblem):
@@ -659,14 +651,13 @@ async def _make_plan(
     *,
     fresh: bool,
 ) -> Planned | PlanProblem | None:
-    """What would be applied; None for a removal, which is planned from Helm's storage.
+    """What would be applied; None for a removal or a rollback that is planned from Helm's storage.
 
     ``fresh``: whether to look for new APIs in the cluster, with which charts may render something else.
     """
     if _is_removal(snapshot.promotion):
         return None
     target = environment.target_namespace(release.spec.application)
-    allowed = not uses_secrets(effective, release.spec.application) or may_read_secrets(snapshot, deps.clock.now())
     approved_plan = snapshot.promotion.status.plan if snapshot.promotion.status.execution is not None else None
     kept_images = (
         {image for component in approved_plan.components for image in component.images}
@@ -678,6 +669,8 @@ async def _make_plan(
         if fresh and (phase is None or not phase.executing):
             key = (deps.helm.read_capabilities, cluster_of(target))
             await deps.shared_reads.share(key, partial(deps.helm.read_capabilities, target))
+        if follows_history(snapshot.promotion):
+            return None
         return await plan_for(
             deps,
             environment.metadata.namespace,
@@ -685,11 +678,15 @@ async def _make_plan(
             environment,
             effective,
             target,
-            secrets=allowed,
+            secrets=_may_read_secrets(deps, snapshot, release, effective),
             kept_images=kept_images,
         )
     except PortError as error:
         return PlanProblem(reasons.CANNOT_EVALUATE, str(error))
+
+
+def _may_read_secrets(deps: Deps, s: Snapshot, release: Release, effective: EffectiveEnvironment) -> bool:
+    return not uses_secrets(effective, release.spec.application) or may_read_secrets(s, deps.clock.now())
 
 
 def uses_secrets(effective: EffectiveEnvironment, application: str | None = None) -> bool:

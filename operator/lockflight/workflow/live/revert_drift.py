@@ -255,7 +255,7 @@ def _reinstall_jobs(
         return f"{names} was uninstalled, and the chart of an adopted release is never applied"
     if planned is None or release is None or planned.plan.digest != target.plan_digest or not planned.charts:
         return f"{names} was uninstalled, and the current configuration differs from the approved one"
-    components = {c.helm_release: c for c in planned.plan.components}
+    components = {c.helm_release: c for c in planned.plan.components if c.name in planned.charts}
     if not set(helm_releases) <= components.keys():
         return f"{names} was uninstalled and is not part of the current plan"
     revisions, jobs = read.snapshot.revisions, []

@@ -80,6 +80,8 @@ async def find_fates(deps: Deps, planned: Planned, revisions: Sequence[Revision]
     if not rehearsal.random and not rehearsal.guarded:
         return Fates()
     with_secrets = {each: numbers[each.name] for each in components if pairs[each.name][0]}
+    # A rollback may restore the revisions of other components, which renders nothing.
+    with_secrets = {each: number for each, number in with_secrets.items() if each.name in planned.charts}
     return await _rehearse(deps, planned, with_secrets, rehearsal)
 
 

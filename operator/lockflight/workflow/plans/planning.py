@@ -6,6 +6,7 @@ import json
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
+from functools import reduce
 from typing import Any, Final
 
 from lockflight.api import reasons
@@ -18,21 +19,20 @@ from lockflight.api.removals import RemovalOptions
 from lockflight.policy.changes.bound_rules import rules_for
 from lockflight.policy.environments.places import why_nothing_to_remove
 from lockflight.policy.environments.revisions import removal_plan
-from lockflight.policy.environments.running import TargetHistory
-from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.plans.adoption import adopted_elsewhere, withheld_secret
-from lockflight.policy.plans.approved_objects import PackedApproval, pack_approval
 from lockflight.policy.plans.cluster_scoped import ClusterScope, defined_apis
 from lockflight.policy.plans.footprint import data_uses
 from lockflight.policy.plans.images import BY_DIGEST, PlannedImages, images_of
-from lockflight.policy.plans.plan import build_plan, component_plan, external_steps
+from lockflight.policy.plans.plan import build_plan, external_steps
 from lockflight.policy.plans.renderings import Renderings
+from lockflight.policy.plans.secret_values import secret_paths
 from lockflight.policy.plans.stand_ins import StandIns, mask_stand_ins
 from lockflight.policy.plans.values import MergedValues, ValuesSourceError, merge_layers, missing_overlay
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.plans.values_file import merge_values
+from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms import former_digests
 from lockflight.policy.terms.digests import canonical_digest, release_digest
-from lockflight.policy.terms.plan import DataUse, Footprint, PlannedComponent, PlanProblem, Revision
+from lockflight.policy.terms.plan import DataUse, Plan, PlannedComponent, PlanProblem, Revision
 from lockflight.policy.tools.artifact import unsupported_services, unsupported_values
 from lockflight.policy.tools.leaks import other_examples
 from lockflight.ports.charts import ChartError, PulledChart
@@ -64,6 +64,26 @@ CHART_UNAVAILABLE: Final = (
 _RELEASE_DIGESTS: Final = (release_digest, former_digests.release_digest)
 
 
+@dataclass(frozen=True, slots=True)
+class GivenValues:
+    """What a rollback gives a component in place of the environment's ``valuesFrom``."""
+
+    sources: Sequence[Source]
+    is_complete: bool = False
+    """Whether they also take the place of the values in the Release and the Environment."""
+
+
+def why_not_planned(release: Release, environment: str) -> PlanProblem | None:
+    """Why the release has no plan there, whatever its charts and values are."""
+    try:
+        if misfit := adopted_elsewhere(release, environment) or missing_overlay(release, environment):
+            return misfit
+        _resolved_chart_digests(release)
+    except _ProblemError as stop:
+        return stop.problem
+    return None
+
+
 async def plan_for(  # noqa: PLR0913
     deps: Deps,
     stack: str,
@@ -74,6 +94,7 @@ async def plan_for(  # noqa: PLR0913
     *,
     secrets: bool,
     kept_images: Collection[str] = (),
+    given: Mapping[str, GivenValues] | None = None,
 ) -> Planned | PlanProblem:
     """The plan, from the cache if no input has changed. Raises PortError if the cluster does not answer.
 
@@ -81,13 +102,30 @@ async def plan_for(  # noqa: PLR0913
     release.
 
     ``kept_images``: those of a deployment that has begun, which it continues to name by tag.
+
+    ``given``: plan only these components, with these values.
     """
-    name = environment.metadata.name
-    if (misfit := adopted_elsewhere(release, name) or missing_overlay(release, name)) is not None:
+    if (misfit := why_not_planned(release, environment.metadata.name)) is not None:
         return misfit
     kept = frozenset(image for image in kept_images if not BY_DIGEST.search(image))
     try:
-        return await _make_plan(deps, stack, release, environment, effective, target, secrets=secrets, kept=kept)
+        if given is None:
+            application, sources = release.spec.application, list[Source]()
+            if not release.spec.adopts:
+                sources = await rendering.read_sources(deps, stack, effective, secrets=secrets, application=application)
+            given = {part.name: GivenValues(sources) for part in release.spec.parts()}
+        inputs = _PlanInputs(
+            stack=stack,
+            release=release,
+            environment=environment,
+            effective=effective,
+            target=target,
+            chart_digests=_resolved_chart_digests(release),
+            given=given,
+            cluster=await cluster_scope(deps, environment, target),
+            kept_images=kept,
+        )
+        return await _make_plan(deps, inputs)
     except (_ProblemError, ValuesSourceError) as stop:
         return stop.problem
     except ChartError as error:
@@ -106,9 +144,21 @@ class _PlanInputs:
     effective: EffectiveEnvironment
     target: str
     chart_digests: Mapping[str, str]
-    sources: Sequence[Source]
+    given: Mapping[str, GivenValues]
+    """By component. Others are not planned."""
     cluster: ClusterScope
     kept_images: frozenset[str]
+
+    @property
+    def parts(self) -> Sequence[ChartComponent]:
+        """The components to plan."""
+        return [part for part in self.release.spec.parts(self.effective.name) if part.name in self.given]
+
+    @property
+    def sources(self) -> Sequence[Source]:
+        """Those of all components. Most often, they have the same."""
+        first, *others = (each.sources for each in self.given.values()) if self.given else ((),)
+        return [*first, *(source for each in others for source in each if source not in first)]
 
     @property
     def tool(self) -> Tool | None:
@@ -117,11 +167,15 @@ class _PlanInputs:
 
     def values(self, of_source: Callable[[Source], Mapping[str, Any]]) -> Mapping[str, MergedValues]:
         """The values of each component, with what ``of_source`` makes of each source."""
-        external, name = [(s.name, of_source(s)) for s in self.sources], self.environment.metadata.name
-        return {
-            part.name: merge_layers(self.release, part, name, self.effective.spec, external)
-            for part in self.release.spec.parts()
-        }
+
+        def of(part: ChartComponent) -> MergedValues:
+            given = self.given[part.name]
+            layers = [(source.name, of_source(source)) for source in given.sources]
+            if given.is_complete:
+                return MergedValues(reduce(merge_values, (each for _, each in layers), {}), tuple(dict(layers)))
+            return merge_layers(self.release, part, self.environment.metadata.name, self.effective.spec, layers)
+
+        return {part.name: of(part) for part in self.parts}
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,33 +190,9 @@ class _Rendered:
     """What Argo CD or Flux cannot deploy."""
 
 
-async def _make_plan(  # noqa: PLR0913
-    deps: Deps,
-    stack: str,
-    release: Release,
-    environment: Environment,
-    effective: EffectiveEnvironment,
-    target: str,
-    *,
-    secrets: bool,
-    kept: frozenset[str],
-) -> Planned:
-    inputs = _PlanInputs(
-        stack=stack,
-        release=release,
-        environment=environment,
-        effective=effective,
-        target=target,
-        chart_digests=_resolved_chart_digests(release),
-        sources=()
-        if release.spec.adopts
-        else await rendering.read_sources(
-            deps, stack, effective, secrets=secrets, application=release.spec.application
-        ),
-        cluster=await _cluster_scope(deps, environment, target),
-        kept_images=kept,
-    )
-    real, parts = inputs.values(lambda source: source.values), release.spec.parts()
+async def _make_plan(deps: Deps, inputs: _PlanInputs) -> Planned:
+    release, environment, target = inputs.release, inputs.environment, inputs.target
+    real, parts = inputs.values(lambda source: source.values), inputs.parts
     for part in parts:
         subject = f"the values of component {part.name} in {environment.metadata.name}"
         check_values_size(real[part.name].values, subject, deps.options.values_max_bytes)
@@ -173,7 +203,7 @@ async def _make_plan(  # noqa: PLR0913
         cached = deps.plan_cache.get(key)
         if cached is not None and cached.images.apply_to(release, deps.clock.now()):
             return cached
-        charts = {part.name: await _pull_chart(deps, release, part, inputs.chart_digests[part.name]) for part in parts}
+        charts = {part.name: await pull_chart(deps, release, part, inputs.chart_digests[part.name]) for part in parts}
         rendered = await _render_with_fallback(deps, inputs, real, charts)
         planned = _assemble(inputs, real, charts, rendered, deps.options.secrets_key)
         if inputs.tool is not None:
@@ -197,6 +227,8 @@ def _cache_key(inputs: _PlanInputs, real: Mapping[str, MergedValues], capabiliti
             "charts": inputs.chart_digests,
             "values": {name: merged.values for name, merged in real.items()},
             "secrets": sorted(source.name for source in inputs.sources if source.secret),
+            "complete": [each.is_complete for each in inputs.given.values()],
+            "masked": {name: merged.values for name, merged in inputs.values(Source.masked).items()},
             "target": [inputs.stack, environment.metadata.name, environment.spec.tier.value, inputs.target],
             "clusterResources": sorted(cluster.allowed),
             "furtherNamespaces": {name: list(resources) for name, resources in cluster.further_namespaces.items()},
@@ -227,7 +259,10 @@ async def _render_with_fallback(
                 f"{rendering.EXAMPLE_SUFFIX})"
             )
             raise RenderError(msg) from None
-        return await _render(deps, inputs, real, charts, examples)
+        # The secret values that a rollback keeps may have come from any of the Secrets.
+        of_all: Mapping[str, Any] = reduce(merge_values, examples.values(), {})
+        kept = {source.name: of_all for each in inputs.given.values() if each.is_complete for source in each.sources}
+        return await _render(deps, inputs, real, charts, {**kept, **examples})
 
 
 async def _render(
@@ -237,7 +272,7 @@ async def _render(
     charts: Mapping[str, PulledChart],
     examples: Mapping[str, Any],
 ) -> _Rendered:
-    release, parts, stand_ins = inputs.release, inputs.release.spec.parts(inputs.effective.name), StandIns()
+    release, parts, stand_ins = inputs.release, inputs.parts, StandIns()
     # Approvals bind to masked values, so that a rotated Secret needs no new approval.
     public = inputs.values(Source.masked)
     values = inputs.values(
@@ -318,30 +353,18 @@ def _assemble(
     problems = [part.component for part in parts if isinstance(part.component, PlanProblem)]
     if problems:
         raise _ProblemError(replace(problems[0], message="; ".join(each.message for each in problems)))
-    data = [*(use for part in parts for use in part.data), *_data_of_verifications(effective)]
     secret_values = [source.values for source in inputs.sources if source.secret]
-    plan = build_plan(
-        stack=inputs.stack,
-        environment=inputs.environment.metadata.name,
-        tier=inputs.environment.spec.tier,
-        application=release.spec.application,
-        namespace=inputs.target,
-        components=[part.component for part in parts if isinstance(part.component, PlannedComponent)],
-        rules=rules_for(release, effective, cluster_of(inputs.target)),
-        secrets=secret_values,
-        secrets_key=secrets_key,
-        steps=external_steps(release),
-        replaceable=release.spec.replace or (),
-        deletable=release.spec.delete_data or (),
-        requires=requires_of(release),
-    )
+    plan = plan_of_parts(release, inputs.environment, effective, inputs.target, parts, secret_values, secrets_key)
+    masked = inputs.values(Source.masked)
     plan = replace(
         plan,
-        parts=tuple(each.part for each in parts if each.part is not None),
-        data=tuple(data),
+        components=tuple(
+            replace(each, secret_paths=secret_paths(real[each.name].values, masked[each.name].values))
+            for each in plan.components
+        ),
         unresolved_images=rendered.images.unresolved,
     )
-    components = zip(release.spec.parts(), parts, strict=True)
+    components = zip(inputs.parts, parts, strict=True)
     return Planned(
         plan,
         {name: merged.values for name, merged in real.items()},
@@ -351,6 +374,38 @@ def _assemble(
         rendered.stand_ins,
         {name: merged.values for name, merged in rendered.values.items()},
         rendered.images,
+    )
+
+
+def plan_of_parts(  # noqa: PLR0913
+    release: Release,
+    environment: Environment,
+    effective: EffectiveEnvironment,
+    target: str,
+    parts: Sequence[PlannedPart],
+    secret_values: Sequence[Mapping[str, Any]] = (),
+    secrets_key: bytes = b"",
+) -> Plan:
+    """The plan with these components, and with the rules that approvals rely on."""
+    plan = build_plan(
+        stack=environment.metadata.namespace,
+        environment=environment.metadata.name,
+        tier=environment.spec.tier,
+        application=release.spec.application,
+        namespace=target,
+        components=[part.component for part in parts if isinstance(part.component, PlannedComponent)],
+        rules=rules_for(release, effective, cluster_of(target)),
+        secrets=secret_values,
+        secrets_key=secrets_key,
+        steps=external_steps(release),
+        replaceable=release.spec.replace or (),
+        deletable=release.spec.delete_data or (),
+        requires=requires_of(release),
+    )
+    return replace(
+        plan,
+        parts=tuple(each.part for each in parts if each.part is not None),
+        data=(*(use for part in parts for use in part.data), *_data_of_verifications(effective)),
     )
 
 
@@ -372,7 +427,7 @@ def _for_tool(planned: Planned, tool: Tool, cause: str) -> Planned:
     )
 
 
-async def _cluster_scope(deps: Deps, environment: Environment, target: str) -> ClusterScope:
+async def cluster_scope(deps: Deps, environment: Environment, target: str) -> ClusterScope:
     """What decides whether charts may contain an object beyond their namespace. Raises PortError."""
     further = {namespace.name: namespace.resources for namespace in environment.further_namespaces}
     owners = {deps.options.root_namespace: "Lockflight"}
@@ -408,7 +463,7 @@ def _resolved_chart_digests(release: Release) -> dict[str, str]:
     return digests
 
 
-async def _pull_chart(deps: Deps, release: Release, part: ChartComponent, digest: str) -> PulledChart:
+async def pull_chart(deps: Deps, release: Release, part: ChartComponent, digest: str) -> PulledChart:
     """The archive to which the release was resolved, so that every environment gets the same bytes."""
     pulled = await deps.patiently(deps.charts.pull(part.chart, digest))
     first = next((c.archive_digest for c in release.status.components if c.name == part.name), None)
@@ -464,83 +519,6 @@ def planned_removal(
         options=options,
     )
     return plan if isinstance(plan, PlanProblem) else Planned(plan, {}, {})
-
-
-async def plan_from_history(
-    deps: Deps, s: Snapshot, release: Release, environment: Environment, effective: EffectiveEnvironment
-) -> Planned | None:
-    """``plan_from_revisions`` for the way back to a release. Raises PortError."""
-    targets = way_back(TargetHistory.of(s), release).revisions
-    return await plan_from_revisions(deps, targets, release, environment, effective)
-
-
-async def plan_from_revisions(
-    deps: Deps,
-    targets: Mapping[str, Revision | None],
-    release: Release,
-    environment: Environment,
-    effective: EffectiveEnvironment,
-) -> Planned | None:
-    """The plan of a rollback from the revisions that it restores, by Helm release. It needs neither charts nor values.
-
-    None if a component has no usable revision. Raises PortError.
-    """
-    application = release.spec.application
-    target = environment.target_namespace(application)
-    charts = {c.name: c.chart_digest for c in release.status.components}
-    components: list[PlannedComponent] = []
-    footprints: list[Footprint] = []
-    approved: dict[str, PackedApproval] = {}
-    secrets: list[Mapping[str, Any]] = []
-    data: list[DataUse] = []
-    for part in release.spec.parts(effective.name):
-        revision = targets.get(part.helm_release(application))
-        if revision is None or part.name not in charts:
-            return None
-        recorded = await deps.revision_cache.recorded(deps.helm, target, revision)
-        footprint = await deps.revision_cache.footprint(deps.helm, deps.store, target, revision, deps.digest_key)
-        if recorded is None or footprint is None:
-            return None
-        planned = await asyncio.to_thread(
-            component_plan,
-            name=part.name,
-            helm_release=revision.helm_release,
-            chart_digest=charts[part.name],
-            values={"recorded": [revision.helm_release, revision.release_digest, revision.plan]},
-            values_from=(f"Helm's history, revision {revision.revision}",),
-            objects=recorded.objects,
-            namespace=target,
-            reversible=part.reversible,
-            unstable=False,
-            cluster=await _cluster_scope(deps, environment, target),
-        )
-        if isinstance(planned, PlanProblem):
-            return None
-        # The labels above bind the objects. Those may contain secrets, and a rollback records the fields that it keeps.
-        components.append(replace(planned, manifest_digest=canonical_digest(list(planned.images))))
-        footprints.append(footprint)
-        twice = (recorded.objects, recorded.objects)
-        approved[part.name] = await asyncio.to_thread(pack_approval, twice, twice)
-        # It is unknown which recorded values came from Secrets, so all of them are kept out of messages.
-        secrets += () if used_no_secrets(deps, revision) else (recorded.values,)
-        data += data_uses(part.name, recorded.objects, target)
-    plan = build_plan(
-        stack=environment.metadata.namespace,
-        environment=environment.metadata.name,
-        tier=environment.spec.tier,
-        application=application,
-        namespace=target,
-        components=components,
-        rules=rules_for(release, effective, environment.cluster),
-        secrets=(),
-        secrets_key=b"",
-        steps=external_steps(release),
-        replaceable=release.spec.replace or (),
-        deletable=release.spec.delete_data or (),
-        requires=requires_of(release),
-    )
-    plan = replace(plan, parts=tuple(footprints), data=(*data, *_data_of_verifications(effective)))
-    return Planned(plan, {}, {}, approved, tuple(secrets))
 
 
 def used_no_secrets(deps: Deps, revision: Revision) -> bool:

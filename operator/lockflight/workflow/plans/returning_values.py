@@ -1,6 +1,6 @@
 """Find the values that a rollback would bring back, which only Helm's storage has.
 
-They are named, but not replaced by default: today's values need the chart, and may have caused the incident.
+They are compared with today's, so that commands can name them, and know whether a change covers today's values.
 """
 
 from collections.abc import Mapping, Sequence

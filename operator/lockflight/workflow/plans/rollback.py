@@ -1,73 +1,456 @@
-"""The plan of a rollback that restores revisions.
+"""The plan of a rollback: exactly what it applies. ``policy/plans/rollback.py`` says how that is decided.
 
-It is made from their objects, because the earlier chart with today's values is never applied. The rendered plan stays
-where it has the same values and images, because approvals rely on its digest.
+A change and its promotion both get their plan here. The execution restores the revision of each component that
+``Plan.rollback`` does not list as rendered.
 """
 
 import asyncio
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from typing import Final
 
 from lockflight.api import reasons
+from lockflight.api.common import Manifest
+from lockflight.api.deployer import tool_in
 from lockflight.api.environment import Environment
-from lockflight.api.release import Release
+from lockflight.api.release import WITHHELD, ChartComponent, Release
+from lockflight.api.rollbacks import RollbackWay, SecretsFate
+from lockflight.policy.plans.adoption import withholds_secrets
 from lockflight.policy.plans.approved_objects import Objects
+from lockflight.policy.plans.cluster_scoped import defined_apis
 from lockflight.policy.plans.images import images_of
 from lockflight.policy.plans.immutable import kind_and_name
+from lockflight.policy.plans.release_values import by_path
+from lockflight.policy.plans.rollback import Return, RollbackOrder, returns_of, running_before, why_revisions_return
+from lockflight.policy.plans.secret_values import (
+    DeployedValues,
+    Leaves,
+    changed_generated,
+    changed_secrets,
+    nested,
+    path_digest,
+    pointer_of,
+    rollback_way,
+)
+from lockflight.policy.plans.stand_ins import SecretsRepeatedError, StandIns, find_unapproved_difference
+from lockflight.policy.plans.values import ValuesSourceError, merge_layers
+from lockflight.policy.plans.values_file import merge_values
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.plan import PlanProblem, Revision
-from lockflight.ports.errors import PortError
-from lockflight.workflow.plans.planning import CHART_UNAVAILABLE, plan_from_revisions
+from lockflight.policy.terms.digests import canonical_digest
+from lockflight.policy.terms.former_digests import stored_for_promotion, stored_in_change
+from lockflight.policy.terms.plan import Plan, PlanProblem, Revision
+from lockflight.policy.terms.progress import DONE_WAVE_STATES
+from lockflight.ports.charts import ChartError
+from lockflight.ports.errors import PortError, RefusedError
+from lockflight.ports.helm import RenderError
+from lockflight.workflow.plans import planning
+from lockflight.workflow.plans.generated import keys_of_revision
+from lockflight.workflow.plans.kept_digest import with_kept_digest
+from lockflight.workflow.plans.planning import CHART_UNAVAILABLE, GivenValues, plan_for, render_job
+from lockflight.workflow.plans.recorded import StoredRevision, bound_by_labels, plan_to_restore, read_revision
+from lockflight.workflow.plans.rendering import PlannedPart, Source, read_sources, render
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
 
-_ALSO_STOP_A_ROLLBACK: Final = (
-    reasons.RELEASE_TAMPERED,
-    reasons.RELEASE_NOT_READY,
-    reasons.SECRETS_NOT_READ,
-    reasons.CANNOT_EVALUATE,
-)
+_RUNNING: Final = "Secret values that run"
+_UPGRADE: Final = 2
 
 
-async def plan_rollback(  # noqa: PLR0913
+@dataclass(frozen=True, slots=True)
+class _Component:
+    """What is known about the return of one component."""
+
+    part: ChartComponent
+    way: Return
+    stored: StoredRevision | None
+    """The revision to return to."""
+    earlier: DeployedValues
+    secrets: Leaves
+    """The secret values that run."""
+    changed: Sequence[str]
+    """The names of those that ``stored`` does not have, with what the chart has generated."""
+    is_unknown: bool
+    """Whether ``changed`` only names the values that may be such."""
+
+
+async def plan_rollback(
     deps: Deps,
-    rendered: Planned | PlanProblem,
-    targets: Mapping[str, Revision | None],
+    order: RollbackOrder,
     release: Release,
     environment: Environment,
     effective: EffectiveEnvironment,
     *,
-    has_own_change: bool,
+    secrets: bool,
 ) -> Planned | PlanProblem:
-    """The plan of the revisions ``targets``, unless ``rendered``, which has today's values, says the same.
-
-    In that case ``rendered`` stays, because approvals and repairs of drift rely on its digest. A change of the
-    rollback's own covers both the earlier values and today's, and names the difference, so only images count then.
-    """
-    if isinstance(rendered, PlanProblem):
-        is_lasting = rendered.reason not in CHART_UNAVAILABLE and release.spec.adopts is not None
-        if is_lasting or rendered.reason in _ALSO_STOP_A_ROLLBACK:
-            return rendered
+    """The plan of a rollback to the release. ``secrets``: as for ``plan_for``."""
+    if (problem := planning.why_not_planned(release, environment.metadata.name)) is not None:
+        return problem
     try:
-        restored = await plan_from_revisions(deps, targets, release, environment, effective)
+        return await _Planner(deps, order, release, environment, effective, may_read_secrets=secrets).plan()
+    except ValuesSourceError as error:
+        return error.problem
     except PortError as error:
-        return rendered if isinstance(rendered, PlanProblem) else PlanProblem(reasons.CANNOT_EVALUATE, str(error))
-    if restored is None or isinstance(rendered, PlanProblem):
-        return restored or rendered
-    has_values = has_own_change or release.spec.adopts is not None or _have_same_values(rendered, restored)
-    return rendered if has_values and await asyncio.to_thread(_have_same_images, rendered, restored) else restored
+        return PlanProblem(reasons.CANNOT_EVALUATE, str(error))
 
 
-def _have_same_values(rendered: Planned, restored: Planned) -> bool:
-    """Apart from those from Secrets, which no gate judges."""
-    return all(
-        {path: digest for path, digest in then.values.items() if path not in today.secret} == today.values
-        for today, then in zip(rendered.plan.parts, restored.plan.parts, strict=True)
+class _Planner:
+    """Plans one rollback in one cluster. Its methods raise PortError and ValuesSourceError."""
+
+    def __init__(
+        self,
+        deps: Deps,
+        order: RollbackOrder,
+        release: Release,
+        environment: Environment,
+        effective: EffectiveEnvironment,
+        *,
+        may_read_secrets: bool,
+    ) -> None:
+        self._deps, self._order, self._release = deps, order, release
+        self._environment, self._effective = environment, effective
+        self._may_read_secrets = may_read_secrets
+        self._stack, self._application = environment.metadata.namespace, release.spec.application
+        self._target = environment.target_namespace(self._application)
+        self._running: dict[str, StoredRevision] = {}
+        self._todays_paths: frozenset[str] | None = None
+        begun = order.promotion.status.plan if order.promotion is not None and order.begun_with else None
+        self._began_as = begun.rollback if begun is not None else None
+        self._begun_images = {image for each in (begun.components if begun else ()) for image in each.images}
+
+    async def plan(self) -> Planned | PlanProblem:
+        """Keep the secret values that run if that is wanted and possible, and restore the revisions otherwise."""
+        components = await self._read_components()
+        if isinstance(components, PlanProblem):
+            return components
+        order, differing = self._order, [each for each in components if each.changed]
+        if order.begun_with is not None and self._began_as is None:
+            # An earlier version of Lockflight began it, and always restored the revisions.
+            return _with_way(await self._assemble(components, (), None), None)
+        if not differing:
+            return await self._assemble(components, (), None)
+        tool = tool_in(self._effective.spec.deployer, self._environment.cluster)
+        cause = why_revisions_return(order, self._release, (each.way for each in differing), tool)
+        cause = cause or (SecretsFate.UNKNOWN if any(each.is_unknown for each in differing) else None)
+        if cause is not None:
+            return await self._assemble(components, (), cause)
+        if self._began_as is not None:
+            return await self._continue(components, differing, self._began_as)
+        keeping = await self._assemble(components, differing, None)
+        if isinstance(keeping, Planned):
+            return keeping
+        is_unavailable = keeping.reason in CHART_UNAVAILABLE
+        return await self._assemble(
+            components, (), SecretsFate.CHART_UNAVAILABLE if is_unavailable else SecretsFate.RENDER_FAILED
+        )
+
+    async def _continue(
+        self, components: Sequence[_Component], differing: Sequence[_Component], began_as: RollbackWay
+    ) -> Planned | PlanProblem:
+        """A rollback ends the way that it began, whatever has become of the registry."""
+        cause = began_as.secrets if began_as.drops_secrets else SecretsFate.RENDER_FAILED
+        restoring = await self._assemble(components, (), cause)
+        if isinstance(restoring, Planned) and restoring.plan.digest == self._order.begun_with:
+            return restoring
+        keeping = await self._assemble(components, differing, None)
+        if isinstance(keeping, Planned):
+            return keeping
+        advice = "to restore the earlier secret values instead, abort the rollback, and order it again"
+        return replace(keeping, message=f"{keeping.message}; {advice}")
+
+    async def _read_components(self) -> Sequence[_Component] | PlanProblem:
+        parts = self._release.spec.parts(self._effective.name)
+        returns = returns_of(self._order, self._release, [part.helm_release(self._application) for part in parts])
+        for revision in running_before(self._order):
+            # What cannot be read must not keep anybody from going back.
+            if isinstance(found := await self._read(revision), StoredRevision):
+                self._running[revision.helm_release] = found
+        components = []
+        for part, way in zip(parts, returns, strict=True):
+            stored = await self._read(way.target) if way.target is not None else None
+            if isinstance(stored, PlanProblem):
+                return stored
+            components.append(await self._compare(part, way, stored))
+        return components
+
+    async def _read(self, revision: Revision) -> StoredRevision | PlanProblem:
+        return await read_revision(self._deps, self._environment, self._target, revision)
+
+    async def _compare(self, part: ChartComponent, way: Return, stored: StoredRevision | None) -> _Component:
+        """How the secret values of the revision to return to differ from those that run."""
+        running = self._running.get(way.helm_release)
+        if stored is None:
+            # All components get the environment's Secrets, so the others tell for one that does not run.
+            intact = [each for each in ([running] if running else self._running.values()) if each.is_intact]
+            deployed = [await self._values_of(each, part, None) for each in intact]
+            secrets = {path: value for each in deployed for path, value in each.secret.items()}
+            return _Component(part, way, None, DeployedValues(), secrets, (), is_unknown=False)
+        earlier = await self._values_of(stored, part, running)
+        now = await self._values_of(running, part, stored) if running is not None else DeployedValues()
+        objects, is_adopted = stored.recorded.objects, self._release.spec.adopts is not None
+        if way.is_done or way.running in (None, way.target):
+            return _Component(part, way, stored, earlier, now.secret, (), is_unknown=False)
+        changed = changed_secrets(earlier, now.secret, objects, is_adopted=is_adopted)
+        if running is None:
+            changed = sorted(map(pointer_of, earlier.secret))
+            return _Component(part, way, stored, earlier, {}, changed, is_unknown=True)
+        generated = keys_of_revision(self._deps, running.revision) or {}
+        changed += changed_generated(objects, running.recorded.objects, generated, self._target)
+        is_unknown = not (running.is_intact and stored.is_intact)
+        if running.secret_paths is None and not now.paths and self._may_have_secrets(running):
+            then = by_path(earlier.values)
+            changed += sorted(pointer_of(path) for path, value in now.doubtful.items() if then.get(path) != value)
+            is_unknown = True
+        return _Component(part, way, stored, earlier, now.secret, changed, is_unknown)
+
+    def _may_have_secrets(self, stored: StoredRevision) -> bool:
+        planned = stored.planned
+        return planned.uses_secrets if planned is not None else bool(self._effective.spec.secrets(self._application))
+
+    async def _values_of(
+        self, stored: StoredRevision, part: ChartComponent, other: StoredRevision | None
+    ) -> DeployedValues:
+        """If no promotion says which of its values are secret, the ``other`` revision and today's Secrets do."""
+        if stored.secret_paths is not None:
+            return DeployedValues(stored.recorded.values, stored.secret_paths)
+        paths = {*((other.secret_paths if other is not None else None) or ()), *await self._read_todays_paths()}
+        public = merge_layers(self._release, part, self._effective.name, self._effective.spec, ()).values
+        return DeployedValues(stored.recorded.values, paths, public)
+
+    async def _read_todays_paths(self) -> frozenset[str]:
+        """Only the keys are used. A rollback does without them rather than wait."""
+        if self._todays_paths is None:
+            self._todays_paths = frozenset()
+            with suppress(ValuesSourceError, RefusedError):
+                sources = await read_sources(self._deps, self._stack, self._effective, application=self._application)
+                secret = (each.values for each in sources if each.secret)
+                self._todays_paths = frozenset(path_digest(path) for each in secret for path in by_path(each))
+        return self._todays_paths
+
+    async def _todays_sources(self, running: Leaves) -> Sequence[Source]:
+        """For a component without a revision: today's sources, with the secret values that run in place of today's."""
+        deps, effective, application = self._deps, self._effective, self._application
+        if self._release.spec.adopts is not None:
+            return ()
+        try:
+            sources = await read_sources(
+                deps, self._stack, effective, secrets=self._may_read_secrets, application=application
+            )
+        except ValuesSourceError as error:
+            if not running or error.problem.reason == reasons.SECRETS_NOT_READ:
+                raise
+            public = tuple(each for each in effective.spec.sources(application) if each.kind != "Secret")
+            spec = effective.spec.with_fields(values_from=public, applications=None)
+            sources = await read_sources(deps, self._stack, replace(effective, spec=spec))
+
+        def as_it_runs(source: Source) -> Source:
+            kept = nested({path: running[path] for path in by_path(source.values) if path in running})
+            return replace(source, values=merge_values(source.values, kept)) if source.secret else source
+
+        present = {path for each in sources for path in by_path(each.values)}
+        gone = nested({path: value for path, value in running.items() if path not in present})
+        return [*map(as_it_runs, sources), *([Source(_RUNNING, gone, secret=True)] if gone else [])]
+
+    async def _render(self, components: Sequence[_Component]) -> Planned | PlanProblem:
+        """The plan of only these components, from their charts."""
+        given, images = dict[str, GivenValues](), set(self._begun_images)
+        for each in components:
+            if each.stored is None:
+                given[each.part.name] = GivenValues(await self._todays_sources(each.secrets))
+                continue
+            name, secret = each.way.helm_release, nested({**each.earlier.secret, **each.secrets})
+            earlier = Source(f"Helm's history of {name}", each.earlier.values, secret=False)
+            kept = [Source(f"{_RUNNING} in {name}", secret, secret=True)] if secret else []
+            given[each.part.name] = GivenValues([earlier, *kept], is_complete=True)
+            images.update(image for obj in each.stored.recorded.objects for image in images_of(obj))
+        return await plan_for(
+            self._deps,
+            self._stack,
+            self._release,
+            self._environment,
+            self._effective,
+            self._target,
+            secrets=self._may_read_secrets,
+            kept_images=images,
+            given=given,
+        )
+
+    async def _assemble(
+        self, components: Sequence[_Component], keeping: Sequence[_Component], cause: SecretsFate | None
+    ) -> Planned | PlanProblem:
+        """The plan that renders ``keeping`` and whatever has no revision, and restores the rest.
+
+        ``cause``: why that brings back earlier secret values, if it does.
+        """
+        release, kept = self._release, {each.part.name for each in keeping}
+        from_charts = [each for each in components if each.stored is None or each.part.name in kept]
+        rendered = await self._render(from_charts) if from_charts else Planned(Plan(self._target, (), ""), {}, {})
+        if isinstance(rendered, PlanProblem):
+            return rendered
+        parts = [await self._part(each, rendered, cause) for each in components]
+        if problem := next((each.component for each in parts if isinstance(each.component, PlanProblem)), None):
+            return problem
+        names = (each.way.helm_release for each in components if each.part.name in rendered.charts or each.way.is_done)
+        plan = replace(
+            planning.plan_of_parts(release, self._environment, self._effective, self._target, parts),
+            unresolved_images=rendered.plan.unresolved_images,
+            secrets_digest=self._secrets_digest(components, cause) or rendered.plan.secrets_digest,
+            rollback=_way(names, components, cause),
+        )
+        earlier = {each.part.name: each.earlier for each in components if each.stored is not None}
+        hidden = {name: nested({**each.doubtful, **each.secret}) for name, each in earlier.items()}
+        is_withheld = withholds_secrets(release)
+        planned = replace(
+            rendered,
+            plan=plan,
+            values={name: each.values for name, each in earlier.items()} | dict(rendered.values),
+            approved={c.part.name: p.approved for c, p in zip(components, parts, strict=True) if p.approved},
+            secrets=(*rendered.secrets, *filter(None, hidden.values()), *([{"": WITHHELD}] if is_withheld else [])),
+            disguised={
+                name: merge_values(each.values, StandIns().replace(hidden[name], name))
+                for name, each in earlier.items()
+                if is_withheld or each.doubtful or (each.secret and name not in kept)
+            },
+            immutable_checks={},
+            removal_checks={},
+            field_checks={},
+        )
+        return await self._with_former_digest(await self._checked(planned, components, keeping), components)
+
+    async def _part(self, each: _Component, rendered: Planned, cause: SecretsFate | None) -> PlannedPart:
+        name = each.part.name
+        if each.stored is not None and name not in rendered.charts:
+            cluster = await planning.cluster_scope(self._deps, self._environment, self._target)
+            part = await plan_to_restore(self._release, each.part, each.stored, each.earlier, self._target, cluster)
+            if cause is None or not each.changed or isinstance(part.component, PlanProblem):
+                return part
+            # No digest covers the contents of Secrets, but whoever approves this has to know of it.
+            marked = canonical_digest([part.component.manifest_digest, "earlier secret values"])
+            return replace(part, component=replace(part.component, manifest_digest=marked))
+        rows = zip(rendered.plan.components, rendered.plan.parts, strict=True)
+        component, footprint = next(row for row in rows if row[0].name == name)
+        if each.stored is not None:
+            component = replace(
+                component, values_digest=canonical_digest([each.stored.identity, component.secret_paths])
+            )
+        data = tuple(use for use in rendered.plan.data if use.component == name)
+        return PlannedPart(component, footprint, rendered.approved[name], data)
+
+    def _secrets_digest(self, components: Sequence[_Component], cause: SecretsFate | None) -> str:
+        """That of the deployment whose secret values run afterward."""
+        restored = [each.stored for each in components if each.stored is not None]
+        origins = restored if cause is not None or not self._running else list(self._running.values())
+        return next((each.secrets_digest for each in origins if each.secrets_digest), "")
+
+    async def _checked(
+        self, planned: Planned, components: Sequence[_Component], keeping: Sequence[_Component]
+    ) -> Planned | PlanProblem:
+        """The plan, unless applying ``keeping`` would be refused. From the cache if possible, with its dry runs."""
+        stored = [each.stored.recorded.contents if each.stored else "" for each in components]
+        key = canonical_digest(["rollback", self._release.metadata.uid, planned.plan.digest, stored])
+        cached = self._deps.plan_cache.get(key)
+        if cached == planned and cached is not None:
+            return cached
+        for each in keeping:
+            if planned.unsupported or not await self._can_apply(planned, each):
+                message = f"component {each.part.name} cannot be applied with the secret values that run"
+                return PlanProblem(reasons.RENDER_FAILED, message)
+        self._deps.plan_cache.put(key, planned)
+        return planned
+
+    async def _can_apply(self, planned: Planned, each: _Component) -> bool:
+        """Plans are made with stand-ins. A deployment may fail over the real values, but a rollback has another way."""
+        name = each.part.name
+        row = next(row for row in planned.plan.components if row.name == name)
+        objects = each.stored.recorded.objects if each.stored is not None else ()
+        if await asyncio.to_thread(_has_other_images, planned, name, objects):
+            return False
+        before = planned.plan.components[: planned.plan.components.index(row)]
+        apis = defined_apis(obj for other in before for obj in planned.approved[other.name].of(_UPGRADE).planned)
+        job = render_job(self._release, each.part, planned.charts[name], planned.values[name], self._target, apis)
+        job = replace(job, images=planned.images.references, revision=_UPGRADE)
+        try:
+            real = await render(self._deps, job)
+            if row.unstable:
+                return True
+            with_stand_ins = await render(self._deps, replace(job, values=planned.rendered_with[name]))
+            return not await asyncio.to_thread(find_unapproved_difference, with_stand_ins, real, planned.stand_ins)
+        except (RenderError, ChartError, SecretsRepeatedError):
+            return False
+
+    async def _with_former_digest(
+        self, planned: Planned | PlanProblem, components: Sequence[_Component]
+    ) -> Planned | PlanProblem:
+        """The plan with the digest under which it was begun or approved, where that is known to mean the same."""
+        order, environment = self._order, self._environment
+        if isinstance(planned, PlanProblem):
+            return planned
+        if not planned.charts and order.begun_with is not None:
+            is_over_here = order.wave is not None and order.wave.state in DONE_WAVE_STATES
+            if is_over_here or self._began_as is None:
+                return replace(planned, plan=replace(planned.plan, digest=order.begun_with))
+        if environment.cluster or any(each.changed for each in components):
+            return planned
+        if order.promotion is not None:
+            stored = stored_for_promotion(order.promotion, order.change)
+        else:
+            stored = stored_in_change(order.change, self._effective.name) if order.change is not None else None
+        if all(each.stored is None for each in components):
+            return await with_kept_digest(self._deps, planned, self._release, self._effective, stored)
+        plans = order.change.status.plans if order.change is not None and order.change.status.approvals else ()
+        approved = order.begun_with or next((p.digest for p in plans if p.environment == self._effective.name), None)
+        if planned.charts or approved in (None, planned.plan.digest):
+            return planned
+        # Earlier versions of Lockflight computed it from the labels or, if they had the chart, with today's values.
+        rows = zip(planned.plan.components, components, strict=True)
+        labeled = [PlannedPart(bound_by_labels(component, each.stored)) for component, each in rows if each.stored]
+        former = planning.plan_of_parts(self._release, environment, self._effective, self._target, labeled)
+        if former.digest != approved:
+            today = await plan_for(
+                self._deps, self._stack, self._release, environment, self._effective, self._target, secrets=True
+            )
+            if isinstance(today, Planned):
+                today = await with_kept_digest(self._deps, today, self._release, self._effective, stored)
+            if isinstance(today, PlanProblem) or today.plan.digest != approved or not _has_same_values(today, planned):
+                return planned
+            former = today.plan
+        return replace(planned, plan=replace(planned.plan, digest=former.digest, digest_version=former.digest_version))
+
+
+def _way(rendered: Iterable[str], components: Sequence[_Component], cause: SecretsFate | None) -> RollbackWay:
+    """A secret value that does not run at all comes back in any case, because the earlier chart may need it."""
+    changed = [name for each in components for name in each.changed] if cause is not None else []
+    gone = sorted(
+        pointer_of(path)
+        for each in components
+        for path in each.earlier.secret
+        if each.way.running is not None and path not in each.secrets
+    )
+    has_secrets = gone or any(each.secrets or each.changed for each in components)
+    return rollback_way(rendered, cause or (SecretsFate.KEPT if has_secrets else None), [*changed, *gone])
+
+
+def _with_way(planned: Planned | PlanProblem, way: RollbackWay | None) -> Planned | PlanProblem:
+    return replace(planned, plan=replace(planned.plan, rollback=way)) if isinstance(planned, Planned) else planned
+
+
+def _has_same_values(today: Planned, restored: Planned) -> bool:
+    """Whether the plan with today's values says the same as the one that restores revisions, with the same images."""
+    parts = zip(today.plan.parts, restored.plan.parts, strict=True)
+    has_same_values = all(
+        {path: digest for path, digest in then.values.items() if path not in now.secret} == now.values
+        for now, then in parts
+    )
+    return has_same_values and not any(
+        unplanned_images(today, name, each.of(1).planned) for name, each in restored.approved.items()
     )
 
 
-def _have_same_images(rendered: Planned, restored: Planned) -> bool:
-    return not any(unplanned_images(rendered, name, each.of(1).planned) for name, each in restored.approved.items())
+def _has_other_images(planned: Planned, component: str, objects: Objects) -> bool:
+    """Whether the chart now names an image that the verified revision with ``objects`` did not have."""
+    verified = {image for obj in objects for image in images_of(obj)}
+    renderings = (planned.approved[component].of(number).planned for number in (1, _UPGRADE))
+    return not any({image for obj in each for image in images_of(obj)} <= verified for each in renderings)
 
 
 def unplanned_images(planned: Planned, component: str, objects: Objects, ignored: Collection[str] = ()) -> list[str]:
@@ -82,3 +465,23 @@ def unplanned_images(planned: Planned, component: str, objects: Objects, ignored
     found = images(objects)
     differences = [sorted(images(planned.approved[component].of(number).planned) ^ found) for number in (1, 2)]
     return min(differences, key=len)
+
+
+async def objects_without_secrets(deps: Deps, release: Release, planned: Planned) -> Objects:
+    """The objects of a plan whose text may be shown, as far as they can be had.
+
+    A chart can transform a secret value beyond recognition. So of a revision that had any, people only see the lines
+    that its chart also renders with stand-ins.
+    """
+    objects = list[Manifest]()
+    parts = {each.name: each for each in release.spec.parts()}
+    for component in planned.plan.components:
+        if (values := planned.disguised.get(component.name)) is None:
+            objects += (await asyncio.to_thread(planned.approved[component.name].of, _UPGRADE)).planned
+            continue
+        part = parts[component.name]
+        with suppress(ChartError, RenderError):
+            chart = await planning.pull_chart(deps, release, part, component.chart_digest)
+            job = render_job(release, part, chart, values, planned.plan.namespace)
+            objects += await render(deps, replace(job, helm_release=component.helm_release, revision=_UPGRADE))
+    return objects

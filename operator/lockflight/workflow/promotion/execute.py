@@ -214,7 +214,7 @@ async def _apply_and_test(run: PlannedRun, gathered: Gathered, *, resumed: bool)
     if run.revisions_are_old:
         run.revisions = await run.history()
         run.revisions, run.revisions_are_old = run.target_history.revisions, False
-    targets = rollback_targets(replace(s, revisions=run.revisions))
+    targets = rollback_targets(replace(s, revisions=run.revisions, plan=run.planned.plan))
     await _note_artifacts(run, targets)
     await seal_intent(run, gathered, _obsolete(s, run.release))
     await canaries.expect(run, s, resumed=resumed)
@@ -452,7 +452,6 @@ async def _apply_component(
         if not last_revision.promotion_uid:
             return HelmResult(HelmOutcome.FAILED, helm_lock_message(last_revision, run.namespace))
         await run.clear_lock(last_revision)
-    # A revision that Helm's history no longer has is applied again from the chart.
     target = targets.get(component.helm_release) if run.promotion.spec.action is Action.ROLLBACK else None
     interrupted = await find_interrupted(run, component.helm_release, target)
     action = await _action_for(run, component, target, interrupted)
@@ -599,9 +598,10 @@ async def _complete(run: Run, s: Snapshot, release: Release, effective: Effectiv
         result = f"{release.metadata.name} {how}{' as it ran' if release.spec.adopts else verified}"
         if run.promotion.spec.action is Action.ROLLBACK:
             result = f"as a rollback, {result}"
-        if status.returning_values is not None:
-            result += f", with its earlier values of {status.returning_values}"
-        message = "; ".join(filter(None, (result, kept, describe_kept_fields(status))))
+        if returning := status.returning_values and status.returning_values.without_secrets():
+            result += f", with its earlier values of {returning}"
+        secrets = status.plan.rollback.describe() if status.plan and status.plan.rollback else ""
+        message = "; ".join(filter(None, (result, secrets and f"it {secrets}", kept, describe_kept_fields(status))))
         generation = run.promotion.metadata.generation
         status = finished_status(status, Phase.SUCCEEDED, reasons.SUCCEEDED, message, now, generation=generation)
     await run.save(status)

@@ -73,6 +73,8 @@ class Planned:
     rendered_with: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     """By component: the values with placeholders."""
     images: PlannedImages = field(default_factory=PlannedImages)
+    disguised: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
+    """By component of a rollback whose objects may contain real secret values: its values with stand-ins for those."""
     immutable_checks: dict[str, ImmutableCheck] = field(default_factory=dict, compare=False)
     """By component: the last check, kept for as long as the plan."""
     former_digests: dict[int, str | None] = field(default_factory=dict, compare=False)

@@ -1,0 +1,77 @@
+"""How a rollback is carried out: a part of its plan."""
+
+from enum import StrEnum
+from typing import Annotated, Final
+
+from pydantic import Field
+
+from lockflight.api.common import ObjectName, Schema
+from lockflight.api.configuration import MAX_NAMED_VALUES, MAX_POINTER
+
+MAX_SECRET_PATHS: Final = 128
+PATH_DIGEST_LENGTH: Final = 12
+
+SecretPaths = Annotated[
+    tuple[Annotated[str, Field(max_length=PATH_DIGEST_LENGTH)], ...], Field(max_length=MAX_SECRET_PATHS)
+]
+
+
+class SecretsFate(StrEnum):
+    """Kept, or why a rollback brings back earlier secret values."""
+
+    KEPT = "Kept"
+    REQUESTED = "Requested"
+    UNDOES_VALUES = "UndoesValues"
+    CHART_UNAVAILABLE = "ChartUnavailable"
+    RENDER_FAILED = "RenderFailed"
+    ADOPTED = "Adopted"
+    DEPLOYER_CHANGED = "DeployerChanged"
+    UNKNOWN = "Unknown"
+
+
+_CAUSES: Final = {
+    SecretsFate.REQUESTED: "as requested",
+    SecretsFate.UNDOES_VALUES: "because it undoes a change of values",
+    SecretsFate.CHART_UNAVAILABLE: "because the earlier chart cannot be fetched",
+    SecretsFate.RENDER_FAILED: "because the earlier chart cannot be applied with those that run",
+    SecretsFate.ADOPTED: "because an adopted release only returns as it was",
+    SecretsFate.DEPLOYER_CHANGED: "because the earlier revision had another deployer",
+    SecretsFate.UNKNOWN: "because it cannot tell which secret values Lockflight has deployed",
+}
+
+
+class RollbackWay(Schema):
+    """How a rollback is carried out. It names values, and contains none."""
+
+    rendered: Annotated[tuple[ObjectName, ...], Field(max_length=16)] = Field(
+        (),
+        description="The Helm releases that get the earlier chart. For the others, a revision is restored.",
+    )
+    secrets: SecretsFate | None = Field(
+        None,
+        description="Kept: the secret values that run stay. Anything else is why the earlier ones come back. Absent "
+        "if there are none.",
+    )
+    returning: Annotated[
+        tuple[Annotated[str, Field(max_length=MAX_POINTER)], ...], Field(max_length=MAX_NAMED_VALUES)
+    ] = Field((), description="The first secret values that come back: JSON pointers, or keys that a chart generated.")
+    count: int | None = Field(None, description="How many come back.")
+
+    @property
+    def drops_secrets(self) -> bool:
+        """Whether secret values that run give way to earlier ones."""
+        return self.secrets not in (None, SecretsFate.KEPT)
+
+    def describe(self) -> str:
+        """What it does with secret values, without a subject; empty if there are none."""
+        more = (self.count or 0) - len(self.returning)
+        names = ", ".join(self.returning) + (f" and {more} more" if more > 0 else "")
+        if self.secrets is None:
+            return ""
+        if self.secrets is SecretsFate.KEPT:
+            others = f", and brings back those that only the earlier revision has: {names}" if names else ""
+            return f"keeps the secret values that run now{others}"
+        which = (
+            "any earlier secret values among" if self.secrets is SecretsFate.UNKNOWN else "the earlier secret values of"
+        )
+        return f"brings back {which} {names}, {_CAUSES[self.secrets]}"
