@@ -1,0 +1,398 @@
+"""The plan of a rollback is what it applies, and it keeps the secret values that run."""
+
+import base64
+import json
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from itertools import count
+from typing import Any
+
+import pytest
+
+from lockflight.api.auditrecord import AuditAction
+from lockflight.ports.helm import HelmJob, Rendered, RenderError
+from tests.fakes.helm import rendering
+from tests.workflow.test_deployers import ARGO_CD, ToolWorld
+from tests.workflow.test_waves import regions
+from tests.workflow.world import PRODUCTION, FakeWorld
+
+FROM_SECRET = {"valuesFrom": [{"kind": "Secret", "name": "db"}]}
+SECRET = ("Secret", "payments", "db", "values.yaml")
+OLD, KEPT = "payments-1.0.0", "keeps the secret values that run now"
+RETURNS = "brings back the earlier secret values of /password"
+
+
+def with_login(job: HelmJob) -> Rendered:
+    """A Secret with the password, and a ConfigMap that has text of the chart, and the password in disguise."""
+    password = job.values.get("password", "")
+    secret = {"kind": "Secret", "metadata": {"name": f"{job.helm_release}-login"}, "stringData": {"password": password}}
+    data = {"mode": f"written by chart {job.values['greeting']}"}
+    if job.values.get("disguises"):
+        data["reversed"] = password[::-1]
+    settings = {"kind": "ConfigMap", "metadata": {"name": job.helm_release}, "data": data}
+    return Rendered((*rendering(job).objects, *({"apiVersion": "v1", **each} for each in (secret, settings))))
+
+
+def store(world: FakeWorld, password: str) -> None:
+    world.cluster.configs[SECRET] = f"password: {password}".encode()
+
+
+def live(world: FakeWorld, component: str = "app", cluster: str = "") -> tuple[str, str, int]:
+    values = world.helm.deployed(f"{cluster}{world.target('production')}", f"payments-{component}").values
+    return values["greeting"], values.get("password"), values["replicaCount"]
+
+
+async def deploy(world: FakeWorld, release: str, change: str, strategy: str = "HelmRollback") -> None:
+    await world.change(change, release, strategy)
+    await world.promote(release, "production", name=change, changeRequestRef={"name": change})
+    await world.settle()
+    await world.approve(change)
+    await world.advance(minutes=1)
+    if (await world.status("Promotion", change)).get("waves"):
+        await world.advance(hours=2)
+    assert await world.phase(change) == "Succeeded", await world.succeeded_message(change)
+
+
+async def two_releases(world: FakeWorld, password: str = "current-one", values: Any = None) -> None:
+    """1.0.0 ran with 2 replicas. 1.1.0 runs with 12, and with ``password``."""
+    store(world, "revoked-one")
+    await world.edit("Environment", "production", values={"replicaCount": 2})
+    await deploy(world, await world.release("1.0.0", values=values), "chg-1", "Uninstall")
+    store(world, password)
+    await world.edit("Environment", "production", values={"replicaCount": 12})
+    await deploy(world, await world.release("1.1.0", values=values), "chg-2")
+
+
+@pytest.fixture
+async def production(fake: FakeWorld) -> FakeWorld:
+    fake.helm._render = with_login
+    await fake.environment("production", {**PRODUCTION, **FROM_SECRET})
+    return fake
+
+
+@pytest.fixture
+async def rotated(production: FakeWorld) -> FakeWorld:
+    await two_releases(production)
+    return production
+
+
+async def roll_back(world: FakeWorld, release: str = OLD, name: str = "back", **spec: Any) -> str:
+    """Returns what the promotion says."""
+    await world.promote(release, "production", name=name, action="Rollback", **spec)
+    await world.advance(minutes=1)
+    return await world.succeeded_message(name)
+
+
+async def own_change(world: FakeWorld, **spec: Any) -> Mapping[str, Any]:
+    """Raises a change for the rollback, once the last one no longer covers that. Returns its plan."""
+    await world.advance(days=2)
+    await world.change("chg-back", OLD, "Manual", **spec)
+    await world.settle()
+    return await plan_of(world)
+
+
+async def plan_of(world: FakeWorld) -> Mapping[str, Any]:
+    (plan,) = (await world.status("ChangeRequest", "chg-back"))["plans"]
+    return plan
+
+
+def fields(plan: Mapping[str, Any]) -> dict[str, tuple[Any, Any]]:
+    return {each["field"]: (each.get("old"), each.get("new")) for each in plan["changes"]}
+
+
+def shows_a_password(world: FakeWorld) -> bool:
+    everything = json.dumps(world.cluster.all_raw(), default=str)
+    return "-one" in everything or "eno-" in everything
+
+
+async def lose_registry(world: FakeWorld) -> None:
+    world.charts.down = True
+    world.charts.forget_pulled()
+    await world.restart()
+
+
+async def forget_secret_paths(world: FakeWorld) -> None:
+    """As if an earlier version of Lockflight had deployed both releases."""
+    for name in ("chg-1", "chg-2"):
+        status = await world.status("Promotion", name)
+        for component in status["plan"]["components"]:
+            del component["secretPaths"]
+        await world.write_status("Promotion", name, status)
+    await world.restart()
+
+
+@pytest.mark.parametrize("today", ["current-one", "undeployed-one", None], ids=["same", "edited", "deleted"])
+async def test_a_covered_rollback_keeps_what_runs_whatever_the_secret_holds(rotated: FakeWorld, today: Any) -> None:
+    store(rotated, today) if today else rotated.cluster.configs.pop(SECRET)
+    assert KEPT in await roll_back(rotated)
+    assert live(rotated) == ("1.0.0", "current-one", 2)
+    assert rotated.records(AuditAction.APPLIED)[-1].spec.facts["plan"]["rollback"]["secrets"] == "Kept"
+    assert not shows_a_password(rotated)
+
+
+async def test_afterward_nothing_has_drifted_and_only_the_replicas_are_pending(rotated: FakeWorld) -> None:
+    await roll_back(rotated)
+    await rotated.advance(minutes=30)
+    status = await rotated.status("Environment", "production")
+    assert [(row["release"], row["promotion"]) for row in status["targets"]] == [(OLD, "back")]
+    assert not any(row.get("digest") for row in status.get("drift", ()))
+    assert status["configuration"][0]["message"].startswith("values /replicaCount; objects")
+
+
+async def test_without_a_rotation_the_revision_is_restored_without_registry_or_secret(production: FakeWorld) -> None:
+    await two_releases(production, password="revoked-one")
+    del production.cluster.configs[SECRET]
+    await lose_registry(production)
+    assert KEPT in await roll_back(production)
+    assert (live(production), production.helm.calls[-1][0]) == (("1.0.0", "revoked-one", 2), "rollback")
+
+
+async def test_a_promotion_can_ask_for_the_earlier_secret_values(rotated: FakeWorld) -> None:
+    assert f"{RETURNS}, as requested" in await roll_back(rotated, earlierSecrets=True)
+    assert live(rotated) == ("1.0.0", "revoked-one", 2)
+    assert not shows_a_password(rotated)
+
+
+def refusing(password: str) -> Callable[[HelmJob], Rendered]:
+    def render(job: HelmJob) -> Rendered:
+        if (job.values["greeting"], job.values["password"]) == ("1.0.0", password):
+            msg = f"{password} is too short"
+            raise RenderError(msg)
+        return with_login(job)
+
+    return render
+
+
+async def test_the_revision_is_restored_if_the_chart_refuses_the_real_values(rotated: FakeWorld) -> None:
+    rotated.helm._render = refusing("current-one")
+    assert f"{RETURNS}, because the earlier chart cannot be applied" in await roll_back(rotated)
+    assert live(rotated) == ("1.0.0", "revoked-one", 2)
+    assert not shows_a_password(rotated)
+
+
+async def test_the_revision_is_restored_if_the_chart_cannot_be_fetched(rotated: FakeWorld) -> None:
+    await lose_registry(rotated)
+    assert f"{RETURNS}, because the earlier chart cannot be fetched" in await roll_back(rotated)
+    assert live(rotated) == ("1.0.0", "revoked-one", 2)
+    way = rotated.records(AuditAction.APPLIED)[-1].spec.facts["plan"]["rollback"]
+    assert (way["secrets"], way["returning"]) == ("ChartUnavailable", ["/password"])
+
+
+async def test_the_rollback_of_a_rotation_undoes_it(rotated: FakeWorld) -> None:
+    store(rotated, "third-one")
+    await deploy(rotated, "payments-1.1.0", "chg-3")
+    said = await roll_back(rotated, "payments-1.1.0", changeRequestRef={"name": "chg-3"})
+    assert f"{RETURNS}, because it undoes a change of values" in said
+    assert live(rotated) == ("1.1.0", "current-one", 12)
+
+
+async def test_a_back_out_restores_the_revision(rotated: FakeWorld) -> None:
+    store(rotated, "third-one")
+    await rotated.change("chg-3", await rotated.release("1.2.0"), "HelmRollback")
+    promotion = await rotated.promote("payments-1.2.0", "production")
+    await rotated.settle()
+    rotated.helm.fail("payments-app")
+    await rotated.approve("chg-3")
+    await rotated.advance(minutes=1)
+    assert (await rotated.phase(promotion), live(rotated)) == ("RolledBack", ("1.1.0", "current-one", 12))
+
+
+async def test_a_second_rollback_keeps_them_again(rotated: FakeWorld) -> None:
+    store(rotated, "third-one")
+    await deploy(rotated, await rotated.release("1.2.0"), "chg-3")
+    await roll_back(rotated, "payments-1.1.0", name="first")
+    assert live(rotated) == ("1.1.0", "third-one", 12)
+    await own_change(rotated)
+    await rotated.approve("chg-back")
+    await roll_back(rotated)
+    assert live(rotated) == ("1.0.0", "third-one", 2)
+
+
+async def test_a_rollback_that_has_failed_can_be_repeated(rotated: FakeWorld) -> None:
+    rotated.helm.fail("payments-app")
+    await roll_back(rotated, name="failed")
+    assert await rotated.phase("failed") == "Failed"
+    assert KEPT in await roll_back(rotated)
+    assert live(rotated) == ("1.0.0", "current-one", 2)
+
+
+@pytest.mark.parametrize("is_asked_for", [False, True], ids=["kept", "earlier"])
+async def test_an_interrupted_rollback_ends_the_way_that_it_began(production: FakeWorld, is_asked_for: bool) -> None:
+    await two_releases(production, values={"db": {}, "app": {}})
+    await own_change(production, earlierSecrets=is_asked_for)
+    await production.approve("chg-back")
+    await production.promote(OLD, "production", name="back", action="Rollback")
+    await production.until_hanging()
+    await production.kill()
+    await production.restart()
+    await production.advance(minutes=1)
+    assert await production.phase("back") == "Succeeded", await production.succeeded_message("back")
+    expected = ("1.0.0", "revoked-one" if is_asked_for else "current-one", 2)
+    assert (live(production, "db"), live(production)) == (expected, expected)
+
+
+async def test_without_a_revision_it_takes_todays_values_but_not_todays_secret(rotated: FakeWorld) -> None:
+    rotated.helm.keep_only(1)
+    store(rotated, "undeployed-one")
+    await own_change(rotated)
+    await rotated.approve("chg-back")
+    assert KEPT in await roll_back(rotated)
+    assert live(rotated) == ("1.0.0", "current-one", 12)
+
+
+async def test_a_component_that_no_longer_runs_gets_the_secret_values_of_the_others(production: FakeWorld) -> None:
+    store(production, "revoked-one")
+    await production.edit("Environment", "production", values={"replicaCount": 2})
+    await deploy(production, await production.release("1.0.0", values={"db": {}, "app": {}}), "chg-1", "Uninstall")
+    store(production, "current-one")
+    await deploy(production, await production.release("1.1.0"), "chg-2")
+    del production.cluster.configs[SECRET]
+    await roll_back(production)
+    assert live(production, "db") == live(production) == ("1.0.0", "current-one", 2)
+
+
+async def test_a_secret_value_that_only_the_earlier_revision_has_is_named(production: FakeWorld) -> None:
+    production.cluster.configs[SECRET] = b"{password: revoked-one, token: old-one}"
+    await production.edit("Environment", "production", values={"replicaCount": 2})
+    await deploy(production, await production.release("1.0.0"), "chg-1", "Uninstall")
+    store(production, "current-one")
+    await deploy(production, await production.release("1.1.0"), "chg-2")
+    assert f"{KEPT}, and brings back those that only the earlier revision has: /token" in await roll_back(production)
+    assert not shows_a_password(production)
+
+
+async def test_what_an_earlier_version_has_deployed_is_told_by_the_keys_of_the_secret(rotated: FakeWorld) -> None:
+    await forget_secret_paths(rotated)
+    store(rotated, "undeployed-one")
+    assert KEPT in await roll_back(rotated)
+    assert live(rotated) == ("1.0.0", "current-one", 2)
+
+
+async def test_without_those_keys_it_does_not_wait_and_says_what_may_come_back(rotated: FakeWorld) -> None:
+    await forget_secret_paths(rotated)
+    del rotated.cluster.configs[SECRET]
+    assert "brings back any earlier secret values among" in await roll_back(rotated)
+    assert live(rotated) == ("1.0.0", "revoked-one", 2)
+    assert not shows_a_password(rotated)
+
+
+async def test_values_that_were_edited_in_helms_storage_are_not_deployed(rotated: FakeWorld) -> None:
+    rotated.helm.forge(rotated.target("production"), "payments-app", 1, replicaCount=99)
+    await rotated.restart()
+    assert "is not what Lockflight deployed" in await roll_back(rotated)
+    assert live(rotated) == ("1.1.0", "current-one", 12)
+
+
+@pytest.mark.parametrize("password", ["current-one", "revoked-one"], ids=["rendered", "restored"])
+async def test_approvers_see_each_field_that_it_changes(production: FakeWorld, password: str) -> None:
+    await two_releases(production, password)
+    plan = await own_change(production)
+    assert fields(plan).keys() == {"spec.replicas", "data.mode"}
+    assert (fields(plan)["spec.replicas"], fields(plan)["data.mode"][1]) == (("12", "2"), "written by chart 1.0.0")
+    await production.approve("chg-back")
+    await roll_back(production)
+    assert live(production) == ("1.0.0", password, 2)
+    (use,) = await production.uses("chg-back")
+    assert use["planDigest"] == plan["digest"] == (await plan_of(production))["digest"]
+
+
+async def test_a_change_can_ask_for_the_earlier_secret_values(rotated: FakeWorld) -> None:
+    plan = await own_change(rotated, earlierSecrets=True)
+    assert (plan["rollback"]["secrets"], "stringData.password" in fields(plan)) == ("Requested", True)
+    await rotated.approve("chg-back")
+    await roll_back(rotated)
+    assert live(rotated) == ("1.0.0", "revoked-one", 2)
+    assert not shows_a_password(rotated)
+
+
+async def test_an_approval_of_keeping_them_does_not_count_for_the_earlier_ones(rotated: FakeWorld) -> None:
+    await own_change(rotated)
+    await rotated.approve("chg-back")
+    await roll_back(rotated, earlierSecrets=True)
+    assert (await rotated.gate("back", "ChangeControl"), live(rotated)[0]) == ("PlanChanged", "1.1.0")
+
+
+async def test_if_the_registry_goes_down_approvers_decide_on_the_earlier_password(rotated: FakeWorld) -> None:
+    await own_change(rotated)
+    await rotated.approve("chg-back")
+    await lose_registry(rotated)
+    await roll_back(rotated)
+    assert (await rotated.gate("back", "ChangeControl"), live(rotated)[0]) == ("PlanChanged", "1.1.0")
+    assert any(
+        "approve chg-back" in step.get("command", "")
+        for step in (await rotated.status("Promotion", "back"))["nextSteps"]
+    )
+    assert (await plan_of(rotated))["rollback"]["secrets"] == "ChartUnavailable"
+    await rotated.approve("chg-back")
+    await rotated.advance(minutes=1)
+    assert live(rotated) == ("1.0.0", "revoked-one", 2)
+
+
+async def test_an_approval_to_restore_the_revision_outlasts_the_registry(production: FakeWorld) -> None:
+    await two_releases(production, password="revoked-one")
+    await own_change(production)
+    await production.approve("chg-back")
+    await lose_registry(production)
+    await roll_back(production)
+    assert live(production) == ("1.0.0", "revoked-one", 2)
+
+
+async def test_a_disguised_password_in_a_restored_revision_is_not_shown(production: FakeWorld) -> None:
+    await two_releases(production, values={"app": {}})
+    production.helm._render = lambda job: with_login(
+        job if job.values["greeting"] != "1.0.0" else replace(job, values={**job.values, "disguises": True})
+    )
+    await production.restart()
+    assert "data.reversed" in fields(await own_change(production, earlierSecrets=True))
+    assert not shows_a_password(production)
+
+
+async def test_todays_values_are_planned_if_the_promotion_asks_for_them(rotated: FakeWorld) -> None:
+    await own_change(rotated)
+    await roll_back(rotated, currentValues=True)
+    assert "spec.replicas" not in fields(await plan_of(rotated))
+    await rotated.approve("chg-back")
+    await rotated.advance(minutes=1)
+    assert live(rotated) == ("1.0.0", "current-one", 12)
+
+
+@pytest.mark.parametrize("has_own_change", [False, True], ids=["covered", "own change"])
+async def test_each_cluster_keeps_them(fake: FakeWorld, has_own_change: bool) -> None:
+    fake.helm._render = with_login
+    await regions(fake, **FROM_SECRET)
+    await two_releases(fake)
+    if has_own_change:
+        assert fields(await own_change(fake))["spec.replicas"] == ("12", "2")
+        await fake.approve("chg-back")
+    assert KEPT in await roll_back(fake)
+    assert live(fake, cluster="eu/") == live(fake, cluster="us/") == ("1.0.0", "current-one", 2)
+
+
+async def test_argo_cd_gets_the_earlier_chart_with_the_secret_values_that_run() -> None:
+    world = ToolWorld()
+    world.helm._render = with_login
+    await world.environment("production", {**PRODUCTION, **FROM_SECRET, "deployer": ARGO_CD})
+    await two_releases(world)
+    assert KEPT in await roll_back(world)
+    assert await world.artifact("back")
+    recorded = await world.helm.recorded(world.target("production"), "payments-app", 3)
+    assert (recorded.values["password"], recorded.values["replicaCount"]) == ("current-one", 2)
+
+
+async def test_a_password_that_the_chart_has_generated_anew_stays(fake: FakeWorld) -> None:
+    chance = count()
+
+    def generating(job: HelmJob) -> Rendered:
+        # The fake renders what it has deployed again whenever that is read.
+        password = f"made-by-{job.values['greeting']}" if job.labels else f"random-{next(chance)}"
+        data = {"password": base64.b64encode(password.encode()).decode()}
+        secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "database"}, "data": data}
+        return Rendered((*rendering(job).objects, secret))
+
+    fake.helm._render = generating
+    await fake.environment("production", PRODUCTION)
+    await deploy(fake, await fake.release("1.0.0"), "chg-1", "Uninstall")
+    await deploy(fake, await fake.release("1.1.0", deleteData=["Secret/database"]), "chg-2")
+    assert KEPT in await roll_back(fake)
+    (kept,) = fake.helm.options[-1].kept
+    assert base64.b64decode(kept.value) == b"made-by-1.1.0"
