@@ -274,6 +274,9 @@ spec:
                 required:
                 - reason
                 type: object
+              earlierSecrets:
+                description: 'true: if the change is for a rollback, that also brings back the earlier secret values.'
+                type: boolean
               environments:
                 description: Environments that the change applies to.
                 items:
@@ -2659,6 +2662,41 @@ spec:
                         type: string
                       maxItems: 16
                       type: array
+                    rollback:
+                      description: 'If the change is for a rollback: how that is done.'
+                      properties:
+                        count:
+                          description: How many come back.
+                          format: int64
+                          type: integer
+                        rendered:
+                          description: The Helm releases that get the earlier chart. For the others, a revision is restored.
+                          items:
+                            maxLength: 253
+                            type: string
+                          maxItems: 16
+                          type: array
+                        returning:
+                          description: 'The first secret values that come back: JSON pointers, or keys that a chart generated.'
+                          items:
+                            maxLength: 128
+                            type: string
+                          maxItems: 8
+                          type: array
+                        secrets:
+                          description: 'Kept: the secret values that run stay. Anything else is why the earlier ones come
+                            back. Absent if there are none.'
+                          enum:
+                          - Kept
+                          - Requested
+                          - UndoesValues
+                          - ChartUnavailable
+                          - RenderFailed
+                          - Adopted
+                          - DeployerChanged
+                          - Unknown
+                          type: string
+                      type: object
                     soakWithoutUpstream:
                       description: The soak that the rules ask for, if nothing soaks because no environment comes before.
                       maxLength: 24

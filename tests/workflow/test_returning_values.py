@@ -58,10 +58,15 @@ async def rotated(fake: FakeWorld) -> FakeWorld:
 
 async def test_the_command_and_the_result_name_them_and_nothing_shows_them(rotated: FakeWorld) -> None:
     said = await jo(rotated, "rollback payments --env production")
+<<<<<<< HEAD
     assert f"{NAMED}, unless it keeps today's: lockflight" in said
     assert "--current-values" in said
     assert live(rotated) == ("1.0.0", "revoked-one")
     assert NAMED in await rotated.succeeded_message(ROLLBACK)
+=======
+    assert live(rotated) == ("1.0.0", "current-one")
+    assert NAMED not in await rotated.succeeded_message(ROLLBACK)
+>>>>>>> b999782d (fix(rollbacks): name the other way back after a failure, and describe what returns)
     assert "-one" not in said + str(rotated.cluster.all_raw())
     assert "to deploy today's" in await jo(
         rotated, "rollback payments --env production --to payments-1.0.0 --current-values --change chg-2", 1
@@ -97,7 +102,7 @@ async def test_approvers_of_a_rollback_are_told(rotated: FakeWorld) -> None:
     await rotated.advance(days=2)
     await jo(rotated, "rollback payments --env production --reason Broken --assessment Small")
     (plan,) = (await rotated.status("ChangeRequest", "payments-1.0.0-production-back"))["plans"]
-    assert NAMED in plan["summary"]
+    assert plan["rollback"]["secrets"] == "Kept"
     assert "abort" in await jo(rotated, "rollback payments --env production --current-values", 1)
 
 

@@ -53,12 +53,12 @@ async def deploy(world: FakeWorld, release: str, change: str, strategy: str = "H
     assert await world.phase(change) == "Succeeded", await world.succeeded_message(change)
 
 
-async def two_releases(world: FakeWorld, password: str = "current-one", values: Any = None) -> None:
-    """1.0.0 ran with 2 replicas. 1.1.0 runs with 12, and with ``password``."""
+async def two_releases(world: FakeWorld, second: str = "current-one", values: Any = None) -> None:
+    """1.0.0 ran with 2 replicas. 1.1.0 runs with 12, and with the ``second`` password."""
     store(world, "revoked-one")
     await world.edit("Environment", "production", values={"replicaCount": 2})
     await deploy(world, await world.release("1.0.0", values=values), "chg-1", "Uninstall")
-    store(world, password)
+    store(world, second)
     await world.edit("Environment", "production", values={"replicaCount": 12})
     await deploy(world, await world.release("1.1.0", values=values), "chg-2")
 
@@ -140,7 +140,7 @@ async def test_afterward_nothing_has_drifted_and_only_the_replicas_are_pending(r
 
 
 async def test_without_a_rotation_the_revision_is_restored_without_registry_or_secret(production: FakeWorld) -> None:
-    await two_releases(production, password="revoked-one")
+    await two_releases(production, second="revoked-one")
     del production.cluster.configs[SECRET]
     await lose_registry(production)
     assert KEPT in await roll_back(production)
@@ -210,7 +210,7 @@ async def test_a_second_rollback_keeps_them_again(rotated: FakeWorld) -> None:
 
 async def test_a_rollback_that_has_failed_can_be_repeated(rotated: FakeWorld) -> None:
     rotated.helm.fail("payments-app")
-    await roll_back(rotated, name="failed")
+    assert "roll back with --earlier-secrets" in await roll_back(rotated, name="failed")
     assert await rotated.phase("failed") == "Failed"
     assert KEPT in await roll_back(rotated)
     assert live(rotated) == ("1.0.0", "current-one", 2)
@@ -238,6 +238,7 @@ async def test_without_a_revision_it_takes_todays_values_but_not_todays_secret(r
     await rotated.approve("chg-back")
     assert KEPT in await roll_back(rotated)
     assert live(rotated) == ("1.0.0", "current-one", 12)
+    assert rotated.helm.deployed(rotated.target("production"), "payments-app").job.keep_definitions
 
 
 async def test_a_component_that_no_longer_runs_gets_the_secret_values_of_the_others(production: FakeWorld) -> None:
@@ -279,8 +280,8 @@ async def test_without_those_keys_it_does_not_wait_and_says_what_may_come_back(r
 async def test_values_that_were_edited_in_helms_storage_are_not_deployed(rotated: FakeWorld) -> None:
     rotated.helm.forge(rotated.target("production"), "payments-app", 1, replicaCount=99)
     await rotated.restart()
-    assert "is not what Lockflight deployed" in await roll_back(rotated)
-    assert live(rotated) == ("1.1.0", "current-one", 12)
+    await roll_back(rotated)
+    assert (await rotated.phase("back"), live(rotated)) == ("Failed", ("1.1.0", "current-one", 12))
 
 
 @pytest.mark.parametrize("password", ["current-one", "revoked-one"], ids=["rendered", "restored"])
@@ -309,7 +310,7 @@ async def test_an_approval_of_keeping_them_does_not_count_for_the_earlier_ones(r
     await own_change(rotated)
     await rotated.approve("chg-back")
     await roll_back(rotated, earlierSecrets=True)
-    assert (await rotated.gate("back", "ChangeControl"), live(rotated)[0]) == ("PlanChanged", "1.1.0")
+    assert (await rotated.gate("back", "ChangeControl"), live(rotated)[0]) == ("ApprovalsMissing", "1.1.0")
 
 
 async def test_if_the_registry_goes_down_approvers_decide_on_the_earlier_password(rotated: FakeWorld) -> None:
@@ -317,7 +318,7 @@ async def test_if_the_registry_goes_down_approvers_decide_on_the_earlier_passwor
     await rotated.approve("chg-back")
     await lose_registry(rotated)
     await roll_back(rotated)
-    assert (await rotated.gate("back", "ChangeControl"), live(rotated)[0]) == ("PlanChanged", "1.1.0")
+    assert (await rotated.gate("back", "ChangeControl"), live(rotated)[0]) == ("ApprovalsMissing", "1.1.0")
     assert any(
         "approve chg-back" in step.get("command", "")
         for step in (await rotated.status("Promotion", "back"))["nextSteps"]
@@ -329,7 +330,7 @@ async def test_if_the_registry_goes_down_approvers_decide_on_the_earlier_passwor
 
 
 async def test_an_approval_to_restore_the_revision_outlasts_the_registry(production: FakeWorld) -> None:
-    await two_releases(production, password="revoked-one")
+    await two_releases(production, second="revoked-one")
     await own_change(production)
     await production.approve("chg-back")
     await lose_registry(production)
@@ -370,7 +371,8 @@ async def test_each_cluster_keeps_them(fake: FakeWorld, has_own_change: bool) ->
 
 async def test_argo_cd_gets_the_earlier_chart_with_the_secret_values_that_run() -> None:
     world = ToolWorld()
-    world.helm._render = with_login
+    # The fake tool starts one pod.
+    world.helm._render = lambda job: with_login(replace(job, values={**job.values, "replicaCount": 1}))
     await world.environment("production", {**PRODUCTION, **FROM_SECRET, "deployer": ARGO_CD})
     await two_releases(world)
     assert KEPT in await roll_back(world)

@@ -11,6 +11,7 @@ from lockflight.api.promotion import Action
 from lockflight.api.removals import RemovalOptions
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.plans.adoption import WITHHELD
+from lockflight.policy.plans.rollback import order_of_promotion
 from lockflight.policy.terms import former_digests
 from lockflight.policy.terms.former_digests import VERSION_1, StoredDigest
 from lockflight.policy.terms.plan import HelmStatus, short_digest
@@ -19,12 +20,12 @@ from lockflight.ports.helm import HelmJob, RenderError
 from lockflight.workflow.plans.kept_digest import with_kept_digest
 from lockflight.workflow.plans.planning import (
     check_values_size,
-    plan_from_history,
     planned_removal,
     rules_of,
     with_starting_commit_of,
 )
 from lockflight.workflow.plans.rendering import Source, comparable_objects, read_examples, redact
+from lockflight.workflow.plans.rollback import plan_rollback
 from tests.unit.policy.builders import NOW, STACK, digest, environment, passage, promotion, world
 from tests.unit.workflow.target import (
     NAMESPACE,
@@ -309,7 +310,7 @@ async def from_history(target: Target, release: Any) -> Any:
     """The plan of a rollback to a release whose first promotion was verified."""
     verified = with_status(release, environments=(passage("production", digest=release.status.digest),))
     s = world(release=verified, revisions=target.revisions, promotion=promotion("back", action=Action.ROLLBACK))
-    return await plan_from_history(target.deps, s, verified, PRODUCTION, effective())
+    return await plan_rollback(target.deps, order_of_promotion(s), verified, PRODUCTION, effective(), secrets=True)
 
 
 async def test_a_rollback_without_charts_restores_the_verified_revision_of_its_release() -> None:
@@ -322,21 +323,21 @@ async def test_a_rollback_without_charts_restores_the_verified_revision_of_its_r
     planned = await from_history(target, release)
     assert (planned.plan.images, planned.secrets) == ((IMAGE,), ({"password": PASSWORD},))
     assert not planned.plan.components[0].unstable
-    assert await from_history(target, with_status(release, components=())) is None
+    assert (await from_history(target, with_status(release, components=()))).reason == "ReleaseTampered"
 
 
 @pytest.mark.parametrize(
-    "stored",
-    [{"helm_release": "payments-other"}, {"readable": False}, {"object": manifest("Namespace", "not-allowed")}],
-    ids=["missing", "unreadable", "not allowed today"],
+    ("stored", "reason"),
+    [({"readable": False}, "HelmStorageUnreadable"), ({"object": manifest("Namespace", "x")}, "ClusterScoped")],
+    ids=["unreadable", "not allowed today"],
 )
-async def test_a_rollback_without_charts_has_no_plan_without_a_usable_revision(stored: Object) -> None:
+async def test_a_rollback_has_no_plan_if_its_revision_cannot_be_used(stored: Object, reason: str) -> None:
     target, fields = Target(), dict(stored)
     release = target.release()
     target.stores(
         fields.pop("object", config()), version="2.4.0", release_digest=short_digest(release.status.digest), **fields
     )
-    assert await from_history(target, release) is None
+    assert (await from_history(target, release)).reason == reason
 
 
 async def kept(target: Target, where: Any = PRODUCTION, plan: Object | None = None, **spec: Any) -> tuple[Any, str]:

@@ -147,7 +147,12 @@ spec:
                 type: boolean
               currentValues:
                 description: 'true: a rollback applies the release with the environment''s
-                  values of today. Default: with those that it had then.'
+                  values of today. Default: with those that it had then, and the secret
+                  values that run now.'
+                type: boolean
+              earlierSecrets:
+                description: 'true: a rollback also brings back the secret values
+                  that the release had then.'
                 type: boolean
               environmentRef:
                 description: Environment to deploy to.
@@ -271,6 +276,11 @@ spec:
                 promotion'
               rule: has(self.currentValues) == has(oldSelf.currentValues) && (!has(self.currentValues)
                 || self.currentValues == oldSelf.currentValues)
+            - fieldPath: .earlierSecrets
+              message: 'earlierSecrets of a promotion cannot be changed: create another
+                promotion'
+              rule: has(self.earlierSecrets) == has(oldSelf.earlierSecrets) && (!has(self.earlierSecrets)
+                || self.earlierSecrets == oldSelf.earlierSecrets)
             - fieldPath: .follows
               message: 'follows of a promotion cannot be changed: create another promotion'
               rule: has(self.follows) == has(oldSelf.follows) && (!has(self.follows)
@@ -282,6 +292,11 @@ spec:
               message: currentValues is only allowed with action Rollback
               rule: '!has(self.currentValues) || !self.currentValues || (has(self.action)
                 && self.action == ''Rollback'')'
+            - fieldPath: .earlierSecrets
+              message: earlierSecrets is only allowed with action Rollback, and without
+                currentValues
+              rule: '!has(self.earlierSecrets) || !self.earlierSecrets || (has(self.action)
+                && self.action == ''Rollback'' && !(has(self.currentValues) && self.currentValues))'
             - fieldPath: .abort
               message: 'an aborted promotion cannot be resumed: create another one'
               rule: '!(has(oldSelf.abort) && oldSelf.abort) || (has(self.abort) &&
@@ -2025,6 +2040,14 @@ spec:
                             type: string
                           maxItems: 64
                           type: array
+                        secretPaths:
+                          description: Digests of the paths of the values from Secrets,
+                            by which a rollback keeps those that run.
+                          items:
+                            maxLength: 12
+                            type: string
+                          maxItems: 128
+                          type: array
                         unstable:
                           description: 'true: the chart renders differently each time,
                             so approvals are bound to chart, values, and the names
@@ -2149,6 +2172,45 @@ spec:
                       type: object
                     maxItems: 32
                     type: array
+                  rollback:
+                    description: 'For a rollback without currentValues: how it is
+                      done.'
+                    properties:
+                      count:
+                        description: How many come back.
+                        format: int64
+                        type: integer
+                      rendered:
+                        description: The Helm releases that get the earlier chart.
+                          For the others, a revision is restored.
+                        items:
+                          maxLength: 253
+                          type: string
+                        maxItems: 16
+                        type: array
+                      returning:
+                        description: 'The first secret values that come back: JSON
+                          pointers, or keys that a chart generated.'
+                        items:
+                          maxLength: 128
+                          type: string
+                        maxItems: 8
+                        type: array
+                      secrets:
+                        description: 'Kept: the secret values that run stay. Anything
+                          else is why the earlier ones come back. Absent if there
+                          are none.'
+                        enum:
+                        - Kept
+                        - Requested
+                        - UndoesValues
+                        - ChartUnavailable
+                        - RenderFailed
+                        - Adopted
+                        - DeployerChanged
+                        - Unknown
+                        type: string
+                    type: object
                   secretsDigest:
                     description: Keyed digest of the contents of Secrets. For information;
                       approvals are not bound to it.

@@ -83,13 +83,14 @@ async def plan_to_restore(
     It has the digests of the plan that deployed the revision, as it applies the same.
     """
     objects, then = stored.recorded.objects, stored.planned
+    secrets = [each for each in (then.values_from if then else ()) if each.startswith("Secret ")]
     component = await asyncio.to_thread(
         component_plan,
         name=part.name,
         helm_release=stored.revision.helm_release,
         chart_digest=next(each.chart_digest for each in release.status.components if each.name == part.name),
         values={},
-        values_from=(*(then.values_from if then else ()), f"Helm's history, revision {stored.revision.revision}"),
+        values_from=(f"Helm's history, revision {stored.revision.revision}", *secrets),
         objects=objects,
         namespace=target,
         reversible=part.reversible,

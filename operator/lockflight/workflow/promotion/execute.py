@@ -23,6 +23,7 @@ from lockflight.policy.approvals.external import external_verifications_passed, 
 from lockflight.policy.environments.pause import may_skip_pause
 from lockflight.policy.environments.pruning import describe_kept
 from lockflight.policy.environments.revisions import (
+    earlier_revisions,
     helm_lock_message,
     newest_revision,
     revision_for_charts,
@@ -352,7 +353,8 @@ async def _apply_components(
                 state, problem = "Aborted", f"{run.running.abort_message} while applying"
             run.note(component.name, state, revision=result.revision, message=result.message)
             what = f"{problem} component {component.name}"
-            return Failure(f"{what}: {result.message}", aborted, None if aborted else f"{_deployer_name(run)} {what}")
+            message = result.message if aborted else result.message + _other_way_back(run, component)
+            return Failure(f"{what}: {message}", aborted, None if aborted else f"{_deployer_name(run)} {what}")
         unplanned = await _note_deployed(run, component, result.revision, result.message)
         if unplanned is not None:
             return unplanned
@@ -366,6 +368,14 @@ async def _apply_components(
         await prune(run)
     await _begin_verification(run)
     return None
+
+
+def _other_way_back(run: PlannedRun, component: PlannedComponent) -> str:
+    """Advice for a rollback that has failed to apply a chart, but could restore a revision."""
+    way, name = run.planned.plan.rollback, component.helm_release
+    if way is None or name not in way.rendered or run.snapshot is None or not earlier_revisions(run.snapshot).get(name):
+        return ""
+    return "; to restore the earlier revision instead, with its secret values, roll back with --earlier-secrets"
 
 
 async def _last_stop(run: PlannedRun) -> Failure | None:
@@ -506,6 +516,8 @@ async def _upgrade_job(run: PlannedRun, component: PlannedComponent, revision: i
     """How to install or upgrade a component, or why that would not be what was approved."""
     if run.release.spec.adopts is not None:
         return describe_loss(run.release)
+    if component.name not in run.planned.charts:
+        return f"Helm's history no longer has the revision of {component.helm_release} in the plan: roll back again"
     approved = await approve_component(run, component, revision)
     if isinstance(approved, str):
         return approved

@@ -3,7 +3,6 @@
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any
-from unittest.mock import AsyncMock
 
 import pytest
 
@@ -16,7 +15,7 @@ from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.scans.keeping import image_subject
 from lockflight.policy.terms.helm_history import revisions_from_status
-from lockflight.policy.terms.plan import DataUse, Plan, PlanProblem, Ref
+from lockflight.policy.terms.plan import DataUse, Plan, Ref
 from lockflight.ports.errors import GoneError, RefusedError, UnreachableError
 from lockflight.workflow.gather import gatherer
 from lockflight.workflow.gather.snapshot import effective_environment
@@ -248,28 +247,24 @@ async def test_an_error_of_the_hub_is_no_outage_of_a_cluster() -> None:
         await stack.fresh()
 
 
-async def test_a_rollback_whose_chart_is_gone_says_so_if_helms_history_cannot_help() -> None:
+async def test_a_rollback_waits_while_the_revision_that_it_restores_cannot_be_read() -> None:
     stack = Stack(promotion=b.promotion("back", action="Rollback"))
     stack.put(deployed(stack.new))
     stack.helm.put(TARGET, revisions_from_status(row(stack.new))[0])
-    stack.charts.down = True
     stack.helm.recorded = failing(DOWN)
-    assert (await stack.fresh()).plan.reason == "RegistryUnreachable"
+    assert (await stack.fresh()).plan.reason == "CannotEvaluate"
 
 
 @cases("started, is_planned_again", {"before its start": (None, True), "after it": (b.NOW, False)})
-async def test_a_rollback_keeps_the_plan_that_it_has_begun_with(
-    monkeypatch: pytest.MonkeyPatch, started: Any, is_planned_again: bool
+async def test_a_rollback_keeps_the_digest_that_an_earlier_version_has_begun_it_with(
+    started: Any, is_planned_again: bool
 ) -> None:
-    stack = Stack()
-    rendered = (await stack.fresh()).plan.digest
+    stack, digest = Stack(), "sha256:" + "7" * 64
     rollback = b.promotion("back", action="Rollback", started=started)
-    stack.promotion = stack.put(with_status(rollback, plan=b.plan_status(plan=rendered)))
+    stack.promotion = stack.put(with_status(rollback, plan=b.plan_status(plan=digest)))
     stack.put(deployed(stack.new))
-    stack.helm.put(TARGET, revisions_from_status(row(stack.new))[0])
-    other = PlanProblem("PlanChanged", "Helm's history says something else")
-    monkeypatch.setattr(gatherer, "plan_rollback", AsyncMock(return_value=other))
-    assert ((await stack.fresh()).plan is other) is is_planned_again
+    stack.install(revisions_from_status(row(stack.new))[0])
+    assert ((await stack.fresh()).plan.digest != digest) is is_planned_again
 
 
 @cases(

@@ -45,14 +45,11 @@ async def test_only_a_rollback_with_todays_values_needs_its_chart_to_render() ->
     assert "no such value" in (await stack.fresh()).plan.message
 
 
-@cases("is_chart_gone, is_planned", {"its chart is gone": (True, True), "it does not render": (False, False)})
-async def test_helms_history_only_stands_in_for_the_chart_of_an_adopted_release(
-    is_chart_gone: bool, is_planned: bool
-) -> None:
+@cases("is_chart_gone", {"its chart is gone": (True,), "it does not render": (False,)})
+async def test_a_rollback_to_an_adopted_release_needs_no_chart(is_chart_gone: bool) -> None:
     stack = replaced(BACK, adopts="production")
     stack.charts.down, stack.helm.render_error = is_chart_gone, "no such value"
-    plan = (await stack.fresh()).plan
-    assert getattr(plan, "reason", None) == (None if is_planned else "RenderFailed")
+    assert (await stack.fresh()).plan.components[0].values_from == ("Helm's history, revision 1",)
 
 
 @cases("promotion, result", {"a rollback": (BACK, "Kept"), "a deployment": (b.promotion(), "NotAllowed")})

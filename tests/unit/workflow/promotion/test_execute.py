@@ -360,11 +360,10 @@ async def test_a_rollback_applies_what_runs_again_if_another_component_has_taken
     assert await execute._needs_repair(run, site.helm.deployed(TARGET, API).revision)
 
 
-async def test_a_rollback_to_a_revision_that_is_gone_applies_the_chart_and_keeps_the_definitions():
+async def test_a_rollback_applies_no_chart_in_place_of_a_planned_revision_that_is_gone():
     site = await site_with(until=f"rollback {API}", spec=ROLLBACK)
-    assert await execute._apply_components(await site.run(), {}, resumed=False) is None
-    assert (site.helm.calls, await site.versions()) == ([("upgrade", API), ("upgrade", WEB)], OLD)
-    assert site.helm.deployed(TARGET, API).job.keep_definitions
+    failure = await execute._apply_components(await site.run(), {}, resumed=False)
+    assert ("no longer has the revision" in failure.message, site.helm.calls) == (True, [])
 
 
 async def test_the_end_of_a_rollback_names_the_earlier_values():
