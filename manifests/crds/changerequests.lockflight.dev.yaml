@@ -1077,6 +1077,58 @@ spec:
                   type: object
                 maxItems: 64
                 type: array
+              consequences:
+                description: 'Read these before you decide: holds, running services that it breaks, requirements that
+                  were rolled back, and where a faulty release goes on running. Not part of the plan digest.'
+                items:
+                  description: Something that stops the change anyway, that it breaks, or that it leaves undone.
+                  properties:
+                    command:
+                      description: The command that ends or avoids it. Replace the words in capitals.
+                      maxLength: 2048
+                      type: string
+                    environment:
+                      description: Where it applies.
+                      maxLength: 253
+                      type: string
+                    kind:
+                      description: What it is about.
+                      enum:
+                      - Held
+                      - BreaksDependent
+                      - LacksRequirement
+                      - KeepsRunning
+                      - StillRuns
+                      - WasTakenBack
+                      - ContainsRolledBack
+                      - UndoesFix
+                      - ValuesReturn
+                      - SecretsStay
+                      - SecretsReturn
+                      - UndoesScaling
+                      - StopsChange
+                      - GoesTooFar
+                      type: string
+                    message:
+                      description: The consequence in words.
+                      maxLength: 1024
+                      type: string
+                    release:
+                      description: The release that it is about, which may be another one.
+                      maxLength: 253
+                      type: string
+                    stack:
+                      description: Namespace of the environment.
+                      maxLength: 253
+                      type: string
+                  required:
+                  - kind
+                  - stack
+                  - environment
+                  - message
+                  type: object
+                maxItems: 64
+                type: array
               countedApprovals:
                 description: 'For an activity: indexes of the approvals that count, or that counted when it began.'
                 items:
@@ -3709,6 +3761,41 @@ spec:
                       description: The Promotion that was started under another change to return to an earlier release.
                       maxLength: 253
                       type: string
+                    secrets:
+                      description: 'For a rollback that has brought back secret values: why.'
+                      properties:
+                        count:
+                          description: How many come back.
+                          format: int64
+                          type: integer
+                        rendered:
+                          description: The Helm releases that get the earlier chart. For the others, a revision is restored.
+                          items:
+                            maxLength: 253
+                            type: string
+                          maxItems: 16
+                          type: array
+                        returning:
+                          description: 'The first secret values that come back: JSON pointers, or keys that a chart generated.'
+                          items:
+                            maxLength: 128
+                            type: string
+                          maxItems: 8
+                          type: array
+                        secrets:
+                          description: 'Kept: the secret values that run stay. Anything else is why the earlier ones come
+                            back. Absent if there are none.'
+                          enum:
+                          - Kept
+                          - Requested
+                          - UndoesValues
+                          - ChartUnavailable
+                          - RenderFailed
+                          - Adopted
+                          - DeployerChanged
+                          - Unknown
+                          type: string
+                      type: object
                     trainEnd:
                       description: When the train's time ends, if that was the change's schedule.
                       format: date-time

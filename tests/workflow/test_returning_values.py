@@ -1,4 +1,4 @@
-"""A rollback names the environment's values that it brings back, and can keep today's instead."""
+"""A rollback says what becomes of the environment's values, and can ask for others."""
 
 import pytest
 
@@ -8,7 +8,8 @@ from tests.workflow.terminal import run_as
 from tests.workflow.world import PRODUCTION, FakeWorld
 
 ROLLBACK = "payments-1.0.0-production-rollback"
-NAMED = "earlier values of /password (from a Secret)"
+NAMED = "brings back the earlier secret values of /password"
+KEPT = "keeps the secret values that run now"
 
 
 def with_login(job: HelmJob) -> Rendered:
@@ -56,17 +57,29 @@ async def rotated(fake: FakeWorld) -> FakeWorld:
     return fake
 
 
-async def test_the_command_and_the_result_name_them_and_nothing_shows_them(rotated: FakeWorld) -> None:
-    said = await jo(rotated, "rollback payments --env production")
-<<<<<<< HEAD
-    assert f"{NAMED}, unless it keeps today's: lockflight" in said
-    assert "--current-values" in said
+async def test_the_command_can_ask_for_the_earlier_ones_and_the_record_says_so(rotated: FakeWorld) -> None:
+    assert "either" in await jo(rotated, "rollback payments --env production --earlier-secrets --current-values", 2)
+    assert NAMED in await jo(rotated, "rollback payments --env production --earlier-secrets")
     assert live(rotated) == ("1.0.0", "revoked-one")
-    assert NAMED in await rotated.succeeded_message(ROLLBACK)
-=======
+    await rotated.advance(minutes=1)
+    assert f"{NAMED}, as requested" in " ".join((await jo(rotated, "report change chg-2")).split())
+
+
+async def test_an_emergency_tells_its_approver_of_the_earlier_ones(rotated: FakeWorld) -> None:
+    await jo(rotated, "emergency rollback --env production --incident INC-1 --name inc --earlier-secrets")
+    shown = await run_as(rotated, "erin", ["approve", "inc", "--role", "ecab"], rotated.stack)
+    assert NAMED in " ".join(shown.output.split())
+    await rotated.settle()
+    assert live(rotated) == ("1.0.0", "revoked-one")
+
+
+async def test_the_command_and_the_result_say_that_they_stay_and_nothing_shows_them(rotated: FakeWorld) -> None:
+    said = await jo(rotated, "rollback payments --env production")
+    assert KEPT in said
+    assert "--earlier-secrets" in said
     assert live(rotated) == ("1.0.0", "current-one")
-    assert NAMED not in await rotated.succeeded_message(ROLLBACK)
->>>>>>> b999782d (fix(rollbacks): name the other way back after a failure, and describe what returns)
+    assert KEPT in await rotated.succeeded_message(ROLLBACK)
+    assert "into the Secret" in await jo(rotated, "rollback payments --env production --earlier-secrets", 1)
     assert "-one" not in said + str(rotated.cluster.all_raw())
     assert "to deploy today's" in await jo(
         rotated, "rollback payments --env production --to payments-1.0.0 --current-values --change chg-2", 1
@@ -103,7 +116,8 @@ async def test_approvers_of_a_rollback_are_told(rotated: FakeWorld) -> None:
     await jo(rotated, "rollback payments --env production --reason Broken --assessment Small")
     (plan,) = (await rotated.status("ChangeRequest", "payments-1.0.0-production-back"))["plans"]
     assert plan["rollback"]["secrets"] == "Kept"
-    assert "abort" in await jo(rotated, "rollback payments --env production --current-values", 1)
+    for option in ("--current-values", "--earlier-secrets"):
+        assert "abort" in await jo(rotated, f"rollback payments --env production {option}", 1)
 
 
 async def test_an_emergency_can_keep_them(rotated: FakeWorld) -> None:

@@ -281,7 +281,7 @@ async def test_values_that_were_edited_in_helms_storage_are_not_deployed(rotated
     rotated.helm.forge(rotated.target("production"), "payments-app", 1, replicaCount=99)
     await rotated.restart()
     await roll_back(rotated)
-    assert (await rotated.phase("back"), live(rotated)) == ("Failed", ("1.1.0", "current-one", 12))
+    assert (await rotated.phase("back"), live(rotated)) == ("RolledBack", ("1.1.0", "current-one", 12))
 
 
 @pytest.mark.parametrize("password", ["current-one", "revoked-one"], ids=["rendered", "restored"])

@@ -73,7 +73,7 @@ async def test_a_train_goes_live_is_rolled_back_and_closed_with_its_true_outcome
     api.objects["Environment", "shop", "production"]["status"]["returningValues"] = [returning]
     result = run(api, "train", "rollback", "--reason", "Test", "--yes", "-o", "json", clock=clock)
     assert [each["result"] for each in json.loads(result.stdout)["items"]] == ["done"] * 3
-    assert "brings back the earlier values of /password" in result.stderr
+    assert "keeps the secret values that run now" in result.stderr
 
     said = await fleet.run("jo", "train rollback --reason 'Refunds are paid twice' --except web")
     assert said.count("Roll back: 2 of 2?") == 1

@@ -586,6 +586,7 @@ class Use(Schema):
         description="True once the promotion has succeeded. The approval cannot be used again in this environment.",
     )
     rollback: bool | None = Field(None, description="True if the promotion is a rollback.")
+    secrets: RollbackWay | None = Field(None, description="For a rollback that has brought back secret values: why.")
     backed_out: bool | None = Field(None, description="True if the deployment has taken back what it had changed.")
     unhealthy: bool | None = Field(None, description="True if the release failed its watch period.")
     unwatched: bool | None = Field(None, description="True if the watch period has no result.")

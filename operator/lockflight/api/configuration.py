@@ -60,6 +60,14 @@ class ReturningValues(Schema):
         False, description="true: some of today's were not deployed with what runs, so its change does not cover them."
     )
 
+    @property
+    def secrets(self) -> str:
+        """The names of those that come from Secrets."""
+        names = self.pointers[: self.from_secrets]
+        return ", ".join(names) + (
+            f" and {self.from_secrets - len(names)} more" if self.from_secrets > len(names) else ""
+        )
+
     def without_secrets(self) -> "ReturningValues | None":
         """Only the values that do not come from Secrets; None if there are none."""
         plain = self.with_fields(

@@ -23,6 +23,8 @@ class ConsequenceKind(StrEnum):
     CONTAINS_ROLLED_BACK = "ContainsRolledBack"
     UNDOES_FIX = "UndoesFix"
     VALUES_RETURN = "ValuesReturn"
+    SECRETS_STAY = "SecretsStay"
+    SECRETS_RETURN = "SecretsReturn"
     UNDOES_SCALING = "UndoesScaling"
     STOPS_CHANGE = "StopsChange"
     GOES_TOO_FAR = "GoesTooFar"

@@ -33,7 +33,15 @@ from lockflight.cli.options import (
 from lockflight.cli.promote import ensure_promotion
 from lockflight.cli.release_builder import ReleaseRequest, build_release
 from lockflight.cli.release_options import Content, content_options
-from lockflight.cli.rollback import agrees, current_values_option, note_earlier_order, release_named_by_to, runs_there
+from lockflight.cli.rollback import (
+    agrees,
+    note_earlier_order,
+    release_named_by_to,
+    runs_there,
+    values_asked_for,
+    values_options,
+    with_values,
+)
 from lockflight.operations.dead_ends import Foresight
 from lockflight.operations.emergencies import (
     NOT_ASSESSED,
@@ -52,7 +60,6 @@ from lockflight.operations.rollbacks import (
     choose_retreat,
     expected_reversals,
     plan_to_undo,
-    with_current_values,
 )
 from lockflight.operations.stop_names import freezes_to_ask_for
 from lockflight.policy.account.consequences import Order
@@ -108,7 +115,7 @@ def _common(command: Callable[..., None]) -> Callable[..., None]:
 @emergency.command()
 @application_argument
 @click.option("--to", metavar="RELEASE", help="Release to roll back to. [default: the previous verified one]")
-@current_values_option
+@values_options
 @_common
 def rollback(app: App, *, environment: str, application: str | None, to: str | None, **given: Any) -> None:
     """Roll back to the previous release, or uninstall a first deployment.
@@ -125,7 +132,7 @@ def rollback(app: App, *, environment: str, application: str | None, to: str | N
         retreat = Retreat(action=Action.ROLLBACK, release=named, change=None, returning=returning)
     else:
         retreat = choose_retreat(app, target, runs_there(app, target, application), is_emergency=True)
-    retreat = with_current_values(retreat) if given["current_values"] else retreat
+    retreat = with_values(retreat, given)
     if (waiting := waiting_rollback(app, target, retreat.release, retreat.action)) is not None:
         incident = change.spec.incident if (change := _change_behind(app, waiting)) else None
         if incident is not None and incident.id != given["incident"]:
@@ -148,7 +155,7 @@ def _change_behind(app: App, order: EarlierOrder) -> ChangeRequest | None:
 
 def _show_earlier_order(app: App, earlier: EarlierOrder, target: Environment, given: Mapping[str, Any]) -> None:
     note_earlier_order(app, earlier, given["incident"])
-    check_same_values(app, earlier.promotion, current_values=given["current_values"])
+    check_same_values(app, earlier.promotion, **values_asked_for(given))
     change = _change_behind(app, earlier)
     promotion = app.api.get(PROMOTION, app.namespace, earlier.promotion.metadata.name)
     _show(app, promotion, PROMOTION.plural, "unchanged")
@@ -177,7 +184,7 @@ def _take_back(app: App, order: Order, target: Environment, given: Mapping[str, 
     release, action = order.release, order.action
     drafted = plan_to_undo(app, RollbackRequest(action, release, target, steps=tuple(given["steps"])))
     plan = {"strategy": given["strategy"], "steps": list(given["steps"])} if given["strategy"] else drafted
-    request = _request(app, release, target, action, plan, given)
+    request = replace(_request(app, release, target, action, plan, given), earlier_secrets=order.earlier_secrets)
     if _agrees(app, order, given):
         _raise(app, request, given["timeout"], current_values=order.current_values)
 
@@ -297,7 +304,14 @@ def _raise(app: App, request: Emergency, timeout: timedelta, *, current_values: 
     name = change["metadata"]["name"]
     reason = None if action is Action.DEPLOY else request.reason
     promotion, result = ensure_promotion(
-        app, release.metadata.name, target.metadata.name, name, action, reason, current_values=current_values
+        app,
+        release.metadata.name,
+        target.metadata.name,
+        name,
+        action,
+        reason,
+        current_values=current_values,
+        earlier_secrets=request.earlier_secrets,
     )
     _show(app, promotion, PROMOTION.plural, result)
     tests = promote_for_tests(app, release.metadata.name, way)

@@ -1,7 +1,7 @@
 """``rollback`` and ``remove``: roll back or remove an application, and create a change if one is required."""
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -23,23 +23,45 @@ from lockflight.cli.promote import ensure_promotion, note_consequences, note_nex
 from lockflight.operations.objects import invalid
 from lockflight.operations.promotions import check_same_values
 from lockflight.operations.repeated_rollbacks import EarlierOrder, rolled_back_already, waiting_rollback
-from lockflight.operations.rollbacks import RollbackRequest as RollbackRequest
 from lockflight.operations.rollbacks import (
+    Retreat,
     choose_retreat,
     copy_in,
     ensure_change,
     release_to_return_to,
     with_current_values,
+    with_earlier_secrets,
 )
+from lockflight.operations.rollbacks import RollbackRequest as RollbackRequest
 from lockflight.operations.rollbacks import ran_before as ran_before
 from lockflight.operations.rollbacks import runs_there as runs_there
 from lockflight.policy.account.consequences import Order
 from lockflight.policy.changes.removal_words import removal_verb
 from lockflight.policy.terms.services import service_of
 
-current_values_option = click.option(
-    "--current-values", is_flag=True, help="Keep today's values of the environment. [default: those of that time]"
-)
+
+def values_options(command: Callable[..., None]) -> Callable[..., None]:
+    """The options with which a rollback gets other values."""
+    earlier = "Also bring back the secret values of that time. [default: keep those that run]"
+    current = "Keep today's values of the environment. [default: those of that time]"
+    command = click.option("--earlier-secrets", is_flag=True, help=earlier)(command)
+    return click.option("--current-values", is_flag=True, help=current)(command)
+
+
+def values_asked_for(given: Mapping[str, Any]) -> dict[str, Any]:
+    """What ``values_options`` were given. Raises click.UsageError for both."""
+    asked = {name: given[name] for name in ("current_values", "earlier_secrets")}
+    if all(asked.values()):
+        msg = "use either --current-values or --earlier-secrets"
+        raise click.UsageError(msg)
+    return asked
+
+
+def with_values(retreat: Retreat, given: Mapping[str, Any]) -> Retreat:
+    """The way back with the values that were asked for. Raises CliError and click.UsageError."""
+    if values_asked_for(given)["current_values"]:
+        return with_current_values(retreat)
+    return with_earlier_secrets(retreat) if given["earlier_secrets"] else retreat
 
 
 def _request(action: Action, release: Release, target: Environment, fields: dict[str, Any]) -> RollbackRequest:
@@ -102,7 +124,7 @@ def _common(command: Callable[..., None]) -> Callable[..., None]:
 @click.command(cls=Command)
 @_common
 @click.option("--to", metavar="RELEASE", help="Release to roll back to. [default: the previous verified one]")
-@current_values_option
+@values_options
 @yes_option
 def rollback(
     app: App, *, application: str, environment: str, to: str | None, change: str | None, yes: bool, **given: Any
@@ -119,14 +141,14 @@ def rollback(
     named = release_named_by_to(app, target, application, to) if to else None
     if (earlier := rolled_back_already(app, target, application, named)) is not None:
         note_earlier_order(app, earlier)
-        check_same_values(app, earlier.promotion, current_values=given["current_values"])
+        check_same_values(app, earlier.promotion, **values_asked_for(given))
         manifest = app.api.get(PROMOTION, app.namespace, earlier.promotion.metadata.name)
         output.show_object(app, manifest, PROMOTION.plural, "unchanged")
         return
     running = runs_there(app, target, application)
     retreat = choose_retreat(app, target, running, named)
-    retreat = with_current_values(retreat) if given["current_values"] else retreat
-    request = replace(_request(retreat.action, retreat.release, target, given), current_values=given["current_values"])
+    retreat = with_values(retreat, given)
+    request = replace(_request(retreat.action, retreat.release, target, given), **values_asked_for(given))
     origin = "" if running.release == retreat.release.metadata.name else f" from {running.release}"
     question = f"Roll {running.application} in {environment} back{origin} {retreat.describe(running)}?"
     if request.removes:
@@ -207,6 +229,7 @@ def _create_promotion(app: App, request: RollbackRequest, change: str | None) ->
         request.reason,
         request.removal,
         current_values=request.current_values,
+        earlier_secrets=request.earlier_secrets,
     )
     output.show_object(app, promotion, PROMOTION.plural, result)
     if app.as_data:

@@ -49,6 +49,7 @@ class Emergency:
     freezes: Sequence[str] = ()
     """Those to override."""
     name: str | None = None
+    earlier_secrets: bool = False
 
 
 def drafted_rollback_plan(
@@ -123,6 +124,7 @@ def _change_for(request: Emergency) -> tuple[str, ChangeRequestSpec]:
                 "incident": incident,
                 "release_ref": Ref(name=release_name),
                 "action": "Remove" if action is Action.REMOVE else None,
+                "earlier_secrets": request.earlier_secrets or None,
                 "environments": (environment,),
                 "rollback_plan": request.rollback_plan,
                 "impact": {"security": request.security},

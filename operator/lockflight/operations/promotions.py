@@ -49,6 +49,7 @@ def ensure_promotion(  # noqa: PLR0913
     removal: RemovalOptions | None = None,
     *,
     current_values: bool = False,
+    earlier_secrets: bool = False,
 ) -> tuple[Manifest, str]:
     """Create the promotion if needed. Returns it with ``created``, ``confirmed``, or ``unchanged``.
 
@@ -62,6 +63,7 @@ def ensure_promotion(  # noqa: PLR0913
         "action": action.value,
         **({"removal": removal.dump()} if removal else {}),
         **({"currentValues": True} if current_values else {}),
+        **({"earlierSecrets": True} if earlier_secrets else {}),
     }
     if reason := (reason or "").strip():
         spec["reason"] = reason
@@ -72,7 +74,7 @@ def ensure_promotion(  # noqa: PLR0913
         if isinstance(existing, Promotion) and _abort_if_stranded(app, existing, change):
             existing = None
         if isinstance(existing, Promotion):
-            check_same_values(app, existing, current_values=current_values)
+            check_same_values(app, existing, current_values=current_values, earlier_secrets=earlier_secrets)
             _check_same_change(existing, change)
             return _confirm(app, existing)
         if existing is not None:
@@ -234,16 +236,22 @@ def _refuse_rollback_to_running(
             raise CliError(msg)
 
 
-def check_same_values(app: Session, existing: Promotion, *, current_values: bool) -> None:
+def check_same_values(app: Session, existing: Promotion, *, current_values: bool, earlier_secrets: bool) -> None:
     """Raise CliError if a rollback is open, or has been done, with other values than those that are asked for."""
     name, spec = existing.metadata.name, existing.spec
-    if bool(spec.current_values) == current_values or (has_ended(existing) and not current_values):
+    asked = (current_values, earlier_secrets)
+    if (bool(spec.current_values), bool(spec.earlier_secrets)) == asked or (has_ended(existing) and not any(asked)):
         return
-    values = "today's" if spec.current_values else "the earlier"
+    way = existing.status.plan.rollback if existing.status.plan is not None else None
+    if earlier_secrets and has_ended(existing) and way is not None and way.drops_secrets:
+        return
+    secrets = "values and secret" if spec.earlier_secrets else "values, but not the earlier secret" * earlier_secrets
+    values = "today's" if spec.current_values else f"the earlier {secrets}".strip()
     if has_ended(existing):
         again = app.command(f"promote {spec.release_ref.name} --env {spec.environment_ref.name}")
         msg = f"promotion {name} has rolled back already, with {values} values"
-        raise CliError(msg, advice=f"to deploy today's, run {again}")
+        wanted = "put the earlier ones into the Secret, and" if earlier_secrets else "to deploy today's,"
+        raise CliError(msg, advice=f"{wanted} run {again}")
     msg = f"promotion {name} is open, and rolls back with {values} values"
     raise CliError(msg, advice=f"run {app.command(f'abort {name}')} first")
 

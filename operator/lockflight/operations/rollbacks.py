@@ -59,6 +59,7 @@ class RollbackRequest:
     security: str | None = None
     removal: RemovalOptions | None = None
     current_values: bool = False
+    earlier_secrets: bool = False
 
     @property
     def removes(self) -> bool:
@@ -80,6 +81,8 @@ class Retreat:
     """The environment's earlier values that come back with ``release``."""
     keeps_values: bool = False
     """Whether it takes today's values instead."""
+    earlier_secrets: bool = False
+    """Whether it also brings back the earlier secret values."""
     values_change: str | None = None
     """The change that has only changed values, if an emergency goes back further than that."""
 
@@ -91,6 +94,7 @@ class Retreat:
             environment=target.metadata.name,
             uninstalls=self.action is Action.REMOVE,
             current_values=self.keeps_values,
+            earlier_secrets=self.earlier_secrets,
             values_change=self.values_change,
         )
 
@@ -114,6 +118,14 @@ def with_current_values(retreat: Retreat) -> Retreat:
         raise CliError(msg, advice="leave out --current-values, or deploy a fix")
     needs_own_change = retreat.returning is not None and retreat.returning.pending
     return replace(retreat, returning=None, keeps_values=True, change=None if needs_own_change else retreat.change)
+
+
+def with_earlier_secrets(retreat: Retreat) -> Retreat:
+    """The same way back with the secret values of that time. Raises CliError if it cannot take them."""
+    if retreat.action is Action.REMOVE:
+        msg = f"this rollback uninstalls {retreat.release.metadata.name}"
+        raise CliError(msg, advice="leave out --earlier-secrets, or name an earlier release with --to")
+    return replace(retreat, earlier_secrets=True)
 
 
 def choose_retreat(
@@ -464,6 +476,7 @@ def _raised(app: Session, request: RollbackRequest, taken_names: set[str]) -> Ma
                 "release_ref": Ref(name=release),
                 "action": "Remove" if request.removes else None,
                 "removal": request.removal,
+                "earlier_secrets": request.earlier_secrets or None,
                 "environments": (environment,),
                 "risk": {"assessment": request.assessment},
                 "impact": {"security": request.security or _default_security_impact(request)},

@@ -14,6 +14,10 @@ from lockflight.web.visit import Visit
 def warnings_of(visit: Visit, app: PageSession, objects: StackObjects, order: Order) -> Iterator[Line]:
     """Each with its command. A message may begin with a name, so it keeps its case."""
     for each in consequences_in(app, objects, order, visit.zone):
+        if each.kind is ConsequenceKind.SECRETS_STAY:
+            yield Line(f"{each.message[:1].upper()}{each.message[1:]}:")
+            yield Line("Ask for the earlier secret values.", str(visit.request.rel_url.update_query(values="earlier")))
+            continue
         if each.kind is not ConsequenceKind.VALUES_RETURN:
             yield Line(f"{each.message}.", detail=each.command or "")
             continue

@@ -163,12 +163,25 @@ async def test_a_form_writes_what_its_command_writes_once_and_in_the_name_of_the
 
 
 @pytest.mark.parametrize("path", [ROLLBACK, EMERGENCY])
-async def test_a_rollback_names_the_values_that_return_and_offers_todays(api: KubeApi, opened: Open, path: str) -> None:
+async def test_a_rollback_keeps_secret_values_and_offers_the_earlier(api: KubeApi, opened: Open, path: str) -> None:
     returning = {"release": "payments-2.2.0", "pointers": ["/password"], "count": 1, "fromSecrets": 1}
     api.get("Environment", "payments", "production")["status"]["returningValues"] = [returning]
     browser, before = await opened("jo"), specs(api.objects)
     page = await show(browser, path)
-    assert "brings back the earlier values of /password (from a Secret)" in page.text
+    assert "keeps the secret values that run now" in page.text
+    page = await show(browser, re.search(rf'href="{BASE}([^"]*)">Ask for the earlier', page.source)[1])
+    assert "brings back the earlier secret values of /password" in page.text
+    await send(browser, page, **FORMS[path])
+    assert {spec.get("earlierSecrets") for spec in written(before, api.objects).values()} == {True}
+
+
+@pytest.mark.parametrize("path", [ROLLBACK, EMERGENCY])
+async def test_a_rollback_names_the_values_that_return_and_offers_todays(api: KubeApi, opened: Open, path: str) -> None:
+    returning = {"release": "payments-2.2.0", "pointers": ["/limit"], "count": 1}
+    api.get("Environment", "payments", "production")["status"]["returningValues"] = [returning]
+    browser, before = await opened("jo"), specs(api.objects)
+    page = await show(browser, path)
+    assert "brings back the earlier values of /limit" in page.text
     page = await show(browser, re.search(rf'href="{BASE}([^"]*)">Keep today', page.source)[1])
     assert "brings back" not in page.text
     await send(browser, page, **FORMS[path])

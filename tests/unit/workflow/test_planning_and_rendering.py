@@ -10,6 +10,7 @@ from lockflight.api.common import STACK_LABEL, condition
 from lockflight.api.promotion import Action
 from lockflight.api.removals import RemovalOptions
 from lockflight.policy.access.guard import TargetNamespace
+from lockflight.policy.changes.bound_rules import rules_of, with_starting_commit_of
 from lockflight.policy.plans.adoption import WITHHELD
 from lockflight.policy.plans.rollback import order_of_promotion
 from lockflight.policy.terms import former_digests
@@ -21,8 +22,6 @@ from lockflight.workflow.plans.kept_digest import with_kept_digest
 from lockflight.workflow.plans.planning import (
     check_values_size,
     planned_removal,
-    rules_of,
-    with_starting_commit_of,
 )
 from lockflight.workflow.plans.rendering import Source, comparable_objects, read_examples, redact
 from lockflight.workflow.plans.rollback import plan_rollback

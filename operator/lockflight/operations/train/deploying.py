@@ -302,7 +302,8 @@ def _rollback(
         return str(each)
 
     # Consequences are no topics: a script must not end well without having rolled back.
-    values = (each.message for each in consequences if each.kind is ConsequenceKind.VALUES_RETURN)
+    of_values = (ConsequenceKind.VALUES_RETURN, ConsequenceKind.SECRETS_RETURN)
+    values = (each.message for each in consequences if each.kind in of_values)
     return replace(
         member.item(text, f"{member.name}-{environment}"),
         act=act,

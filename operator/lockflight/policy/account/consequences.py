@@ -74,6 +74,7 @@ class Order:
     """Whether the removal is the rollback of a first deployment."""
     removal: RemovalOptions | None = None
     current_values: bool = False
+    earlier_secrets: bool = False
     also_in: Sequence[str] = ()
     """The other environments in which the same is asked for."""
     values_change: str | None = None
@@ -302,15 +303,28 @@ class _Target:
             yield self._found(Kind.GOES_TOO_FAR, message, command)
         if order.action is not Action.ROLLBACK or order.current_values or self._only_values:
             return
-        if (values := self.environment.values_returning_with(order.release.metadata.name)) is not None:
-            message = f"the rollback brings back the earlier values of {values}"
-            again = f"rollback {order.application} --env {order.environment} --to {order.release.metadata.name}"
-            if order.is_emergency:
-                again = f"emergency {again} --incident {shlex.quote(order.incident)}"
-            keeping = None if order.release.spec.adopts else self.around.command(f"{again} --current-values")
+        name, is_adopted = order.release.metadata.name, order.release.spec.adopts is not None
+        if (values := self.environment.values_returning_with(name)) is None:
+            return
+        again = f"rollback {order.application} --env {order.environment} --to {name}"
+        if order.is_emergency:
+            again = f"emergency {again} --incident {shlex.quote(order.incident)}"
+        if plain := values.without_secrets():
+            message = f"the rollback brings back the earlier values of {plain}"
+            keeping = None if is_adopted else self.around.command(f"{again} --current-values")
             yield self._found(
                 Kind.VALUES_RETURN, f"{message}, unless it keeps today's" if keeping else message, keeping
             )
+        if values.from_secrets and (order.earlier_secrets or is_adopted):
+            yield self._found(
+                Kind.SECRETS_RETURN, f"the rollback brings back the earlier secret values of {values.secrets}"
+            )
+        elif values.from_secrets:
+            message = (
+                f"the rollback keeps the secret values that run now, unless the chart of {name} cannot be used, which "
+                f"its status will say; to bring back the earlier ones of {values.secrets}"
+            )
+            yield self._found(Kind.SECRETS_STAY, message, self.around.command(f"{again} --earlier-secrets"))
 
     def scaling(self) -> Iterator[Consequence]:
         is_rollback = self.order.action is Action.ROLLBACK

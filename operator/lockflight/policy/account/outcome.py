@@ -117,6 +117,8 @@ def _as_approved(change: ChangeRequest, zone: tzinfo | None, stack: str | None) 
     for use in (each for each in status.used_by if is_in_stack(each.environment, stack)):
         if use.rollback and use.environment in deployed:
             # It takes the change back, on the approvals of the deployment.
+            if use.secrets is not None:
+                yield f"its rollback in {use.environment} {use.secrets.describe()}"
             continue
         deployed.add(use.environment)
         has_several = sum(each.environment == use.environment and not each.rollback for each in status.used_by) > 1

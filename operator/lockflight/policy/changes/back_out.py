@@ -83,6 +83,8 @@ def uses_with_setbacks(change: ChangeRequest, promotions: Sequence[Promotion]) -
     if change.status.phase is not None and change.status.phase.ended:
         return change.status.used_by
     rollbacks = {p.metadata.uid for p in promotions if p.spec.action is Action.ROLLBACK}
+    ways = {p.metadata.uid: p.status.plan.rollback for p in promotions if p.status.plan is not None}
+    with_secrets = {uid: way for uid, way in ways.items() if way is not None and way.count}
     backed_out = {p.metadata.uid for p in promotions if is_backed_out(p)}
     unhealthy = {p.metadata.uid for p in promotions if failed_watch(p) is not None}
     unwatched = {p.metadata.uid for p in promotions if is_inconclusive(p.status.watch)}
@@ -90,6 +92,7 @@ def uses_with_setbacks(change: ChangeRequest, promotions: Sequence[Promotion]) -
     return tuple(
         use.with_fields(
             rollback=use.promotion_uid in rollbacks or use.rollback,
+            secrets=use.secrets or with_secrets.get(use.promotion_uid),
             backed_out=use.promotion_uid in backed_out or use.backed_out,
             unhealthy=use.promotion_uid in unhealthy or use.unhealthy,
             unwatched=use.promotion_uid in unwatched or use.unwatched,

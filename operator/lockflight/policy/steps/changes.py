@@ -355,6 +355,7 @@ def _command_to_repeat(rollback: Promotion, release: Release, change: ChangeRequ
     command = f"lockflight -n {stack} rollback {application} --env {spec.environment_ref.name} --reason WHY"
     if spec.action is Action.ROLLBACK:
         command += f" --to {spec.release_ref.name} --change {change.metadata.name}"
+    command += " --earlier-secrets" if spec.earlier_secrets else ""
     return f"{command} --current-values" if spec.current_values else command
 
 

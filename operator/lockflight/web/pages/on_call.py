@@ -65,7 +65,7 @@ async def _rollback_form(visit: Visit, values: Values) -> Form:
         retreat, others = _way_back(visit, app, target, running)
         waiting = waiting_rollback(app, target, retreat.release, retreat.action)
         release, change, is_chosen = retreat.release, retreat.change, bool(visit.request.query.get("to"))
-        request = rollbacks.RollbackRequest(retreat.action, release, target)
+        request = rollbacks.RollbackRequest(retreat.action, release, target, earlier_secrets=retreat.earlier_secrets)
         is_direct = not request.removes and (not is_chosen or change is not None)
         if change is None and requires_change(target):
             change = rollbacks.usable_change(app, request)
@@ -82,6 +82,7 @@ async def _rollback_form(visit: Visit, values: Values) -> Form:
                 stated.action,
                 stated.reason,
                 current_values=current_values,
+                earlier_secrets=retreat.earlier_secrets,
             )
             return str(promotion["metadata"]["name"])
 
@@ -100,7 +101,7 @@ async def _rollback_form(visit: Visit, values: Values) -> Form:
             if write.kind is CHANGE_REQUEST
         ]
         options = f" --to {release.metadata.name}" if is_chosen else ""
-        options += " --current-values" if current_values else ""
+        options += " --current-values" if current_values else " --earlier-secrets" * retreat.earlier_secrets
         form = Form(
             title=title,
             back=back,
@@ -151,7 +152,7 @@ async def _emergency_form(visit: Visit, values: Values) -> Form:
             plan = rollbacks.plan_to_undo(app, rollbacks.RollbackRequest(action, release, target))
             command = app.command(f"emergency rollback {application} --env {environment} --incident INCIDENT")
             command += "" if action is PromotionAction.REMOVE else f" --to {release.metadata.name}"
-            command += " --current-values" if current_values else ""
+            command += " --current-values" if current_values else " --earlier-secrets" * retreat.earlier_secrets
             order = retreat.order(target)
         fields = [*_incident_fields(visit, objects, release, target), *(() if plan else ROLLBACK_FIELDS)]
 
@@ -165,6 +166,7 @@ async def _emergency_form(visit: Visit, values: Values) -> Form:
                 plan or rollback_plan(values) or {},
                 values.get("reason") or None,
                 freezes=values.all("freezes"),
+                earlier_secrets=order.earlier_secrets,
                 name=emergencies.free_change_name(
                     app, values.get("incident"), release.metadata.name, environment, action
                 ),
@@ -177,7 +179,14 @@ async def _emergency_form(visit: Visit, values: Values) -> Form:
             change, _ = emergencies.ensure_emergency_change(app, request)
             name, reason = change["metadata"]["name"], None if fix else request.reason
             promotion, _ = ensure_promotion(
-                app, release.metadata.name, environment, name, action, reason, current_values=current_values
+                app,
+                release.metadata.name,
+                environment,
+                name,
+                action,
+                reason,
+                current_values=current_values,
+                earlier_secrets=order.earlier_secrets,
             )
             emergencies.promote_for_tests(app, release.metadata.name, way)
             return str(promotion["metadata"]["name"])
@@ -219,6 +228,7 @@ def _way_back(
     to = _of_application(app, name, running) if name else None
     retreat = rollbacks.choose_retreat(app, target, running, to, is_emergency=is_emergency)
     retreat = rollbacks.with_current_values(retreat) if _wants_current_values(visit) else retreat
+    retreat = rollbacks.with_earlier_secrets(retreat) if visit.request.query.get("values") == "earlier" else retreat
     earlier = rollbacks.earlier_releases(app, target, running)
     return retreat, [other for other in earlier if other.metadata.name != retreat.release.metadata.name][:_MAX_OTHERS]
 
