@@ -115,13 +115,11 @@ async def test_an_invalid_decision_names_the_field_and_keeps_what_was_typed(
 
 
 @pytest.mark.parametrize("decision", ["Rejected", "Deferred", "Withdrawn"])
-async def test_a_no_that_is_refused_comes_back_without_a_command_that_says_yes(
-    api: KubeApi, opened: Open, decision: str
-) -> None:
+async def test_a_no_that_is_refused_comes_back_without_a_command_that_says_yes(opened: Open, decision: str) -> None:
     alice, outdated = await opened("alice"), digest("an earlier plan")
     assert "payments approve chg-1042" in await post(alice, CHANGE, 409, decision="Approved", digest=outdated)
-    api.get("ChangeRequest", "payments", "chg-1042")["status"]["planDigest"] = None
-    assert "lockflight -n" not in await post(alice, CHANGE, 409, decision=decision, digest=outdated, comment="No")
+    in_another_role = await post(alice, CHANGE, 409, role="ecab", decision=decision, digest=outdated, comment="No")
+    assert "lockflight -n" not in in_another_role
 
 
 async def test_a_placeholder_is_no_review(api: KubeApi, opened: Open) -> None:
