@@ -11,8 +11,8 @@ from lockflight.api.promotion import Action
 from lockflight.api.removals import RemovalOptions
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.changes.bound_rules import rules_of, with_starting_commit_of
+from lockflight.policy.environments.rollback import order_of_promotion
 from lockflight.policy.plans.adoption import WITHHELD
-from lockflight.policy.plans.rollback import order_of_promotion
 from lockflight.policy.terms import former_digests
 from lockflight.policy.terms.former_digests import VERSION_1, StoredDigest
 from lockflight.policy.terms.plan import HelmStatus, short_digest

@@ -32,6 +32,7 @@ from lockflight.policy.changes.risk import (
 from lockflight.policy.changes.standard import PatternTarget
 from lockflight.policy.changes.strategies import Reversal
 from lockflight.policy.environments.handovers import describe_takeovers
+from lockflight.policy.environments.rollback import RollbackOrder, deciding_promotion, for_next_attempt, is_for_rollback
 from lockflight.policy.environments.running import TargetHistory, only_on_record
 from lockflight.policy.environments.starting_point import has_withheld_secrets
 from lockflight.policy.environments.targets import obsolete_helm_releases
@@ -55,7 +56,6 @@ from lockflight.policy.plans.difference import (
     whole_changes,
 )
 from lockflight.policy.plans.removals import staying_objects, with_staying, worst_first
-from lockflight.policy.plans.rollback import RollbackOrder, deciding_promotion, for_next_attempt, is_for_rollback
 from lockflight.policy.plans.stand_ins import restore_secrets, scalars
 from lockflight.policy.plans.whole_difference import WholeChange, pack, room_for_plan, shortened
 from lockflight.policy.promotion.change_decision import ACTIVITY_RECHECK_INTERVAL, check_activity
@@ -292,7 +292,8 @@ async def _rollback_order(
     recorded = only_on_record(await recorded_in_target(deps, environment, release), here, environment)
     siblings = deps.store.siblings(meta.namespace, application)
     history = TargetHistory(meta.name, meta.uid, here, siblings, revisions, recorded=recorded)
-    return RollbackOrder(history, environment.cluster, for_next_attempt(promotion), change)
+    order = RollbackOrder(history, environment.cluster, for_next_attempt(promotion), change)
+    return gatherer.with_recorded_contents(deps, order, environment, environment.target_namespace(application))
 
 
 async def _plan(

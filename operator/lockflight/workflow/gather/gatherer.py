@@ -31,6 +31,7 @@ from lockflight.policy.changes.adverse import was_deployed_since, with_voiding_e
 from lockflight.policy.changes.risk import running_digest
 from lockflight.policy.changes.route_status import earlier_candidates
 from lockflight.policy.environments.handovers import is_unwatched
+from lockflight.policy.environments.rollback import RollbackOrder, follows_history, order_of_promotion
 from lockflight.policy.environments.settings import drift_mode
 from lockflight.policy.environments.starting_point import lost_starting_point
 from lockflight.policy.environments.waves import (
@@ -45,7 +46,6 @@ from lockflight.policy.environments.waves import (
 )
 from lockflight.policy.gates import applies, may_read_secrets
 from lockflight.policy.live.manifest_comparison import Drift
-from lockflight.policy.plans.rollback import follows_history, order_of_promotion
 from lockflight.policy.scans.judgment import scan_questions, scan_rule
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.builds import config_bases
@@ -505,6 +505,7 @@ async def _read_bound_target(
     )
     if (order := order_of_promotion(snapshot)) is not None:
         allowed = _may_read_secrets(deps, snapshot, release, effective)
+        order = with_recorded_contents(deps, order, environment, target)
         plan = await plan_rollback(deps, order, release, environment, effective, secrets=allowed)
     is_under_change = effective.spec.change_control is not None and snapshot.change is not None
     if is_under_change or (isinstance(plan, Planned) and plan.plan.other_images):
@@ -683,6 +684,13 @@ async def _make_plan(
         )
     except PortError as error:
         return PlanProblem(reasons.CANNOT_EVALUATE, str(error))
+
+
+def with_recorded_contents(deps: Deps, order: RollbackOrder, environment: Environment, target: str) -> RollbackOrder:
+    """The rollback with what tells whether Helm's records are still those that Lockflight has stored."""
+    meta, names = environment.metadata, (each.helm_release for each in order.history.revisions)
+    ledger = live_objects.recorded_revisions(deps, meta.namespace, meta.name, environment.cluster, names, target)
+    return replace(order, contents=ledger.contents)
 
 
 def _may_read_secrets(deps: Deps, s: Snapshot, release: Release, effective: EffectiveEnvironment) -> bool:

@@ -6,7 +6,6 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from lockflight.api import reasons
-from lockflight.api.environment import Environment
 from lockflight.api.promotion import PlannedComponentStatus
 from lockflight.api.release import ChartComponent, Release
 from lockflight.policy.plans.approved_objects import pack_approval
@@ -17,7 +16,6 @@ from lockflight.policy.plans.secret_values import DeployedValues, pointer_of
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import Footprint, PlannedComponent, PlanProblem, Revision
 from lockflight.ports.helm import Recorded
-from lockflight.workflow.gather.live_objects import recorded_revisions
 from lockflight.workflow.plans.rendering import PlannedPart
 from lockflight.workflow.runtime.deps import Deps
 
@@ -48,11 +46,9 @@ class StoredRevision:
         return {"recorded": [self.revision.helm_release, self.revision.release_digest, self.revision.plan]}
 
 
-async def read_revision(
-    deps: Deps, environment: Environment, target: str, revision: Revision
-) -> StoredRevision | PlanProblem:
-    """The revision in the namespace ``target``."""
-    name, meta = revision.helm_release, environment.metadata
+async def read_revision(deps: Deps, target: str, revision: Revision, contents: str) -> StoredRevision | PlanProblem:
+    """The revision in the namespace ``target``. ``contents``: the digest of what Lockflight has stored, if known."""
+    name = revision.helm_release
     recorded = await deps.revision_cache.recorded(deps.helm, target, revision)
     footprint = await deps.revision_cache.footprint(deps.helm, deps.store, target, revision, deps.digest_key)
     if recorded is None or footprint is None:
@@ -65,8 +61,7 @@ async def read_revision(
         rows = (*promotion.status.components, *(row for wave in promotion.status.waves for row in wave.components))
         names = {row.name for row in rows if row.helm_release == name}
         planned = next((each for each in plan.components if each.name in names), None)
-    ledger = recorded_revisions(deps, meta.namespace, meta.name, environment.cluster, [name], target)
-    is_intact = ledger.contents.get((name, revision.revision), "") in ("", recorded.contents)
+    is_intact = not contents or recorded.has_contents(contents)
     return StoredRevision(revision, recorded, footprint, planned, (plan and plan.secrets_digest) or "", is_intact)
 
 

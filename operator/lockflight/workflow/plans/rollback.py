@@ -1,4 +1,4 @@
-"""The plan of a rollback: exactly what it applies. ``policy/plans/rollback.py`` says how that is decided.
+"""The plan of a rollback: exactly what it applies. ``policy/environments/rollback.py`` says how that is decided.
 
 A change and its promotion both get their plan here. The execution restores the revision of each component that
 ``Plan.rollback`` does not list as rendered.
@@ -16,13 +16,19 @@ from lockflight.api.deployer import tool_in
 from lockflight.api.environment import Environment
 from lockflight.api.release import WITHHELD, ChartComponent, Release
 from lockflight.api.rollbacks import RollbackWay, SecretsFate
+from lockflight.policy.environments.rollback import (
+    Return,
+    RollbackOrder,
+    returns_of,
+    running_before,
+    why_revisions_return,
+)
 from lockflight.policy.plans.adoption import withholds_secrets
 from lockflight.policy.plans.approved_objects import Objects
 from lockflight.policy.plans.cluster_scoped import defined_apis
 from lockflight.policy.plans.images import images_of
 from lockflight.policy.plans.immutable import kind_and_name
 from lockflight.policy.plans.release_values import by_path
-from lockflight.policy.plans.rollback import Return, RollbackOrder, returns_of, running_before, why_revisions_return
 from lockflight.policy.plans.secret_values import (
     DeployedValues,
     Leaves,
@@ -174,7 +180,8 @@ class _Planner:
         return components
 
     async def _read(self, revision: Revision) -> StoredRevision | PlanProblem:
-        return await read_revision(self._deps, self._environment, self._target, revision)
+        contents = self._order.contents.get((revision.helm_release, revision.revision), "")
+        return await read_revision(self._deps, self._target, revision, contents)
 
     async def _compare(self, part: ChartComponent, way: Return, stored: StoredRevision | None) -> _Component:
         """How the secret values of the revision to return to differ from those that run."""

@@ -5,8 +5,8 @@ Helm restores it, which needs neither a registry nor a Secret. Otherwise, the ea
 of that revision and the secret values that run, unless ``why_revisions_return`` objects, or the chart cannot be used.
 """
 
-from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.deployer import Tool
@@ -35,6 +35,8 @@ class RollbackOrder:
     """Its own change, not one that merely covers it."""
     undoing: Collection[str] = ()
     """The UIDs of the deployments whose change covers it."""
+    contents: Mapping[tuple[str, int], str] = field(default_factory=dict)
+    """By Helm release and revision: the digest of what Lockflight has stored."""
 
     @property
     def asks_for_earlier_secrets(self) -> bool:
