@@ -2207,8 +2207,8 @@ spec:
                       description: 'With Withdrawn: the person decides later, for the reason in comment. This is not final.'
                       type: boolean
                     generation:
-                      description: Generation that was decided on. Set automatically; any other value than the current
-                        one is refused.
+                      description: Generation that the decision is for. An approval names the current one, and may leave
+                        it out until an edit.
                       format: int64
                       type: integer
                     groups:
@@ -2223,8 +2223,8 @@ spec:
                       maxLength: 253
                       type: string
                     planDigest:
-                      description: Plan that was decided on. Set automatically; any other value than the current one is
-                        refused.
+                      description: Plan that the decision is for. An approval names the current one, and may leave it
+                        out until an edit or a new plan.
                       maxLength: 71
                       pattern: ^sha256:[0-9a-f]{64}$
                       type: string
@@ -3269,6 +3269,11 @@ spec:
                   type: object
                 maxItems: 1024
                 type: array
+              lastPlanDigest:
+                description: 'While there is no planDigest: the only one so far.'
+                maxLength: 71
+                pattern: ^sha256:[0-9a-f]{64}$
+                type: string
               leftBehind:
                 description: Copies that are still installed in a namespace or cluster from which their target has moved.
                 items:
@@ -3698,6 +3703,9 @@ spec:
                   type: object
                 maxItems: 1024
                 type: array
+              replanned:
+                description: 'True once it has had another plan: an approval has to name the planDigest.'
+                type: boolean
               returningValues:
                 description: The values that a rollback would bring back, for the last three earlier releases of each
                   application. A release that had today's values is not listed.

@@ -58,7 +58,7 @@ def _before_the_plan(world: World, who: str) -> None:
 def _while_the_plan_lags(world: World, who: str) -> None:
     change = world.planned()
     world.send("jo", "PATCH", change.path, {"spec": {"title": "Something else"}}, MERGE_PATCH)
-    world.append_entries(who, change, entry())
+    world.append_entries(who, change, entry() | world.version(change))
 
 
 def _an_older_generation(world: World, who: str) -> None:

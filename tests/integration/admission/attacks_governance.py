@@ -51,7 +51,7 @@ def _after_an_edit(**seen: object) -> Act:
 def _while_unseen(world: World, who: str) -> None:
     thing = rule(world)
     world.send("gov", "PATCH", thing.path, {"spec": EDITS["environments"]}, MERGE_PATCH)
-    world.append_entries(who, thing, entry())
+    world.append_entries(who, thing, entry() | world.version(thing))
 
 
 def _turn(world: World, who: str) -> None:
