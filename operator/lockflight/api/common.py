@@ -400,13 +400,13 @@ class Decision(Schema):
     groups: Groups = Field((), description="Groups of the user at that time. Stamped by the API server.")
     generation: int | None = Field(
         None,
-        description="Generation that the decision is for. An approval names the current one, and may leave it out "
-        "until an edit.",
+        description="Generation that the decision is for. Set automatically, except in the approval of an edited "
+        "change or rule.",
     )
     plan_digest: Digest | None = Field(
         None,
-        description="Plan that the decision is for. An approval names the current one, and may leave it out until an "
-        "edit or a new plan.",
+        description="Plan that the decision is for. Set automatically, except in the approval of a change or rule "
+        "after an edit or a new plan.",
     )
     deferred: bool | None = Field(
         None, description="With Withdrawn: the person decides later, for the reason in comment. This is not final."
