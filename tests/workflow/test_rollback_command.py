@@ -56,10 +56,11 @@ async def test_after_a_deployment_that_stopped_halfway_it_returns_to_what_that_b
     assert await roll_back(world) == {"1.0.0"}
 
 
-async def test_a_second_rollback_goes_further_back():
+async def test_a_second_rollback_only_goes_further_back_if_it_names_a_release():
     world = await ran("1.0.0", "1.1.0", "1.2.0", environment="integration")
     assert await roll_back(world, environment="integration") == {"1.1.0"}
-    assert await roll_back(world, environment="integration") == {"1.0.0"}
+    assert await roll_back(world, environment="integration") == {"1.1.0"}
+    assert await roll_back(world, "--to", "payments-1.0.0", environment="integration") == {"1.0.0"}
 
 
 async def test_nobody_is_asked_to_approve_a_rollback_across_a_migration():

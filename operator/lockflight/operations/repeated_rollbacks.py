@@ -77,14 +77,14 @@ def rolled_back_already(
     """
     names = {each.application for each in target.status.targets or target.status.removed_targets or ()}
     application = to.spec.application if to else application or (names.pop() if len(names) == 1 else None)
-    if application is None:
+    if application is None or target.is_unknown(application):
         return None
     running = None
     with suppress(CliError):
         running = runs_there(app, target, application)
     history = history_of(app, target, application, running)
     last = history.last_change()
-    if last is None or not last.rolls_back:
+    if last is None or not last.rolls_back or (running is None and last.spec.action is Action.ROLLBACK):
         return None
     status, is_complete = last.status, running is not None and running.components is None
     if status.phase is not Phase.SUCCEEDED and (has_ended(last) or last.spec.abort):

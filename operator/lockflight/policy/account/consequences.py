@@ -7,6 +7,7 @@ import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta, tzinfo
+from functools import cached_property
 from typing import Protocol
 
 from lockflight.api.changerequest import ChangeRequest
@@ -159,7 +160,7 @@ def _is_contained(fate: Fate, release: Release, releases: Mapping[str, Release],
     return fate.is_rolled_back and fate.release in releases and brings(release, fate.version, releases, running)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class _Target:
     """An order in its environment. Each method finds one kind of consequence."""
 
@@ -167,7 +168,6 @@ class _Target:
     around: Surroundings
     effective: EffectiveEnvironment
     environment: Environment
-    running: TargetStatus | None
     zone: tzinfo | None
 
     @classmethod
@@ -175,10 +175,16 @@ class _Target:
         effective = around.environments().get(order.environment)
         if effective is None or effective.environment is None:
             return None
-        rows = around.running(order.environment, order.application)
-        # If clusters differ, what matters is what the order replaces.
-        running = next((each for each in rows if each.release != order.release.metadata.name), next(iter(rows), None))
-        return cls(order, around, effective, effective.environment, running, zone)
+        return cls(order, around, effective, effective.environment, zone)
+
+    @cached_property
+    def running(self) -> TargetStatus | None:
+        """If clusters differ, what the order replaces. An ordinary change never asks, and so does not watch it."""
+        rows, own = (
+            self.around.running(self.order.environment, self.order.application),
+            self.order.release.metadata.name,
+        )
+        return next((each for each in rows if each.release != own), next(iter(rows), None))
 
     def _found(self, kind: Kind, message: str, command: str | None = None, release: str | None = None) -> Consequence:
         return _consequence(kind, self.around.stack, self.order.environment, message, command, release)
@@ -216,7 +222,7 @@ class _Target:
                 elif order.uninstalls:
                     effect = "the uninstall breaks it, unless it is rolled back first"
                 else:
-                    effect = "it has to go first, or get a release without that requirement"
+                    effect = "it cannot run without it, and has to go first, or get a release that can"
                 name, allowed = dependent.metadata.name, required_version(dependent, order.application)
                 message = f"{name} runs in {environment} and requires {order.application} {allowed}, so {effect}"
                 yield self._found(Kind.BREAKS_DEPENDENT, message, self._same_for(application, environment), name)
@@ -246,11 +252,10 @@ class _Target:
 
     def other_regions(self) -> Iterator[Consequence]:
         """Where production keeps the release that a rollback, a removal, or an emergency fix takes away."""
-        order, name = self.order, self.running.release if self.running else None
-        is_planned = order.action is Action.DEPLOY and not order.is_emergency
-        stays = order.result is not None and order.result.metadata.name == name
-        if name is None or is_planned or stays:
+        order = self.order
+        if (order.action is Action.DEPLOY and not order.is_emergency) or self.running is None or self._only_values:
             return
+        name = self.running.release
         for other in _other_productions(self.around, order.environment):
             rows = self.around.running(other, order.application) if other not in order.also_in else ()
             if all(each.release != name for each in rows):
