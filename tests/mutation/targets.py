@@ -63,7 +63,6 @@ ONLY_ADVICE = (
     "operations/permissions.py",
     "operations/reading.py",
     "admission/__main__.py",
-    "admission/null_values.py",
 )
 """Modules among these that only explain, warn, or show. They let nothing through, and delete and record nothing."""
 

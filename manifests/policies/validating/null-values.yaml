@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: lockflight
   annotations:
-    lockflight.dev/about: Warns if client-side apply has dropped a null from Helm values. It refuses nothing.
+    lockflight.dev/about: Refuses a client-side apply that drops a null from Helm values.
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -30,6 +30,7 @@ spec:
         oldObject == null
         || oldObject.metadata.?annotations[?'kubectl.kubernetes.io/last-applied-configuration'].orValue('') != object.metadata.?annotations[?'kubectl.kubernetes.io/last-applied-configuration'].orValue('')
       )
+      && !(request.?options.?fieldManager.orValue('') in ['kubectl-create', 'kubectl-replace', 'kubectl-edit', ''])
   - name: unless-restoring
     expression: |-
       !(
@@ -39,21 +40,48 @@ spec:
         && !authorizer.group('lockflight.dev').resource('backups').check('lockflight-canary').allowed()
       )
   variables:
-  - name: applied
+  - name: newApplied
     expression: |-
-      object.metadata.?annotations[?'kubectl.kubernetes.io/last-applied-configuration'].orValue('').replace('\\\\', '').replace('\\"', '')
-  - name: wanted
+      object == null ? ''
+      : object.metadata.?annotations[?'kubectl.kubernetes.io/last-applied-configuration'].orValue('').replace('\\\\', '').replace('\\"', '')
+  - name: newValues
     expression: |-
-      size(variables.applied) > 100000 ? variables.applied.matches('"values":[{].*":null')
-      : variables.applied.matches('"values":[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}])*[}])*[}])*[}])*[}])*[}])*[}])*[}])*[}])*[}])*[}]|[{])*:null')
-  - name: stored
+      size(variables.newApplied) > 100000 ? variables.newApplied.findAll('"values":[{].*":null')
+      : variables.newApplied.findAll('"values":[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}])*[}])*[}])*[}])*[}])*[}])*[}])*[}])*[}])*[}])*[}]|[{])*:null')
+  - name: newWanted
     expression: |-
-      '%s'.format([object.spec]).replace('\\\\', '').replace('\\"', '').matches('": ?null')
+      variables.newValues.join(',').replace('": null', '":null').findAll('"[^"]*":null')
+  - name: newStored
+    expression: |-
+      object == null ? []
+      : '%s'.format([object.spec]).replace('\\\\', '').replace('\\"', '').replace('": null', '":null').findAll('"[^"]*":null')
+  - name: oldApplied
+    expression: |-
+      oldObject == null ? ''
+      : oldObject.metadata.?annotations[?'kubectl.kubernetes.io/last-applied-configuration'].orValue('').replace('\\\\', '').replace('\\"', '')
+  - name: oldValues
+    expression: |-
+      size(variables.oldApplied) > 100000 ? variables.oldApplied.findAll('"values":[{].*":null')
+      : variables.oldApplied.findAll('"values":[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}]|[{](?:"[^"]*"|[^"{}])*[}])*[}])*[}])*[}])*[}])*[}])*[}])*[}])*[}])*[}]|[{])*:null')
+  - name: oldWanted
+    expression: |-
+      variables.oldValues.join(',').replace('": null', '":null').findAll('"[^"]*":null')
+  - name: oldStored
+    expression: |-
+      oldObject == null ? []
+      : '%s'.format([oldObject.spec]).replace('\\\\', '').replace('\\"', '').replace('": null', '":null').findAll('"[^"]*":null')
+  - name: lostBefore
+    expression: |-
+      size(variables.oldWanted) > 500 ? variables.oldWanted
+      : variables.oldWanted.filter(each, !(each in variables.oldStored))
+  - name: excused
+    expression: variables.newStored + variables.lostBefore
   validations:
-  - expression: '!variables.wanted || variables.stored'
+  - expression: |-
+      size(variables.newWanted) <= size(variables.excused)
+      && (size(variables.excused) > 500 || variables.newWanted.all(each, each in variables.excused))
     messageExpression: |-
-      'kubectl apply has dropped null from the Helm values, so the chart keeps the default that null would remove: use kubectl apply --server-side, or ServerSideApply=true in Argo CD'
-      + (request.resource.resource == 'releases' ? ', with a new version of the Release' : '')
+      'kubectl apply drops null from Helm values, so the chart would keep the default that null removes: use kubectl apply --server-side, or the sync option ServerSideApply=true in Argo CD'
     message: refused by lockflight-null-values
     reason: Invalid
 ---
@@ -64,8 +92,8 @@ metadata:
   labels:
     app.kubernetes.io/part-of: lockflight
   annotations:
-    lockflight.dev/about: Warns if client-side apply has dropped a null from Helm values. It refuses nothing.
+    lockflight.dev/about: Refuses a client-side apply that drops a null from Helm values.
 spec:
   policyName: lockflight-null-values
   validationActions:
-  - Warn
+  - Deny

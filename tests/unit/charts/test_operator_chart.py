@@ -229,9 +229,7 @@ def test_every_policy_has_a_binding_that_denies() -> None:
         assert names(objects, kind) == names(objects, kind + "Binding") - {"lockflight-guard-audit"}
     guards = {f"lockflight-{name}" for name in ("guard", "guard-audit", "guard-root", "controller-accounts")}
     bindings = [o for o in objects if o["kind"] == "ValidatingAdmissionPolicyBinding"]
-    (advice,) = (b for b in bindings if b["metadata"]["name"] == "lockflight-null-values")
-    assert advice["spec"]["validationActions"] == ["Warn"]
-    everywhere = [b["spec"] for b in bindings if b is not advice and b["metadata"]["name"] not in guards]
+    everywhere = [b["spec"] for b in bindings if b["metadata"]["name"] not in guards]
     assert all(spec["validationActions"] == ["Deny"] and "matchResources" not in spec for spec in everywhere)
 
 

@@ -22,7 +22,7 @@ DESCRIPTIONS = ("help", "description", "epilog")
 """Arguments that describe an option or a field. Commands in them are checked by test_commands.py."""
 MENTIONS = {
     "admission/guard.py": ("use kubectl apply --server-side",),
-    "admission/null_values.py": ("kubectl apply has dropped", "use kubectl apply --server-side"),
+    "admission/null_values.py": ("kubectl apply drops", "use kubectl apply --server-side"),
     "admission/people.py": ("(WHY to|to one) lockflight attest", "without it: kubectl lockflight -n x1"),
     "admission/protection.py": ("^'kubectl -n x1 patch '$",),
     "insight/documents/cover.py": (r"\(lockflight audit [a-z-]+\)",),
