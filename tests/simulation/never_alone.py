@@ -81,6 +81,10 @@ NEVER_ALONE = {
     "No history copies a withheld value, or deploys until the adopted revision is gone.": _of(
         Binding="SecretWithheld StartingPointLost"
     ),
+    "In each history, values stand under the right names, and fixes change and keep them.": _of(
+        Binding="FixChangesNothing SecretsOverlap ValuesDropped ValuesForManifests ValuesForUnknownApplication "
+        "ValuesForUnknownEnvironment ValuesFromInBaseline"
+    ),
     "No target moves.": _of(Binding="TargetMoved"),
     "Nobody damages an audit record.": _of(Evidence="RecordUnreadable", RollbackPlan="RecordUnreadable"),
     "No action makes this mistake.": _of(

@@ -39,11 +39,6 @@ def running(fake: FakeWorld, application: str) -> Any:
     return fake.helm.deployed(fake.target("integration"), f"{application}-app").values.get("db")
 
 
-async def overlap(fake: FakeWorld) -> str:
-    conditions = (await fake.status("Environment", "integration"))["conditions"]
-    return "".join(each["message"] for each in conditions if each["type"] == "SecretsOverlap")
-
-
 async def test_each_gets_its_own_as_an_exact_string_that_nothing_shows(fake: FakeWorld) -> None:
     await prepare(fake, applications=OWN)
     for name, password in PASSWORDS.items():
@@ -54,7 +49,6 @@ async def test_each_gets_its_own_as_an_exact_string_that_nothing_shows(fake: Fak
     shown = await everything(fake)
     assert "admin=true" not in shown
     assert PASSWORDS["ledger"] not in shown
-    assert not await overlap(fake)
 
 
 async def test_its_own_sources_override_the_shared_ones(fake: FakeWorld) -> None:
@@ -62,7 +56,6 @@ async def test_its_own_sources_override_the_shared_ones(fake: FakeWorld) -> None
     await prepare(fake, applications=OWN, valuesFrom=[source("all"), source("all", r"db.ca\.crt")])
     await deploy(fake, "ledger")
     assert running(fake, "ledger") == {"password": PASSWORDS["ledger"], "ca.crt": "shared"}
-    assert not await overlap(fake)
 
 
 async def test_claiming_a_rename_brings_no_secret_along(fake: FakeWorld) -> None:
@@ -125,20 +118,3 @@ async def test_the_end_of_a_hold_keeps_the_sources(fake: FakeWorld) -> None:
     assert '{"ledger":{"hold":null}}' in str(await fake.status("Promotion", promotion))
     await jo(fake, "unhold --env integration --application ledger")
     assert running(fake, "ledger") == {"password": PASSWORDS["ledger"]}
-
-
-async def test_shared_secrets_with_the_same_value_get_a_warning_before_any_deployment(fake: FakeWorld) -> None:
-    await prepare(fake, valuesFrom=[source(name) for name in PASSWORDS])
-    await fake.release("1.0.0")
-    await fake.settle()
-    assert not await overlap(fake)
-    await fake.release("1.0.0", name="ledger-1.0.0", application="ledger")
-    await fake.settle()
-    assert "all get db.password from Secret ledger key password, which overrides Secret payments" in await overlap(fake)
-    assert "SecretsOverlap" in repr(vars(fake.events))
-
-    await deploy(fake, "payments", "1.1.0")
-    assert running(fake, "payments") == {"password": PASSWORDS["ledger"]}
-    await fake.edit("Environment", "integration", valuesFrom=[], applications=OWN)
-    await fake.settle()
-    assert not await overlap(fake)

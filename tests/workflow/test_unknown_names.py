@@ -91,15 +91,15 @@ def warnings(company):
     }
 
 
-async def test_approvers_see_values_for_a_misspelled_environment_and_may_still_approve(company):
-    release = await company.tested("1.1.0", environments={"prodution": {"values": {"host": "db"}}})
+async def test_a_misspelled_environment_that_stops_nothing_gets_a_warning(company):
+    entries = {"prodution": {"values": {"host": "db"}}, "uat": {}, "production": {}}
+    release = await company.tested("1.1.0", environments=entries)
     await company.ask("chg", release, "HelmRollback")
     await company.settle()
     said = "spec.environments: environment prodution does not exist (did you mean production?)"
-    assert warnings(company) == {release: said, "chg": f"release {release}: {said}"}
-    assert company.events.reasons.count("NameUnknown") == 2
+    assert warnings(company) == {release: said}
+    assert company.events.reasons.count("NameUnknown") == 1
     assert "no known obstacles in any" not in str(await company.raw("Release", release))
-    assert said in " ".join((await company.run(BOARD[0], "approve chg --role cab")).split())
 
 
 async def test_the_approvers_of_an_edit_and_process_check_are_told(company):

@@ -708,7 +708,9 @@ class ChangeRequestStatus(Schema):
         (), description="Freezes during the schedule from which the change is not exempt."
     )
     obstacles: Annotated[tuple[ClosedGate, ...], Field(max_length=MAX_OBSTACLES)] = Field(
-        (), description="For an emergency that has not begun: the gates that its approval does not open."
+        (),
+        description="Until it begins: the gates that its approval does not open. Except for an emergency, only what "
+        "gate Binding says about values.",
     )
     consequences: Consequences | None = Field(
         None,
@@ -773,7 +775,7 @@ class ChangeRequestStatus(Schema):
         None, description="The command that confirms the first of unmetConditions."
     )
     undoes: UndoneFixes | None = Field(
-        None, description="The fixes that production would lose. Kept once the change was carried out there."
+        None, description="The fixes and values that production would lose. Kept once the change was carried out there."
     )
     how_to_accept_loss: Annotated[str, Field(max_length=4096)] | None = Field(
         None, description="The command that accepts the losses in undoes for which the change waits."

@@ -463,7 +463,10 @@ class ApplicationValues(Schema):
     """Configuration and hold for one application."""
 
     model_config = rules(
-        Cel("has(self.values) || has(self.valuesFrom) || has(self.hold)", "an entry needs values, valuesFrom or hold")
+        Cel(
+            "has(self.values) || has(self.valuesFrom) || has(self.hold)",
+            "an entry needs values, valuesFrom or hold: for an empty one, write values: {}",
+        )
     )
 
     values: Values | None = Field(None, description="Helm values. They override the values of the environment.")

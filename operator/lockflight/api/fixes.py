@@ -101,13 +101,17 @@ class ApplicationFixes(Schema):
 
 
 class UndoneFix(Schema):
-    """A fix that production would lose. With route Rollback, it is a rollback that the release may undo."""
+    """A fix that production would lose, a rollback that the release may undo, or values that a chart would not get."""
 
     environment: FixName = Field(description="Name of the environment; in a bulk change, as STACK/ENVIRONMENT.")
     fix: FixName = Field(
-        description="The Release of the fix, or rollback-of-RELEASE. An approver accepts its loss by this name."
+        description="The Release of the fix, rollback-of-RELEASE, values-of-RELEASE, or effect-of-RELEASE. An approver "
+        "accepts its loss by this name."
     )
     route: RouteKind
+    reason: Annotated[str, Field(max_length=64)] | None = Field(
+        None, description="Only for values that a chart would not get: the reason of gate Binding."
+    )
     message: Annotated[str, Field(max_length=MAX_UNDONE_TEXT)] = Field(description="What would be lost.")
     accepted_by: ObjectName | None = Field(None, description="Person who has accepted the loss.")
     roles: Annotated[tuple[Label, ...], Field(max_length=32)] | None = Field(

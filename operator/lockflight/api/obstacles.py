@@ -1,4 +1,4 @@
-"""What would still hold an emergency after its approval."""
+"""What would still hold a change after its approval."""
 
 from typing import Annotated
 
@@ -26,7 +26,7 @@ class BlockingFreeze(Schema):
 
 
 class ClosedGate(Schema):
-    """A gate that the approval of an emergency does not open."""
+    """A gate that the approval of a change does not open."""
 
     environment: ObjectName = Field(description="Name of the environment.")
     gate: Annotated[str, Field(max_length=32)] = Field(description="Name of the gate.")

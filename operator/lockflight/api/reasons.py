@@ -13,7 +13,6 @@ APPROVED = "Approved"
 AUTHORIZED = "Authorized"
 BASE_CHANGED = "BaseChanged"
 CONFIGURATION_PENDING = "ConfigurationPending"
-SECRETS_OVERLAP = "SecretsOverlap"
 ADMISSION_ENFORCED = "AdmissionEnforced"
 LIVE_OBJECTS_MATCH = "LiveObjectsMatch"
 DRIFTED = "Drifted"
@@ -126,6 +125,23 @@ SECRET_WITHHELD = "SecretWithheld"  # noqa: S105
 STARTING_POINT_LOST = "StartingPointLost"
 IMMUTABLE_FIELD = "ImmutableField"
 DELETES_DATA = "DeletesData"
+VALUES_FOR_UNKNOWN_ENVIRONMENT = "ValuesForUnknownEnvironment"
+VALUES_FOR_UNKNOWN_APPLICATION = "ValuesForUnknownApplication"
+VALUES_FOR_MANIFESTS = "ValuesForManifests"
+VALUES_FROM_IN_BASELINE = "ValuesFromInBaseline"
+SECRETS_OVERLAP = "SecretsOverlap"
+VALUES_DROPPED = "ValuesDropped"
+FIX_CHANGES_NOTHING = "FixChangesNothing"
+VALUES_OVERRIDDEN = "ValuesOverridden"
+LOST_VALUES = (
+    VALUES_FOR_UNKNOWN_ENVIRONMENT,
+    VALUES_FOR_UNKNOWN_APPLICATION,
+    VALUES_FOR_MANIFESTS,
+    VALUES_FROM_IN_BASELINE,
+    SECRETS_OVERLAP,
+    VALUES_DROPPED,
+    FIX_CHANGES_NOTHING,
+)
 CLAIMED_BY_OTHER_APPLICATION = "ClaimedByOtherApplication"
 NO_LONGER_MANAGED = "NoLongerManaged"
 TARGET_MOVED = "TargetMoved"
@@ -497,7 +513,6 @@ ACCEPTING_RELEASES = "AcceptingReleases"
 BASELINE = "Baseline"
 BASE_UNCHANGED = "BaseUnchanged"
 BREAK_GLASS_OPEN = "BreakGlassOpen"
-SHARED_BY_APPLICATIONS = "SharedByApplications"
 CONFIGURATION_CHANGED = "ConfigurationChanged"
 HELD = "Held"
 RESOLVED = "Resolved"

@@ -126,7 +126,7 @@ _accept_loss_option = click.option(
     "accepts_loss_of",
     metavar="NAME",
     multiple=True,
-    help="Accept this lost fix, undone rollback, or rejected sign-off. Can be repeated.",
+    help="Accept this lost fix, loss of values, undone rollback, or rejected sign-off. Can be repeated.",
 )
 _take_back_option = click.option(
     "--take-back",
@@ -304,8 +304,9 @@ def _decide_on_change(app: App, subject: Subject, decision: Decision, options: D
     change = change_of(subject.matter) if written and decision == APPROVED and subject.matter else None
     # An approval is all that a rollback asks for.
     if change is not None and (waiting := [each for each in awaiting_acceptance(change) if not each.is_rollback]):
+        loss = "values" if all(each.reason for each in waiting) else "a fix"
         output.note(
-            f"! this does not accept the loss of a fix, for which it still waits: {accept_command(change, waiting)}"
+            f"! this does not accept the loss of {loss}, for which it still waits: {accept_command(change, waiting)}"
         )
     if change is not None and subject.matter is not None and (rejections := rejections_to_accept(subject.matter)):
         command = app.command(approve_arguments(change, accept_options(rejections)))

@@ -38,13 +38,17 @@ class WhatRuns:
         self.production = [each for each in self._environments if each.spec.tier is Tier.PRODUCTION]
 
     @cached_property
-    def rules(self) -> Mapping[str, EnvironmentSpec]:
-        """Those of each environment, with its baseline."""
+    def stack(self) -> StackObjects:
+        """The environments with their baselines, and the releases."""
         app, objects = self._app, list(self._environments)
         with suppress(ForbiddenError):
             objects += list_all(app, Environment, app.root) if objects and app.root != app.namespace else ()
-        effective = StackObjects(app.namespace, app.root, objects, app.now()).effective_environments
-        return {name: each.spec for name, each in effective.items()}
+        return StackObjects(app.namespace, app.root, (*objects, *(self._all or {}).values()), app.now())
+
+    @cached_property
+    def rules(self) -> Mapping[str, EnvironmentSpec]:
+        """Those of each environment, with its baseline."""
+        return {name: each.spec for name, each in self.stack.effective_environments.items()}
 
     @cached_property
     def running(self) -> Mapping[str, Release]:

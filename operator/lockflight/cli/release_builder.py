@@ -21,8 +21,8 @@ from lockflight.cli.objects import first_problem
 from lockflight.cli.release_base import WhatRuns
 from lockflight.cli.release_names import with_inherited_names
 from lockflight.cli.release_options import Content
-from lockflight.cli.release_review import review
-from lockflight.cli.release_settings import overridden_settings, with_settings
+from lockflight.cli.release_review import check_values, review
+from lockflight.cli.release_settings import with_settings
 from lockflight.cli.release_source import read_surroundings, scope, source
 from lockflight.cli.releasespec import (
     Origin,
@@ -99,7 +99,7 @@ def build_release(app: App, request: ReleaseRequest) -> PlannedRelease:
         raise click.UsageError(first_problem(error)) from error
     release = Release(metadata=Meta(name=request.name, namespace=app.namespace), spec=spec)
     if runs.existing(version) is None:
-        _check_settings(app, release, runs, content, is_only_values=base is not None and not content.has_charts)
+        check_values(app, release, runs, request.repairs, may_drop=content.drop_values)
         review(app, release, runs, base)
         if origin.hotfix_of and not content.has_charts and not request.repairs:
             _refuse_dead_end(app, release, runs.production)
@@ -213,16 +213,6 @@ def _marked(spec: ReleaseSpec, content: Content, runs: WhatRuns, base: Release |
 
 def _inheritable(spec: ReleaseSpec) -> object:
     return [part.values for part in spec.parts()], spec.dump().get("environments"), spec.data()
-
-
-def _check_settings(app: App, release: Release, runs: WhatRuns, content: Content, *, is_only_values: bool) -> None:
-    """Warn of each ``--set`` that a chart would not get. Raises CliError if a fix depends on it in production."""
-    for name, path in overridden_settings(release, (*content.json_settings, *content.settings), runs.rules):
-        problem = f"--set {path} has no effect in {name}, because the Environment overrides that value"
-        if is_only_values and runs.rules[name].tier is Tier.PRODUCTION:
-            advice = "change it in the Environment and promote the running release again, or set it only for others"
-            raise CliError(problem, advice=f"{advice} with --set ENV:{path}=VALUE")
-        app.note(f"! {problem}")
 
 
 def _refuse_dead_end(app: App, hotfix: Release, production: Sequence[Environment]) -> None:

@@ -43,6 +43,7 @@ class Content:
     take_over: bool
     current_images: bool = False
     irreversible: bool = False
+    drop_values: bool = False
     from_git: bool
     plain_http: bool
     helm: str
@@ -95,6 +96,11 @@ _OPTIONS: Final[Sequence[Callable[[Callable[..., None]], Callable[..., None]]]] 
         "--irreversible",
         is_flag=True,
         help="It cannot be rolled back, such as with a schema migration. A fix of one that has failed inherits this.",
+    ),
+    click.option(
+        "--drop-values",
+        is_flag=True,
+        help="Create a fix although it drops values that run. An approver then has to accept that loss.",
     ),
     click.option("--includes", metavar="HOTFIX", multiple=True, help="A hotfix that this release contains; repeat."),
     click.option(

@@ -1,22 +1,73 @@
 """What the author of a release has to know before it is created: what it loses, and what it keeps unexpectedly."""
 
 from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import replace
 
+from lockflight.api import reasons
 from lockflight.api.common import Tier
+from lockflight.api.environment import Environment
 from lockflight.api.release import WITHHELD, Release, ReleaseSpec, ReleaseType
 from lockflight.cli.app import App
+from lockflight.cli.objects import list_all
 from lockflight.cli.release_base import WhatRuns
-from lockflight.operations.errors import CliError
+from lockflight.cli.values import read_source
+from lockflight.operations.errors import CliError, ForbiddenError
 from lockflight.policy.changes.inheritance import counterparts
 from lockflight.policy.changes.losses import describe_losses
+from lockflight.policy.changes.lost_values import lost_values, sources_to_read
 from lockflight.policy.plans.release_values import by_path, selects_image, values_in
 from lockflight.policy.plans.values import merge_layers
+from lockflight.policy.terms.lost_values import LostValues
 from lockflight.policy.terms.references import unknown_environments
+from lockflight.policy.terms.versions import runs_higher_version
+from lockflight.workflow.gather.value_layers import layers_of
+
+
+def check_values(app: App, release: Release, runs: WhatRuns, repairs: Environment | None, *, may_drop: bool) -> None:
+    """Raise CliError for values that a chart would not get, if the author can avoid that, and it is certain.
+
+    What is wrong in an Environment costs no version, and the operator reports it in the release's obstacles.
+    """
+    for environment, lost in _lost_values(app, release, runs):
+        is_beside_the_point = (
+            repairs is not None
+            and environment.spec.tier is Tier.PRODUCTION
+            and environment.metadata.name != repairs.metadata.name
+        )
+        is_meant = may_drop and lost.reason == reasons.VALUES_DROPPED
+        if lost.unless and lost.is_slip:
+            app.note(f"! {lost.problem}, unless they are in {lost.unless}, which you cannot read")
+        elif lost.is_slip and not (is_beside_the_point or is_meant):
+            or_drop = "; or give --drop-values, and have an approver accept that"
+            advice = lost.step.what + (or_drop if lost.reason == reasons.VALUES_DROPPED else "")
+            raise CliError(lost.problem, advice=advice)
+        elif lost.reason == reasons.VALUES_OVERRIDDEN:
+            app.note(f"! {lost.message}")
+
+
+def _lost_values(app: App, release: Release, runs: WhatRuns) -> Iterator[tuple[Environment, LostValues]]:
+    """With the layers that the person may read, production first."""
+    stack = runs.stack
+    if not stack.effective_environments.keys() >= (release.spec.environments or {}).keys():
+        # The name may be that of an environment in another stack.
+        with suppress(ForbiddenError):
+            for each in list_all(app, Environment, None):
+                stack.store.put(each)
+    for effective in sorted(stack.effective_environments.values(), key=lambda each: -each.spec.tier.rank):
+        environment = effective.environment
+        if environment is None or effective.spec.retired or runs_higher_version(environment, release):
+            continue
+        layers, read = layers_of(stack, release, environment, effective), {}
+        for source in sources_to_read(layers) if layers.is_fix else ():
+            with suppress(CliError):
+                read[source] = read_source(app, source)
+        yield from ((environment, each) for each in lost_values(replace(layers, sources=read)))
 
 
 def review(app: App, release: Release, runs: WhatRuns, base: Release | None) -> None:
     """Print the warnings. Raises CliError if a fix would lack a secret in production."""
-    warnings = describe_losses(release, runs.running, runs.rules, is_fix=base is not None)
+    warnings = describe_losses(release, runs.running, runs.stack.effective_environments, is_urgent=base is not None)
     warnings += filter(None, [unknown_environments(release, runs.rules)])
     if base is not None:
         app.note(f"{release.metadata.name} starts from {base.metadata.name}")

@@ -2,13 +2,12 @@
 
 import json
 import re
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Sequence
 from typing import Any, Final
 
 import click
 
-from lockflight.api.environment import EnvironmentSpec
-from lockflight.api.release import ChartComponent, EnvironmentValues, Release, ReleaseSpec
+from lockflight.api.release import ChartComponent, EnvironmentValues, ReleaseSpec
 from lockflight.policy.plans.release_values import (
     ValuePath,
     by_path,
@@ -19,7 +18,6 @@ from lockflight.policy.plans.release_values import (
     with_value,
     yielding,
 )
-from lockflight.policy.plans.values import merge_layers, parse_source
 from lockflight.policy.plans.values_file import PRINTED_WITH_EXPONENT, read_values_file, write_values_file
 
 FORM: Final = "[[ENV][/COMPONENT]:]PATH=VALUE"
@@ -57,23 +55,6 @@ def with_settings(
     return spec
 
 
-def overridden_settings(
-    release: Release, given: Sequence[str], rules: Mapping[str, EnvironmentSpec]
-) -> Iterator[tuple[str, str]]:
-    """The environment and the path of each setting of ``release`` that an Environment's own value replaces.
-
-    The author need not be allowed to read ConfigMaps and Secrets, so of those, only a ``targetPath`` counts.
-    """
-    for setting in filter(None, map(_SETTING.fullmatch, given)):
-        part, path, place = _subject(release.spec, setting)
-        for name, spec in rules.items():
-            targeted = (each for each in spec.sources(release.spec.application) if each.target_path)
-            external = [(each.title, parse_source(each, each.title, each.title, 0)) for each in targeted]
-            gets = by_path(merge_layers(release, part, name, spec, external).values)
-            if place in (None, name) and gets.get(path) != by_path(values_in(release.spec, part, name)).get(path):
-                yield name, setting["path"]
-
-
 def _subject(spec: ReleaseSpec, setting: re.Match[str]) -> tuple[ChartComponent, ValuePath, str | None]:
     """The component, the path, and the environment, which is None for all."""
     path = tuple(key.replace("\\.", ".") for key in re.findall(_KEY, setting["path"]))
@@ -91,10 +72,8 @@ def _with_setting(
         if environments and place not in environments:
             msg = f"there is no environment {place}: use one of {', '.join(sorted(environments))}, or /COMPONENT"
             raise click.UsageError(msg)
-        own = entries.get(place, EnvironmentValues())
-        layers = component_layers(own)
-        layers[part.name] = with_value(layers.get(part.name), path, value)
-        return spec.with_fields(environments=entries | {place: from_layers(own.values, layers)})
+        own = _with_own(entries.get(place, EnvironmentValues()), part, path, value)
+        return spec.with_fields(environments=entries | {place: own})
     if not setting["environment"] and not selects_image(path) and any(each != before[0] for each in before):
         rest = f"/{part.name}:{setting['path']}=VALUE"
         msg = f"it differs by environment: write ENV{rest} for one, or '{_EVERYWHERE}{rest}' for all"
@@ -104,8 +83,19 @@ def _with_setting(
         for each in spec.components or spec.parts()
     )
     is_alone = len(spec.parts()) == 1
-    entries = {name: yielding(own, part.name, {path: value}, is_alone=is_alone) for name, own in entries.items()}
+    # If an environment merely fell back to an unchanged value for all, that would look as if its own was forgotten.
+    is_unchanged = by_path(part.values or {}).get(path, ...) == value
+    for name, own in entries.items():
+        had_own = by_path(values_in(spec, part, name)).get(path, value) != value
+        entries[name] = yielding(own, part.name, {path: value}, is_alone=is_alone)
+        if is_unchanged and had_own and spec.based_on:
+            entries[name] = _with_own(entries[name], part, path, value)
     return spec.with_fields(chart=None, components=components, environments=entries or None)
+
+
+def _with_own(own: EnvironmentValues, part: ChartComponent, path: ValuePath, value: Any) -> EnvironmentValues:
+    layers = component_layers(own)
+    return from_layers(own.values, layers | {part.name: with_value(layers.get(part.name), path, value)})
 
 
 def _component(spec: ReleaseSpec, name: str | None) -> ChartComponent:

@@ -122,7 +122,7 @@ class _Reader:
         refs = {
             (e.metadata.namespace, r.name, r.key)
             for e in environments
-            for r in e.spec.values_from
+            for r in e.spec.sources()
             if r.kind == "ConfigMap" and r.target_path is None
         }
         texts = {}

@@ -59,7 +59,7 @@ def values_of(app: App, release: Release, environment: Environment, root: str) -
         if ref.kind == "Secret":
             secrets.add(name)
         try:
-            external.append((name, _read_source(app, ref, name)))
+            external.append((name, read_source(app, ref)))
         except CliError as error:
             unread.append(f"{name}: {error.message}")
     components = {
@@ -85,8 +85,8 @@ def displayable(value: Any, source: str, secrets: frozenset[str]) -> Any:
     return canonical_digest(value)[:19] + "…" if source in secrets else value
 
 
-def _read_source(app: App, ref: ValuesSource, name: str) -> Mapping[str, Any]:
-
+def read_source(app: App, ref: ValuesSource) -> Mapping[str, Any]:
+    """The values in an entry of ``valuesFrom``. Raises CliError."""
     config = app.api.config(ref.kind, app.namespace, ref.name)
     text = (config.get("data") or {}).get(ref.key)
     try:
@@ -98,7 +98,7 @@ def _read_source(app: App, ref: ValuesSource, name: str) -> Mapping[str, Any]:
         if content is None:
             msg = f"it has no key {ref.key}"
             raise CliError(msg)
-        return parse_source(ref, content, name, _MAX_BYTES)
+        return parse_source(ref, content, ref.title, _MAX_BYTES)
     except SourceError as error:
         raise CliError(error.problem.message) from None
     except binascii.Error:

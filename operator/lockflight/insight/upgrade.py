@@ -24,6 +24,7 @@ from lockflight.insight.upgrade_fixes import waiting_releases
 from lockflight.insight.upgrade_stops import WiderStop, new_waits, wider_stops
 from lockflight.insight.upgrade_tickets import ticket_concerns
 from lockflight.insight.upgrade_trains import new_times
+from lockflight.insight.upgrade_values import waits_for_values
 from lockflight.policy.analysis.reach import LONG_RANGE
 from lockflight.policy.analysis.rules import SHORTEN_RANGE, waits_for_ranges
 from lockflight.policy.approvals.failures import legacy_evidence, standing_failures
@@ -132,6 +133,8 @@ def findings(installation: Installation, version: str, now: datetime) -> list[Fi
             found += _undone_fixes(namespace, root, [*objects, *shared], now) if namespace != root else ()
             whole = StackObjects(namespace, root, [*objects, *shared], now)
             found += map(_needs_attention, (*new_waits(whole), *failure_concerns(whole)))
+            targets = installation.namespaces.get(namespace, ())
+            found += map(_needs_attention, waits_for_values(whole, targets, installation.values_files))
         found += _older_stack_chart(namespace, objects, root, version)
         found += _standing_failures(objects)
         found += _exchanged_changes(namespace, objects, shared)

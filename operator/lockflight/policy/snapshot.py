@@ -34,6 +34,7 @@ from lockflight.policy.terms.baselines import calendar_namespaces
 from lockflight.policy.terms.companions import Companions
 from lockflight.policy.terms.helm_history import replaced_revisions
 from lockflight.policy.terms.incidents import OpenIncident
+from lockflight.policy.terms.lost_values import LostValues
 from lockflight.policy.terms.plan import Footprint, Plan, PlanProblem, Ref, Revision, short_digest, version_label
 from lockflight.policy.terms.progress import start_order
 from lockflight.policy.terms.rights import Rights, Signature
@@ -409,6 +410,8 @@ class Snapshot(_WithAnswers):
     """The content that has reached UAT under the version of the release. Only the operator knows it."""
     claimed_objects: PlanProblem | None = None
     """Before the deployment: why the release cannot take over objects that it asks for."""
+    lost_values: tuple[LostValues, ...] | PlanProblem = field(default=(), kw_only=True)
+    """Before a deployment: the values that a chart would not get. Only the operator knows them."""
     followed_change: ChangeRequest | None = None
     """The change in the promotion's spec.follows."""
     productions_ahead: tuple[EffectiveEnvironment, ...] = ()

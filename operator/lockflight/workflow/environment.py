@@ -93,7 +93,6 @@ from lockflight.workflow.live.configuration import (
     last_returning_values,
     next_configuration_check,
     report_pending_values,
-    with_overlap_condition,
 )
 from lockflight.workflow.live.unauthorized import break_glass_condition
 from lockflight.workflow.runtime.deps import Deps
@@ -160,7 +159,9 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
     queries = await metrics_condition(deps, environment, effective)
     if queries is not None and queries.status == "False":
         problems = (*problems, queries.message)
-    others = [each for each in environment.status.conditions if queries or each.type != reasons.METRICS_VALID]
+    # A stored status may have SecretsOverlap as a condition, which nothing keeps up to date.
+    outdated = (reasons.SECRETS_OVERLAP, *(() if queries else (reasons.METRICS_VALID,)))
+    others = tuple(each for each in environment.status.conditions if each.type not in outdated)
     rows, copies = current_targets_and_copies(deps, environment)
     left_behind = [each for each in copies if await _is_still_bound(deps, environment, each)]
     known = {row.application for row in rows}
@@ -194,7 +195,7 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
             {
                 "observed_generation": generation,
                 "conditions": merge(
-                    with_archive_condition(deps, environment, with_overlap_condition(deps, environment, others)),
+                    with_archive_condition(deps, environment, others),
                     [ready, *approved, *filter(None, [configured, admission, break_glass, held_up, trail, queries])],
                 ),
                 "inputs": entry_requirements(effective, calendar_of(deps, stack, effective)),

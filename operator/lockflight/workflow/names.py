@@ -15,7 +15,6 @@ from lockflight.api.environment import Environment
 from lockflight.api.kinds import Living
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.policy.changes.past import releases_of
 from lockflight.policy.changes.rest import is_moving
 from lockflight.policy.terms.references import ROLES, Named, describe_unknown, references_of, roles_in
 from lockflight.ports.errors import PortError
@@ -61,18 +60,8 @@ async def warn_of_unknown_names(deps: Deps, obj: Living, *, has_ended: bool) -> 
 
 async def _confirmed_warning(deps: Deps, obj: Living, previous: str) -> str:
     """A new warning never rests on remembered roles, because a role is often applied together with its rule."""
-    message = await _warning(deps, obj, _ROLES_KEPT_WHILE_WARNING if previous else _ROLES_KEPT)
-    return message if message in ("", previous) else await _warning(deps, obj, timedelta(0))
-
-
-async def _warning(deps: Deps, obj: Living, max_age: timedelta) -> str:
-    """A change also warns of the names in its releases, so that its approvers see them."""
-    texts = [await _describe(deps, obj, max_age)]
-    names = releases_of(obj) if isinstance(obj, ChangeRequest) else ()
-    for release in filter(None, (deps.store.get(Release, *each) for each in names)):
-        if text := await _describe(deps, release, max_age):
-            texts += [f"release {release.metadata.name}: {text}"]
-    return truncate("; ".join(filter(None, texts)))
+    message = await _describe(deps, obj, _ROLES_KEPT_WHILE_WARNING if previous else _ROLES_KEPT)
+    return message if message in ("", previous) else await _describe(deps, obj, timedelta(0))
 
 
 async def _describe(deps: Deps, obj: Living, max_age: timedelta) -> str:
@@ -95,7 +84,7 @@ async def _describe(deps: Deps, obj: Living, max_age: timedelta) -> str:
     # Most objects are right, and would otherwise be woken by each edit of any environment. A resync notices deletions.
     with deps.store.without_tracking():
         is_right = not describe_unknown(references, known) and bool(_environments(deps, namespace))
-    return "" if is_right else describe_unknown(references, known)
+    return "" if is_right else truncate(describe_unknown(references, known))
 
 
 def _environments(deps: Deps, namespace: str) -> list[Environment]:

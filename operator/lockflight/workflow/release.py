@@ -78,7 +78,7 @@ from lockflight.workflow.audit.release_record import (
 )
 from lockflight.workflow.change.assess import Assessment, assess
 from lockflight.workflow.change.data_obstacles import data_obstacles
-from lockflight.workflow.change.losses import warn_of_losses, with_losses
+from lockflight.workflow.change.losses import value_obstacles, warn_of_losses, with_losses
 from lockflight.workflow.change.rejections import keep_rejections
 from lockflight.workflow.change.route import with_route
 from lockflight.workflow.gather import rule_objects
@@ -130,13 +130,15 @@ async def set_promotable_condition(
     is_awaited = _follow_candidate(deps, release, effective_environments) or is_moving or release.status.in_use
     is_awaited = is_awaited or _has_open_change(deps, release)
     lacks = tuple(fix_obstacles(deps, release, environments, effective_environments)) if is_awaited or lacked else ()
-    state = hash((_promotable_inputs(release, environments), skipped, lacks))
+    of_values = await value_obstacles(deps, release, environments, effective_environments) if is_awaited else ()
+    state = hash((_promotable_inputs(release, environments), skipped, lacks, of_values))
     changed = deps.checked.promotable_changed(uid, state)
     # A ConfigMap or Secret with values may have been corrected, which ``state`` does not show.
     if previous is not None and not changed and previous.reason != reasons.CHART_UNUSABLE:
         deps.checked.record_promotable(uid, state)
         return release
-    if release.status.digest is None or not (is_moving or lacks != lacked):
+    is_bound = not (of_values or any(each.gate == reasons.BINDING for each in release.status.obstacles))
+    if release.status.digest is None or not (is_moving or lacks != lacked or (is_awaited and not is_bound)):
         return release
     plans: dict[str, Plan | PlanProblem] = {}
     of_plans: list[Obstacle] = []
@@ -166,7 +168,7 @@ async def set_promotable_condition(
     unsupported = await find_unsupported(deps, release, environments, effective_environments)
     release = _latest(deps, release) if any(e.spec.deployer for e in effective_environments.values()) else release
     found = find_obstacles(release, environments, effective_environments, plans, rights, now)
-    obstacles = (*unsupported, *lacks, *found, *dict.fromkeys(of_plans))[:_MAX_OBSTACLES]
+    obstacles = (*unsupported, *lacks, *of_values, *found, *dict.fromkeys(of_plans))[:_MAX_OBSTACLES]
     text = describe_obstacles(obstacles) or skipped
     reason = reasons.LOWER_VERSION if skipped and not obstacles else promotable_reason(obstacles, plans)
     unknown = unknown_environments(release, environments)
@@ -181,7 +183,7 @@ async def set_promotable_condition(
     )
     status = release.status.with_fields(obstacles=obstacles, conditions=merge(release.status.conditions, [promotable]))
     written = await write_status(deps, release, status, guarded=True)
-    deps.checked.record_promotable(uid, hash((_promotable_inputs(written, environments), skipped, lacks)))
+    deps.checked.record_promotable(uid, hash((_promotable_inputs(written, environments), skipped, lacks, of_values)))
     if text and (previous is None or previous.message != promotable.message):
         deps.events.emit(written, Severity.WARNING, promotable.reason, promotable.message)
     return written

@@ -83,6 +83,7 @@ OF_INCIDENT = (
 OF_NEW_CHANGE = "--env --change --reason --assessment --security-impact --step"
 CONTENT = (
     "--application --version --hotfix-of --includes --replace --delete-data --take-over --release-name --requires "
+    "--drop-values "
     "--chart --chart-version --repo --digest --component --manifests --push --plain-http --helm --values --env-values "
     "--set --evidence --ignore-report --from-git --repository --revision --branch --tag --author --scope "
     "--current-images --set-json --path"

@@ -12,7 +12,6 @@ from lockflight.api.release import ReleaseSpec
 from lockflight.cli.release_settings import with_settings
 from lockflight.policy.plans.release_values import values_in
 from lockflight.policy.plans.values_file import write_values_file
-from tests.unit.cli.fakes import FakeApi, environment, release, run
 from tests.workflow.company import HELM
 
 TEMPLATE = """kind: ConfigMap
@@ -103,27 +102,3 @@ def test_a_refusal_offers_both_types(text, before):
 def test_what_is_not_one_value_in_json_is_refused(text):
     with pytest.raises(click.UsageError, match="--set-json v: "):
         values(as_json=[f"v={text}"])
-
-
-CREATE = "release create --application payments --version 1.0.0+cfg.1"
-FIX, BUILD = f"{CREATE} --based-on payments-1.0.0", f"{CREATE} --chart oci://registry.example/payments:1.0.0"
-SECRET = {"kind": "Secret", "name": "payments", "key": "password", "targetPath": "db.password"}
-
-
-@pytest.mark.parametrize(
-    ("line", "exit_code", "overridden"),
-    [
-        (f"{FIX} --set feature=False", 1, ["feature prod"]),
-        (f"{FIX} --set-json prod:db.password=null", 1, ["db.password prod"]),
-        (f"{FIX} --set uat:feature=False --set size=2", 0, ["size uat"]),
-        (f"{FIX} --set feature=True --set db.host=x --set theirs=1", 0, []),
-        (f"{BUILD} --set feature=False", 0, ["feature prod"]),
-    ],
-)
-def test_a_value_that_the_environment_overrides_is_not_set_silently(line, exit_code, overridden):
-    own = {"payments": {"values": {"feature": True}, "valuesFrom": [SECRET]}, "ledger": {"values": {"theirs": 2}}}
-    uat, production = environment("uat", "UAT", values={"size": 1}), environment("prod", "Production", applications=own)
-    api = FakeApi(uat, production, release("1.0.0"))
-    result = run(api, *line.split())
-    assert (result.exit_code, bool(api.writes)) == (exit_code, not exit_code), result.output
-    assert [" ".join(each) for each in re.findall(r"--set (\S+) has no effect in (\w+)", result.stderr)] == overridden

@@ -69,6 +69,7 @@ ALSO = {
 }
 """Modules and functions in which reasons of a gate are found besides its own."""
 CHOSEN_ELSEWHERE = {
+    reasons.BINDING: {(reason, "Waiting") for reason in reasons.LOST_VALUES},
     reasons.VERSION: {
         (reasons.FIX_NOT_INCLUDED, "Waiting"),
         (reasons.ROLLBACK_UNSEEN, "Waiting"),

@@ -109,5 +109,6 @@ async def test_the_operator_names_what_a_release_from_git_would_lose(adopted):
 
     warning = await warning_of(adopted, fix)
     assert "in production, payments-1.4.1 removes the Helm release api-production" in warning
-    assert f"drops values that {BASE} gives component app: db, image" in warning
+    obstacles = str((await adopted.status("Release", fix))["obstacles"])
+    assert f"in production, payments-1.4.1 drops values that {BASE} gives component app (db, image)" in obstacles
     assert "integration" not in warning, "it has already arrived there"

@@ -24,7 +24,7 @@ from lockflight.policy.environments.fates import Fate, Fates
 from lockflight.policy.scans.summary import scan_rows
 from lockflight.policy.terms.services import describe_absence
 from lockflight.policy.terms.status_text import join_names
-from lockflight.policy.terms.undone_text import awaiting_acceptance, what_is_undone
+from lockflight.policy.terms.undone_text import awaiting_acceptance, what_is_undone, what_it_would_do
 
 MAX_LINES: Final = 6
 """Per environment. The last one says how much is left out."""
@@ -169,5 +169,7 @@ def still_needed(change: ChangeRequest) -> str:
     """Such as "Needs 2 CAB approvals"; empty if nobody is asked."""
     missing = roles_asked(change.status)
     if not missing and (waiting := awaiting_acceptance(change)):
+        if all(each.reason for each in waiting):
+            return f"Needs a decision on whether it may {what_it_would_do(waiting)}"
         return f"Needs a decision on {what_is_undone(waiting)} that it would undo"
     return needs(missing, "ratification" if owes_ratification(change) else "approval") if missing else ""

@@ -15,7 +15,7 @@ from lockflight.policy.changes.counted import counted_approvals as counted_appro
 from lockflight.policy.changes.counted import decider as decider
 from lockflight.policy.changes.counted import standing_approvals as standing_approvals
 from lockflight.policy.changes.emergency import may_skip_metrics
-from lockflight.policy.changes.fixes.acceptance import undone_fixes
+from lockflight.policy.changes.fixes.acceptance import all_losses
 from lockflight.policy.changes.override import (
     active_freezes,
     freeze_exempts,
@@ -32,7 +32,7 @@ def authorization(s: Snapshot, verdicts: Sequence[NamedVerdict], now: datetime) 
     """Return what permits the promotion to start, given that all ``verdicts`` are open."""
     control = s.effective.spec.change_control if s.effective else None
     freezes = tuple(dict.fromkeys(_passed_freezes(s, now)))[:64] if _freezes_apply(verdicts) else ()
-    undoes = undone_fixes(s, now) or None
+    undoes = all_losses(s, now) or None
     if control is None or s.change is None:
         unsigned = (
             tuple(dict.fromkeys(owed.upstream for each in verdicts for owed in each.verdict.skipped_gates)) or None

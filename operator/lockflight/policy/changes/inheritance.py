@@ -1,7 +1,7 @@
 """What a fix takes over from the release that it starts from. See docs/fixes.md.
 
-Commands copy it, and the operator only warns. If the operator inherited through ``basedOn``, a Release would change its
-meaning when its base is deleted.
+Commands copy it, and the operator only stops a fix that lacks it. If the operator inherited through ``basedOn``, a
+Release would change its meaning when its base is deleted.
 """
 
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""What would still hold an emergency after its approval, in words: for the terminal, the request, and the page."""
+"""What would still hold a change after its approval, in words: for the terminal, the request, and the page."""
 
 import shlex
 from collections.abc import Iterable, Iterator

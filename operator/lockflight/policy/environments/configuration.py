@@ -21,7 +21,6 @@ from lockflight.api.environment import TargetStatus
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.plans.footprint import build_footprint
-from lockflight.policy.plans.release_values import by_path
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import Footprint
@@ -166,26 +165,6 @@ def pending_condition(statuses: Sequence[ConfigurationStatus], generation: int, 
         ConfigurationState.CURRENT: (False, reasons.UP_TO_DATE, ""),
     }[state]
     return condition(reasons.CONFIGURATION_PENDING, value, reason, text, generation=generation, now=now)
-
-
-def describe_overlap(secrets: Iterable[tuple[str, Values]], applications: Sequence[str]) -> str:
-    """A warning if several of the Secrets that all ``applications`` get set the same value; empty if none do.
-
-    Each Secret was then probably meant for one application. Only paths are compared, never contents.
-    """
-    setters: dict[tuple[str, ...], list[str]] = {}
-    for source, values in secrets:
-        for path in by_path(values):
-            setters.setdefault(path, []).append(source)
-    overlaps = {".".join(path)[:MAX_POINTER]: names for path, names in setters.items() if len(set(names)) > 1}
-    if not overlaps or not applications:
-        return ""
-    value, (*overridden, last) = min(overlaps.items())
-    more = f" ({len(overlaps)} values overlap)" if len(overlaps) > 1 else ""
-    return (
-        f"{join_names(applications)} all get {value} from {last}, which overrides {overridden[0]}{more}: move each "
-        "Secret from spec.valuesFrom to spec.applications.<name>.valuesFrom of the applications that it is for"
-    )
 
 
 def _overall(states: Iterable[ConfigurationState]) -> ConfigurationState:

@@ -17,6 +17,7 @@ from lockflight.policy.environments.outage import CLUSTER_PROBLEMS
 from lockflight.policy.environments.places import how_to_regain_access, is_move_over
 from lockflight.policy.environments.revisions import is_deployed, newest_revision
 from lockflight.policy.gates.tool_settings import with_tool_settings
+from lockflight.policy.gates.values import with_values
 from lockflight.policy.plans.canary_problems import unsupported_canaries
 from lockflight.policy.plans.immutable import describe_obstacle, describe_outcomes
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
@@ -58,7 +59,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         or _check_helm_releases(inputs, s.plan, target, recheck_at)
         or _check_existing_objects(inputs, target, recheck_at)
     )
-    return with_tool_settings(verdict, inputs, now)
+    return with_tool_settings(with_values(verdict, s, now), inputs, now)
 
 
 def _check_room(inputs: GateInput, now: datetime) -> Verdict | None:

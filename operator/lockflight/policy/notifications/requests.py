@@ -45,7 +45,7 @@ from lockflight.policy.terms.debts import describe_debt, open_debts
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.policy.terms.rights import AssumedRights
 from lockflight.policy.terms.status_text import describe_versions, is_in_stack
-from lockflight.policy.terms.undone_text import awaiting_acceptance, undone_rows, what_is_undone
+from lockflight.policy.terms.undone_text import awaiting_acceptance, undone_rows, what_it_would_do
 from lockflight.policy.terms.verdicts import format_utc
 
 DUE_SOON: Final = timedelta(days=1)
@@ -166,11 +166,11 @@ def _confirmation_request(change: ChangeRequest, step: NextStep) -> Item:
 
 def _acceptance_request(change: ChangeRequest, step: NextStep) -> Item:
     losses = awaiting_acceptance(change)
-    heading = f"Decide whether {change.metadata.name} may undo {what_is_undone(losses)}"
+    heading = f"Decide whether {change.metadata.name} may {what_it_would_do(losses)}"
     ways = "It waits until the team replaces the release, or one approver accepts the loss."
     return replace(
         _change_request(change, step, heading, "accept", *(each.fix for each in losses)),
-        details=(*_undone(change), ways),
+        details=(*_undone(change), *(plain(each.message, _MAX_LINE) for each in change.status.obstacles), ways),
         details_by_stack={row.stack: (*_undone(change, row.stack), ways) for row in change.spec.releases or ()},
     )
 

@@ -50,7 +50,7 @@ from lockflight.policy.terms.steps import (
     step,
     under_way,
 )
-from lockflight.policy.terms.undone_text import accept_command, awaiting_acceptance, describe_undone, what_is_undone
+from lockflight.policy.terms.undone_text import accept_command, awaiting_acceptance, describe_undone, what_it_would_do
 
 _NEEDS_NORMAL_CHANGE: Final = (
     reasons.PATTERN_EXCEEDED,
@@ -276,7 +276,7 @@ def _decisions(change: ChangeRequest, release: Release | None) -> Iterator[NextS
     for request in asked_to_accept(change, release):
         why = f"{'; '.join(map(describe_undone, losses))}; otherwise, the team replaces the release"
         what, command = (
-            f"decide whether change {name} may undo {what_is_undone(losses)}",
+            f"decide whether change {name} may {what_it_would_do(losses)}",
             accept_command(change, losses, request.role),
         )
         patch = status.how_to_accept_loss

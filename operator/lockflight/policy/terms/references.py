@@ -1,6 +1,7 @@
 """Finds the names in a spec that match nothing, for a warning. What they name may come later.
 
-In a freeze or a hold, such a name also closes a gate: see policy.calendar.unplaced.
+Such a name also closes a gate in a freeze or a hold, and above values: see policy.calendar.unplaced, and
+policy.changes.lost_values.
 """
 
 import re

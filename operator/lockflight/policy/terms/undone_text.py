@@ -9,6 +9,7 @@ from lockflight.api.fixes import UndoneFix
 from lockflight.api.release import Release
 from lockflight.policy.terms.approving import approve_command, how_to_approve
 from lockflight.policy.terms.commands import create_release_command
+from lockflight.policy.terms.lost_values import LostValues
 from lockflight.policy.terms.status_text import is_in_stack
 
 _MAX_NAMED: Final = 3
@@ -24,8 +25,14 @@ def describe_undone(undone: UndoneFix) -> str:
 def undone_rows(change: ChangeRequest, stack: str | None = None) -> Iterator[tuple[str, str]]:
     """What those who decide on the change are told. Of a bulk change, only what concerns ``stack``, if one is given."""
     for each in change.status.undoes or ():
-        if is_in_stack(each.environment, stack):
-            yield "After a rollback" if each.is_rollback else "Undoes", describe_undone(each)
+        if is_in_stack(each.environment, stack) and not _is_obstacle(change, each):
+            label = "Values" if each.reason else "After a rollback" if each.is_rollback else "Undoes"
+            yield label, describe_undone(each)
+
+
+def _is_obstacle(change: ChangeRequest, undone: UndoneFix) -> bool:
+    """Whether ``status.obstacles`` says the same, with the ways on."""
+    return undone.blocks and any(undone.message in each.message for each in change.status.obstacles)
 
 
 def awaiting_acceptance(change: ChangeRequest) -> tuple[UndoneFix, ...]:
@@ -38,14 +45,45 @@ def _only_rollbacks(undone: Iterable[UndoneFix]) -> bool:
     return all(each.is_rollback for each in undone if each.blocks)
 
 
-def waiting_reason(undone: Iterable[UndoneFix]) -> str:
+def _of_values(undone: Sequence[UndoneFix]) -> str | None:
+    """The reason of gate Binding, if only values hold the release back."""
+    found = [each.reason for each in undone if each.blocks]
+    return found[0] if found and all(found) else None
+
+
+def waiting_reason(undone: Sequence[UndoneFix]) -> str:
     """The reason of a release that waits for these losses."""
+    if reason := _of_values(undone):
+        return reason
     return reasons.ROLLBACK_UNSEEN if _only_rollbacks(undone) else reasons.FIX_NOT_INCLUDED
 
 
 def what_is_undone(undone: Iterable[UndoneFix]) -> str:
     """What follows "undo" in a title about the losses that hold a release back."""
     return "a rollback" if _only_rollbacks(undone) else "a fix"
+
+
+def what_it_would_do(undone: Sequence[UndoneFix]) -> str:
+    """What follows "may" in a question about the losses that hold a release back."""
+    if reason := _of_values(undone):
+        return "go on without an effect" if reason == reasons.FIX_CHANGES_NOTHING else "drop values that run"
+    return f"undo {what_is_undone(undone)}"
+
+
+def describe_values(stopping: Iterable[LostValues], change: ChangeRequest | None) -> str:
+    """Why values hold a release back, and the ways on."""
+    return "; ".join(f"{each.problem}: {ways_on_from(each, change)}" for each in stopping)
+
+
+def ways_on_from(lost: LostValues, change: ChangeRequest | None) -> str:
+    """What people can do about values that hold a release back."""
+    if not lost.name:
+        return lost.step.what
+    if change is None:
+        return f"{lost.step.what}; or have its change approved with --accept-loss {lost.name}"
+    name = f"{lost.step.object.namespace}/{lost.name}" if change.spec.releases else lost.name
+    accept = approve_command(change, f"--accept-loss {name}")
+    return f"{lost.step.what}; or have an approver accept that: {accept}"
 
 
 def _fix_names(undone: Iterable[UndoneFix]) -> list[str]:

@@ -1,4 +1,4 @@
-"""The condition KeepsWhatRuns, which warns of what a Release would take away, whoever has written it."""
+"""What a Release would take away, whoever has written it: its obstacles, and the condition KeepsWhatRuns."""
 
 from collections.abc import Iterator, Mapping
 from typing import Final
@@ -6,16 +6,45 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.common import condition, find, merge
 from lockflight.api.environment import Environment
+from lockflight.api.fixes import MAX_UNDONE_TEXT
 from lockflight.api.migrations import FailedMigration
-from lockflight.api.release import Release, ReleaseStatus
+from lockflight.api.release import Obstacle, Release, ReleaseStatus
 from lockflight.policy.changes.losses import describe_losses
 from lockflight.policy.environments.migrations import fix_base
+from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.versions import version_order
+from lockflight.policy.terms.plan import PlanProblem
+from lockflight.policy.terms.undone_text import describe_values
+from lockflight.policy.terms.versions import runs_higher_version, version_order
 from lockflight.ports.operator import Severity
+from lockflight.workflow.gather.gatherer import secrets_allowed
+from lockflight.workflow.gather.lost_values import find_lost_values
+from lockflight.workflow.gather.value_layers import as_accepted, open_changes_of
 from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.runtime.status import truncate
 
 _MAX_MESSAGE: Final = 2048
+
+
+async def value_obstacles(
+    deps: Deps,
+    release: Release,
+    environments: Mapping[str, Environment],
+    effective_environments: Mapping[str, EffectiveEnvironment],
+) -> tuple[Obstacle, ...]:
+    """What gate Binding will say about values where the release has yet to go."""
+    arrived, obstacles = {each.name for each in release.status.environments}, []
+    for name, effective in sorted(effective_environments.items()):
+        if name in arrived or effective.spec.retired or runs_higher_version(environments[name], release):
+            continue
+        found = await find_lost_values(deps, release, environments[name], effective, may_read_secrets=secrets_allowed)
+        # The promotion and the change report a source that cannot be read.
+        for lost in () if isinstance(found, PlanProblem) else as_accepted(deps, release, name, found):
+            is_urgent = any(map(is_emergency, open_changes_of(deps, release)))
+            if lost.stops(is_emergency=is_urgent) and not lost.accepted_by:
+                message = truncate(describe_values([lost], None), MAX_UNDONE_TEXT)
+                obstacles.append(Obstacle(environments=(name,), gate=reasons.BINDING, message=message, waits=True))
+    return tuple(obstacles)
 
 
 def with_losses(
@@ -25,11 +54,11 @@ def with_losses(
     status, previous = release.status, find(release.status.conditions, reasons.KEEPS_WHAT_RUNS)
     if release.spec.adopts or not (is_moving or previous):
         return status
-    is_fix = release.spec.based_on is not None or status.route is not None
-    rules = {name: each.spec for name, each in effective_environments.items()}
     # Specs are immutable, so the other releases need not wake this one.
     with deps.store.without_tracking():
-        losses = describe_losses(release, dict(_replaced_by(deps, release)), rules, is_fix=is_fix)
+        losses = describe_losses(
+            release, dict(_replaced_by(deps, release)), effective_environments, is_urgent=status.route is not None
+        )
     if not losses:
         return status.with_fields(conditions=tuple(each for each in status.conditions if each is not previous))
     warning = condition(

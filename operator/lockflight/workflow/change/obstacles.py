@@ -27,20 +27,23 @@ from lockflight.workflow.runtime.keys import Index
 from lockflight.workflow.runtime.store import is_open
 
 RECHECK_INTERVAL: Final = timedelta(minutes=1)
-"""No event tells a change about drift, a lock of Helm, or the start of a freeze."""
+"""No event tells a change about drift, a lock of Helm, a ConfigMap, or the start of a freeze."""
 
 
 async def set_obstacles(deps: Deps, change: ChangeRequest) -> tuple[ChangeRequest, datetime | None]:
     """The change with ``status.obstacles`` and ``status.maySkip``, and when to check again.
 
-    Only emergencies have any, until they begin, and again while another attempt waits.
+    An emergency has all of its closed gates, until it begins, and again while another attempt waits. Other changes
+    keep those that ``with_undone_fixes`` has found for their values.
     """
     release = deps.store.get(Release, change.metadata.namespace, change.spec.release) if is_emergency(change) else None
     phase = change.status.phase
     ended = phase is not None and (phase.ended or phase is ChangePhase.REVIEW)
     names = _still_to_start(deps, change, release) if release is not None and not ended else []
     if release is None or not names:
-        return change.with_fields(status=change.status.with_fields(obstacles=(), may_skip=None)), None
+        of_values = () if ended or is_emergency(change) else change.status.obstacles
+        status = change.status.with_fields(obstacles=of_values, may_skip=None)
+        return change.with_fields(status=status), deps.clock.now() + RECHECK_INTERVAL if of_values else None
     obstacles, may_skip = list[ClosedGate](), set[Bypass]()
     for name in names:
         closed, skippable = await _after_approval(deps, change, release, name)

@@ -19,7 +19,8 @@ from lockflight.policy.terms.undone_text import describe_blocking
 from lockflight.policy.terms.versions import version_order
 from lockflight.ports.errors import PortError
 from lockflight.workflow.audit.release_record import recorded_in_target, recorded_promotions
-from lockflight.workflow.gather.snapshot import bulk_changes, with_former_names
+from lockflight.workflow.gather.snapshot import with_former_names
+from lockflight.workflow.gather.value_layers import open_changes_of
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, target_value
 
@@ -120,12 +121,9 @@ def _judged_by_change(
     deps: Deps, release: Release, environment: str
 ) -> tuple[ChangeRequest | None, tuple[UndoneFix, ...]]:
     """The open change that deploys the release there, and what its status says that it undoes."""
-    stack, name = release.metadata.namespace, release.metadata.name
-    own = deps.store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, name)
-    for listed in (*own, *(each for each, part in bulk_changes(deps, stack) if part.spec.release == name)):
-        # Read it by name, too: the index alone does not track its status.
-        change = deps.store.get(ChangeRequest, listed.metadata.namespace, listed.metadata.name) or listed
-        if environment in change.spec.environments and not (change.status.phase and change.status.phase.ended):
-            places = (environment, f"{stack}/{environment}")
-            return change, tuple(each for each in change.status.undoes or () if each.environment in places)
+    places = (environment, f"{release.metadata.namespace}/{environment}")
+    for change in open_changes_of(deps, release):
+        if environment in change.spec.environments:
+            undone = (each for each in change.status.undoes or () if each.environment in places)
+            return change, tuple(each for each in undone if each.reason is None)
     return None, ()

@@ -47,10 +47,10 @@ from lockflight.policy.environments.waves import (
 from lockflight.policy.gates import applies, may_read_secrets
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.scans.judgment import scan_questions, scan_rule
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.snapshot import ApplicationReleases, EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.builds import config_bases
 from lockflight.policy.terms.former_digests import stored_for_promotion
-from lockflight.policy.terms.helm_history import replaced_revisions
+from lockflight.policy.terms.helm_history import replaced_revisions, running_revisions
 from lockflight.policy.terms.plan import Plan, PlanProblem, Ref, Revision, deployer_user
 from lockflight.policy.terms.rights import Signature
 from lockflight.ports.errors import GoneError, PortError, RefusedError, UnreachableError
@@ -64,6 +64,7 @@ from lockflight.workflow.gather.clusters import problem_with_cluster
 from lockflight.workflow.gather.definitions import running_with_definitions
 from lockflight.workflow.gather.gone import plan_removal
 from lockflight.workflow.gather.ladder import read_access_ladder
+from lockflight.workflow.gather.lost_values import find_lost_values
 from lockflight.workflow.gather.passages import current_passages, current_targets
 from lockflight.workflow.gather.related_applications import read_neighbors
 from lockflight.workflow.gather.rule_objects import ask_rights, refresh_calendar, refresh_change_system
@@ -81,6 +82,7 @@ from lockflight.workflow.gather.snapshot import (
 )
 from lockflight.workflow.gather.tool_settings import judge_before_start
 from lockflight.workflow.gather.tools import find_tool_problem
+from lockflight.workflow.gather.value_layers import as_accepted
 from lockflight.workflow.plans.gone_kinds import check_way_back
 from lockflight.workflow.plans.immutable import find_immutable_changes
 from lockflight.workflow.plans.kept_digest import with_kept_digest
@@ -546,6 +548,7 @@ async def _with_facts_for_applying(
 ) -> Snapshot:
     if snapshot.promotion.status.execution is None:
         snapshot = await _with_obstacles(deps, snapshot, release, plan, snapshot.revisions, fresh=read_again)
+        snapshot = await _with_lost_values(deps, snapshot, release, effective)
         snapshot = replace(
             snapshot,
             cannot_return=await check_way_back(deps, snapshot, plan),
@@ -557,6 +560,18 @@ async def _with_facts_for_applying(
     snapshot = replace(snapshot, tool_settings=tool_settings)
     snapshot = await with_artifact_facts(deps, snapshot, may_ask=not read_again)
     return await _with_recorded_scans(deps, snapshot, plan.plan, effective)
+
+
+async def _with_lost_values(deps: Deps, s: Snapshot, release: Release, effective: EffectiveEnvironment) -> Snapshot:
+    """Nothing about values stops a rollback or a removal."""
+    if s.environment is None or s.promotion.spec.action is not Action.DEPLOY:
+        return s
+    releases = ApplicationReleases.of(s.releases_by_name)
+    running = (releases.behind(each) for each in running_revisions(s.replaced_revisions))
+    found = await find_lost_values(deps, release, s.environment, effective, running=filter(None, running))
+    if not isinstance(found, PlanProblem) and effective.spec.change_control is None:
+        found = tuple(as_accepted(deps, release, effective.name, found))
+    return replace(s, lost_values=found)
 
 
 async def _starting_point_problem(

@@ -676,6 +676,7 @@ def _as_last_read(s: Snapshot, last: Snapshot) -> Snapshot:
         immutable=last.immutable,
         removals=last.removals,
         claimed_objects=last.claimed_objects,
+        lost_values=last.lost_values,
         cannot_return=last.cannot_return,
         returning_values=last.returning_values,
         running_releases=last.running_releases,

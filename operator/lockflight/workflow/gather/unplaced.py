@@ -53,7 +53,7 @@ def names_for(context: ReadContext, stop: Stop) -> set[KnownName]:
     known = names_in(stop, environments, applications_of(context, environments) if has_applications else ())
     missing = {name for kind, name in selected if kind is NameKind.ENVIRONMENT}
     for name in missing.difference(each.metadata.name for each in environments):
-        if _had_environment(context, stack, name):
+        if had_environment(context, stack, name):
             known.add(KnownName(kind=NameKind.ENVIRONMENT, name=name))
     if isinstance(stop, FreezeWindow) and stop.spec.train is not None:
         calendars = calendars_of_production(context, stack) if stack else tuple(store.list(ReleaseCalendar))
@@ -63,7 +63,7 @@ def names_for(context: ReadContext, stop: Stop) -> set[KnownName]:
     return known
 
 
-def _had_environment(context: ReadContext, stack: str | None, name: str) -> bool:
+def had_environment(context: ReadContext, stack: str | None, name: str) -> bool:
     """Whether an environment of that name cannot be read, or was deleted after something had been deployed to it."""
     store = context.store
     unreadable = store.unreadable([Environment.__name__], stack) if stack else store.unreadable_objects

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from lockflight.api import reasons
-from lockflight.api.common import Condition, condition, find, merge
+from lockflight.api.common import Condition, find, merge
 from lockflight.api.configuration import (
     CHECK_CONFIGURATION_ANNOTATION,
     MAX_REQUEST,
@@ -27,7 +27,6 @@ from lockflight.policy.environments.configuration import (
     changed_values,
     configuration_status,
     deployed_these,
-    describe_overlap,
     pending_condition,
     returning_values,
 )
@@ -68,8 +67,6 @@ class _Check:
     statuses: Statuses
     returning: tuple[ReturningValues, ...]
     is_complete: bool
-    overlap: str
-    """The message of the condition SecretsOverlap."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,8 +90,7 @@ async def check_configuration(
 
     They are only compared again if values, targets, or requests have changed.
     """
-    sharing = _sharing_secrets(deps, environment, effective)
-    if not targets and not sharing:
+    if not targets:
         deps.checked.record_configuration(environment.metadata.uid, None)
         return ()
     meta, baseline = environment.metadata, effective.baseline
@@ -106,7 +102,6 @@ async def check_configuration(
         else None,
         [(target.namespace, target.promotion_uid) for target in targets],
         requests,
-        sharing,
     )
     last = deps.checked.configuration(meta.uid)
     last = last if isinstance(last, _Check) and last.inputs == inputs else None
@@ -126,11 +121,7 @@ async def check_configuration(
     found = (configuration_status(name, outcomes[name], requests[name]) for name in sorted(outcomes))
     statuses = tuple(status for status in found if status is not None)
     returning, is_complete = await _find_returning(deps, environment, effective, targets, sources)
-    if isinstance(sources.shared, Outcome):
-        overlap = last.overlap if last is not None else ""
-    else:
-        overlap = describe_overlap(((each.name, each.values) for each in sources.shared if each.secret), sharing)
-    check = _Check(inputs, digest, statuses, returning, is_complete and not _has_unknown(statuses), overlap)
+    check = _Check(inputs, digest, statuses, returning, is_complete and not _has_unknown(statuses))
     deps.checked.record_configuration(meta.uid, check)
     return statuses
 
@@ -141,25 +132,11 @@ def last_returning_values(deps: Deps, environment: Environment) -> tuple[Returni
     return (last.returning or None) if isinstance(last, _Check) else None
 
 
-def with_overlap_condition(
-    deps: Deps, environment: Environment, conditions: Sequence[Condition]
-) -> tuple[Condition, ...]:
-    """``conditions`` with SecretsOverlap only if the last call of ``check_configuration`` found that."""
-    meta, name = environment.metadata, reasons.SECRETS_OVERLAP
-    last = deps.checked.configuration(meta.uid)
-    if not isinstance(last, _Check) or not last.overlap:
-        return tuple(each for each in conditions if each.type != name)
-    reason, now = reasons.SHARED_BY_APPLICATIONS, deps.clock.now()
-    warning = condition(name, status=True, reason=reason, message=last.overlap, generation=meta.generation, now=now)
-    return merge(tuple(conditions), [warning])
-
-
 def next_configuration_check(deps: Deps, environment: Environment, effective: EffectiveEnvironment) -> datetime | None:
     """When to check again although no event arrives; None if that is not needed."""
     status, last = environment.status, deps.checked.configuration(environment.metadata.uid)
     has_failed = _has_unknown(status.configuration) or (isinstance(last, _Check) and not last.is_complete)
-    is_used = status.targets or _sharing_secrets(deps, environment, effective)
-    is_needed = is_used and (effective.spec.sources() or has_failed)
+    is_needed = status.targets and (effective.spec.sources() or has_failed)
     return deps.checked.sources_due(environment.metadata.uid, SOURCES_INTERVAL) if is_needed else None
 
 
@@ -193,10 +170,7 @@ async def refresh_configuration_pending(
 
 
 def report_pending_values(deps: Deps, before: Environment, after: Environment) -> None:
-    """Emit an event when values begin to wait for a promotion, when none waits anymore, and when Secrets overlap."""
-    overlap = find(after.status.conditions, reasons.SECRETS_OVERLAP)
-    if overlap is not None and find(before.status.conditions, reasons.SECRETS_OVERLAP) is None:
-        deps.events.emit(after, Severity.WARNING, overlap.type, overlap.message)
+    """Emit an event when values begin to wait for a promotion, and when none waits anymore."""
     old, new = (
         {(row.application, row.message) for row in each.status.configuration if row.state is ConfigurationState.PENDING}
         for each in (before, after)
@@ -214,16 +188,6 @@ def _request(deps: Deps, target: TargetStatus) -> str:
     promotion = deps.store.promotion(target.promotion_uid)
     annotations: Mapping[str, str] = promotion.metadata.annotations if promotion is not None else {}
     return annotations.get(CHECK_CONFIGURATION_ANNOTATION, "")[:MAX_REQUEST]
-
-
-def _sharing_secrets(deps: Deps, environment: Environment, effective: EffectiveEnvironment) -> Sequence[str]:
-    """The applications, if several services get several Secrets through the shared ``valuesFrom``."""
-    stack = environment.metadata.namespace
-    if stack == deps.options.root_namespace or sum(each.kind == "Secret" for each in effective.spec.values_from) <= 1:
-        return ()
-    names = sorted({*deps.store.applications(stack), *(environment.spec.applications or ())})
-    is_one_service = any(set(names) <= set(effective.names_of(name)) for name in names)
-    return () if is_one_service else names
 
 
 async def _read_sources(

@@ -1,15 +1,16 @@
-"""Whether the loss of a fix or of a rollback holds a release back, and who has accepted it.
+"""Whether the loss of a fix, of a rollback, or of values holds a release back, and who has accepted it.
 
 An approval names the loss, so the rules for approvals apply as they are. If all approvals were voided instead, one
 given out of habit would accept what nobody has read.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from datetime import datetime
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType, RiskLevel
-from lockflight.api.fixes import MAX_UNDONE_TEXT, TakenBack, UndoneFix
+from lockflight.api.fixes import MAX_UNDONE, MAX_UNDONE_TEXT, TakenBack, UndoneFix
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
 from lockflight.api.routes import RouteKind
@@ -18,8 +19,10 @@ from lockflight.policy.changes.bulk import qualified_name
 from lockflight.policy.changes.fixes.record import fixes_of
 from lockflight.policy.changes.fixes.undoing import Loss, describe_undeclared, undone_by, undone_rollback
 from lockflight.policy.environments.effective import normal_change_approvals
-from lockflight.policy.environments.urgency import is_emergency
+from lockflight.policy.environments.settings import emergency_terms
+from lockflight.policy.environments.urgency import is_emergency, serves_emergency
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.terms.lost_values import LostValues
 
 
 def undone_fixes(s: Snapshot, now: datetime) -> tuple[UndoneFix, ...]:
@@ -127,6 +130,57 @@ def judge_losses(  # noqa: PLR0913
         )
 
     return tuple(judged(each) for each in losses if each.taken_back is None)
+
+
+@dataclass(frozen=True, slots=True)
+class JudgedValues:
+    """Values that a chart would not get, and whether that holds the release back."""
+
+    lost: LostValues
+    stops: bool
+    row: UndoneFix
+    """The same for a status."""
+
+
+def judged_values(s: Snapshot, found: Iterable[LostValues], now: datetime, upstream: str = "") -> list[JudgedValues]:
+    """The losses in the environment of ``s``, under its change. For a bulk change, the names are those that it uses.
+
+    ``upstream``: they are in that environment instead. It has no approvers, so those of this change decide.
+    """
+    found = [each for each in found if not each.unless]
+    if not found or s.release is None or s.effective is None:
+        return []
+    release, control, environment = s.release.metadata.name, s.effective.spec.change_control, s.effective.name
+    change = s.change if s.change is not None and s.change.spec.release == release else None
+    roles = accepting_roles(s.effective)
+    if change is not None and is_emergency(change) and (terms := emergency_terms(control)) is not None:
+        roles = tuple(need.role for need in terms.approvals)
+    accepted = _accepted(s, change, roles, now) if change else {}
+
+    def named(name: str) -> str:
+        return qualified_name(s.stack, name) if s.bulk_change else name
+
+    def judged(lost: LostValues) -> JudgedValues:
+        person = (accepted.get(named(lost.name)) if control else lost.accepted_by) if lost.name else None
+        stops = lost.stops(is_emergency=serves_emergency(s)) and not person
+        row = UndoneFix(
+            environment=named(upstream or environment),
+            fix=named(lost.name or release),
+            route=RouteKind.VALUES,
+            reason=lost.reason,
+            message=(lost.problem if lost.name else lost.message)[:MAX_UNDONE_TEXT],
+            accepted_by=person or None,
+            roles=(roles or None) if stops and lost.name else None,
+        )
+        return JudgedValues(lost, stops, row)
+
+    return [judged(each) for each in found]
+
+
+def all_losses(s: Snapshot, now: datetime) -> tuple[UndoneFix, ...]:
+    """``undone_fixes``, and the values that a chart does not get."""
+    values = judged_values(s, s.lost_values, now) if isinstance(s.lost_values, tuple) else ()
+    return (*undone_fixes(s, now), *(each.row for each in values))[:MAX_UNDONE]
 
 
 def undeclared_hotfix(release: Release, hotfix: Release, environment: str) -> UndoneFix:

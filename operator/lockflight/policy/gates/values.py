@@ -1,0 +1,61 @@
+"""The part of gate Binding for values: what people wrote reaches the chart, or the release waits."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from datetime import datetime
+from typing import Final
+
+from lockflight.api.fixes import UndoneFix
+from lockflight.api.next_steps import NextStep, StepAction
+from lockflight.api.promotion import WaitingFor
+from lockflight.policy.changes.fixes.acceptance import judged_values
+from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.plan import PlanProblem
+from lockflight.policy.terms.steps import step
+from lockflight.policy.terms.undone_text import (
+    accept_command,
+    describe_undone,
+    describe_values,
+    how_to_accept,
+    what_it_would_do,
+)
+from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, waiting
+
+_MAX_MESSAGE: Final = 4096
+
+
+def with_values(otherwise: Verdict, s: Snapshot, now: datetime) -> Verdict:
+    """The verdict of gate Binding, given the one about everything else."""
+    if not otherwise.open:
+        return otherwise
+    # No event tells of a ConfigMap or a Secret that was corrected.
+    recheck_at = now + RECHECK_INTERVAL
+    if isinstance(s.lost_values, PlanProblem):
+        return waiting(s.lost_values.reason, s.lost_values.message, recheck_at)
+    judged = judged_values(s, s.lost_values, now)
+    stopping = [each.lost for each in judged if each.stops]
+    if not stopping:
+        told = (otherwise.message, *(describe_undone(each.row) for each in judged))
+        return replace(otherwise, message="; ".join(told)[:_MAX_MESSAGE])
+    steps = [each.step.with_fields(why=each.problem) for each in stopping]
+    steps += _accepting(s, [each.row for each in judged if each.row.roles])
+    message = describe_values(stopping, s.bulk_change or s.change)[:_MAX_MESSAGE]
+    first = WaitingFor(who=steps[0].who or "", what=steps[0].what)
+    return waiting(stopping[0].reason, message, recheck_at, waiting_for=[first]).opened_by(*steps)
+
+
+def _accepting(s: Snapshot, rows: Sequence[UndoneFix]) -> Iterator[NextStep]:
+    """Only once a change has a plan that can be approved."""
+    change = s.bulk_change or s.change
+    if change is None or (patch := how_to_accept(change, rows)) is None:
+        return
+    role = next(role for each in rows for role in each.roles or ())
+    yield step(
+        StepAction.ACCEPT_LOSS,
+        role,
+        f"decide whether change {change.metadata.name} may {what_it_would_do(rows)}",
+        change,
+        why="; ".join(each.message for each in rows),
+        command=accept_command(change, rows, role),
+        kubectl=patch,
+    )
