@@ -98,7 +98,9 @@ def test_a_null_that_is_stored_does_not_hide_a_dropped_one(cluster: ClusterLike,
 
 def test_what_was_stored_earlier_can_be_edited_until_it_gets_another_null(cluster: ClusterLike, name: str) -> None:
     values = {"size": 1, "probe": None}
-    assert refusal(cluster, as_stored_earlier(environment(name, values), {"size": 1}), "create") == ""
+    # Like a tool that restores backups. Without --raw, kubectl would write the annotation anew.
+    restore = ("create", "--raw", "/apis/lockflight.dev/v1alpha1/namespaces/admission/environments")
+    assert refusal(cluster, as_stored_earlier(environment(name, values), {"size": 1}), *restore) == ""
 
     assert refusal(cluster, environment(name, values, timeout="5m"), "apply") == ""
     assert refusal(cluster, environment(name, values | {"size": 2}), "apply") == ""
