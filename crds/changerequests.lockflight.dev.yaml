@@ -910,8 +910,8 @@ spec:
                       description: 'With Withdrawn: the person decides later, for the reason in comment. This is not final.'
                       type: boolean
                     generation:
-                      description: Generation that was decided on. Set automatically; any other value than the current
-                        one is refused.
+                      description: Generation that the decision is for. An approval names the current one, and may leave
+                        it out until an edit.
                       format: int64
                       type: integer
                     groups:
@@ -926,8 +926,8 @@ spec:
                       maxLength: 253
                       type: string
                     planDigest:
-                      description: Plan that was decided on. Set automatically; any other value than the current one is
-                        refused.
+                      description: Plan that the decision is for. An approval names the current one, and may leave it
+                        out until an edit or a new plan.
                       maxLength: 71
                       pattern: ^sha256:[0-9a-f]{64}$
                       type: string
@@ -2053,6 +2053,11 @@ spec:
                   type: string
                 maxItems: 1024
                 type: array
+              lastPlanDigest:
+                description: 'While there is no planDigest: the only one so far.'
+                maxLength: 71
+                pattern: ^sha256:[0-9a-f]{64}$
+                type: string
               maySkip:
                 description: 'For an emergency that has not begun: the gates that the rules let it skip once approved.'
                 items:
@@ -2321,9 +2326,10 @@ spec:
                 maxItems: 128
                 type: array
               obstacles:
-                description: 'For an emergency that has not begun: the gates that its approval does not open.'
+                description: 'Until it begins: the gates that its approval does not open. Except for an emergency, only
+                  what gate Binding says about values.'
                 items:
-                  description: A gate that the approval of an emergency does not open.
+                  description: A gate that the approval of a change does not open.
                   properties:
                     environment:
                       description: Name of the environment.
@@ -2817,6 +2823,9 @@ spec:
                   type: object
                 maxItems: 64
                 type: array
+              replanned:
+                description: 'True once it has had another plan: an approval has to name the planDigest.'
+                type: boolean
               requiredApprovals:
                 description: The approvals that the change requires.
                 items:
@@ -3597,10 +3606,10 @@ spec:
                 maxItems: 64
                 type: array
               undoes:
-                description: The fixes that production would lose. Kept once the change was carried out there.
+                description: The fixes and values that production would lose. Kept once the change was carried out there.
                 items:
-                  description: A fix that production would lose. With route Rollback, it is a rollback that the release
-                    may undo.
+                  description: A fix that production would lose, a rollback that the release may undo, or values that
+                    a chart would not get.
                   properties:
                     acceptedBy:
                       description: Person who has accepted the loss.
@@ -3611,13 +3620,17 @@ spec:
                       maxLength: 317
                       type: string
                     fix:
-                      description: The Release of the fix, or rollback-of-RELEASE. An approver accepts its loss by this
-                        name.
+                      description: The Release of the fix, rollback-of-RELEASE, values-of-RELEASE, or effect-of-RELEASE.
+                        An approver accepts its loss by this name.
                       maxLength: 317
                       type: string
                     message:
                       description: What would be lost.
                       maxLength: 1024
+                      type: string
+                    reason:
+                      description: 'Only for values that a chart would not get: the reason of gate Binding.'
+                      maxLength: 64
                       type: string
                     refused:
                       description: 'true: it is a hotfix, whose loss nobody can accept.'

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:09247b7b83e7e9b951bf6754f78160a02433dc5e44ffe6c7a78f26e96adedad2 '
+      'sha256:c32beebe2fd04bb4ef4823ba7748b00bca8c3561928f034e08429039783f91a7 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -744,8 +744,8 @@ spec:
                   undoes:
                     description: The fixes that it undoes, and who has accepted that.
                     items:
-                      description: A fix that production would lose. With route Rollback,
-                        it is a rollback that the release may undo.
+                      description: A fix that production would lose, a rollback that
+                        the release may undo, or values that a chart would not get.
                       properties:
                         acceptedBy:
                           description: Person who has accepted the loss.
@@ -757,13 +757,19 @@ spec:
                           maxLength: 317
                           type: string
                         fix:
-                          description: The Release of the fix, or rollback-of-RELEASE.
-                            An approver accepts its loss by this name.
+                          description: The Release of the fix, rollback-of-RELEASE,
+                            values-of-RELEASE, or effect-of-RELEASE. An approver accepts
+                            its loss by this name.
                           maxLength: 317
                           type: string
                         message:
                           description: What would be lost.
                           maxLength: 1024
+                          type: string
+                        reason:
+                          description: 'Only for values that a chart would not get:
+                            the reason of gate Binding.'
+                          maxLength: 64
                           type: string
                         refused:
                           description: 'true: it is a hotfix, whose loss nobody can
@@ -2380,8 +2386,8 @@ spec:
                         the reason in comment. This is not final.'
                       type: boolean
                     generation:
-                      description: Generation that was decided on. Set automatically;
-                        any other value than the current one is refused.
+                      description: Generation that the decision is for. An approval
+                        names the current one, and may leave it out until an edit.
                       format: int64
                       type: integer
                     groups:
@@ -2393,8 +2399,9 @@ spec:
                       maxItems: 2048
                       type: array
                     planDigest:
-                      description: Plan that was decided on. Set automatically; any
-                        other value than the current one is refused.
+                      description: Plan that the decision is for. An approval names
+                        the current one, and may leave it out until an edit or a new
+                        plan.
                       maxLength: 71
                       pattern: ^sha256:[0-9a-f]{64}$
                       type: string
