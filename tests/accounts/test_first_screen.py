@@ -9,9 +9,9 @@ from lockflight.api.history import MAX_CHECKS, MAX_STAGES, CheckResult, StageRes
 from lockflight.insight.views.change import field_rows
 from lockflight.policy.account import account_of
 from lockflight.policy.changes.stages import for_status
-from lockflight.policy.plans.difference import field_changes
 from tests.unit.policy.builders import NOW, change
 from tests.unit.policy.tables.cases import with_status
+from tests.unit.policy.test_fieldchanges import field_changes
 from tests.workflow.company import beginning, live
 from tests.workflow.fixes import NEW
 from tests.workflow.test_waves import approved, regions

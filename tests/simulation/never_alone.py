@@ -13,6 +13,7 @@ def _of(**names_by_gate: str) -> tuple[Reason, ...]:
 
 NEVER_ALONE = {
     "No history has hundreds of applications.": _of(Binding="TooManyTargets"),
+    "No action deletes the chart that runs.": _of(StandardPattern="RunningChartUnavailable"),
     "It only repeats that another gate is closed.": _of(
         Artifacts="UpstreamNotPassed",
         ChangeWindow="NoMatchingChange",

@@ -17,7 +17,6 @@ from weakref import WeakValueDictionary
 
 from lockflight.adapters.metrics import PrometheusMetrics
 from lockflight.policy.terms.persons import Persons
-from lockflight.workflow.runtime.caches import RenderCache
 from tests.workflow.world import FakeWorld, World
 
 P = ParamSpec("P")
@@ -139,8 +138,8 @@ def _reduced(obj: object) -> Any:
         case asyncio.AbstractEventLoop():
             # Locks remember their loop, and each test has its own.
             return type(None), ()
-        case RenderCache() | WeakValueDictionary():
-            # Their entries depend on the identity of objects.
+        case WeakValueDictionary():
+            # Its entries depend on the identity of objects.
             return type(obj), ()
         case _:
             return NotImplemented

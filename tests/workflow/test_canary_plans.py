@@ -36,7 +36,7 @@ BLUE_GREEN = argo(blueGreen={"activeService": "web", "prePromotionAnalysis": ERR
 
 def dropped(before: Any, after: Any, **rules: Any) -> list[str]:
     old, new = (
-        build_footprint(name="app", chart="app", chart_version="1.0.0", values={}, objects=objects, key=b"")
+        build_footprint(name="app", chart="app", chart_version="1.0.0", values={}, objects=objects)
         for objects in (before, after)
     )
     spec = EnvironmentSpec.model_validate({"tier": "Production", "target": {"namespace": "shop"}, **rules})

@@ -42,7 +42,7 @@ def _chart(job):
     values = {}
     for key, how in job.values.get("keys", {}).items():
         # The fake renders what it has deployed again whenever that is read.
-        random = f"{LIVE}-{key}" if job.labels else f"random-{next(_chance)}-{key}"
+        random = f"{LIVE}-{key}" if job.labels else f"random{next(_chance)}-{key}"
         source = key if how == "kept" else how.removeprefix("from:")
         found = installed.get("database", {}).get(source) if how != "random" else None
         is_generated = how in ("random", "kept") or how.startswith("from:")

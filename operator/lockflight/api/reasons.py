@@ -300,6 +300,7 @@ STANDARD_CHANGE_EXPIRED = "StandardChangeExpired"
 STANDARD_CHANGE_SUSPENDED = "StandardChangeSuspended"
 PATTERN_EXCEEDED = "PatternExceeded"
 NO_RUNNING_RELEASE = "NoRunningRelease"
+RUNNING_CHART_UNAVAILABLE = "RunningChartUnavailable"
 
 ASSESSMENT_MISSING = "AssessmentMissing"
 SECURITY_IMPACT_MISSING = "SecurityImpactMissing"

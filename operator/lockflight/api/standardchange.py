@@ -74,7 +74,7 @@ class Pattern(Schema):
         description="Helm values that may change, as JSON pointers such as /image/tag. Includes everything below them.",
     )
     kinds: Annotated[tuple[KindName, ...], Field(min_length=1, max_length=32, json_schema_extra=SET)] = Field(
-        description="Kinds of objects that may be added, changed or removed."
+        description="Kinds of objects that the allowed values and images may add, change or remove."
     )
     max_risk: RiskLevel = Field(RiskLevel.LOW, description="Highest allowed computed risk. Default Low.")
 

@@ -21,6 +21,7 @@ from lockflight.api.standardchange import StandardChange
 from lockflight.insight.stack_objects import StackObjects
 from lockflight.insight.upgrade_failures import failure_concerns
 from lockflight.insight.upgrade_fixes import waiting_releases
+from lockflight.insight.upgrade_patterns import compared_anew
 from lockflight.insight.upgrade_stops import WiderStop, new_waits, wider_stops
 from lockflight.insight.upgrade_tickets import ticket_concerns
 from lockflight.insight.upgrade_trains import new_times
@@ -139,6 +140,7 @@ def findings(installation: Installation, version: str, now: datetime) -> list[Fi
         found += _standing_failures(objects)
         found += _exchanged_changes(namespace, objects, shared)
         found += _replanned_rollbacks(objects)
+        found += map(_needs_attention, compared_anew(filter(_is_open_change, objects), objects))
         found += _train_times(objects, shared, now)
         for obj in objects:
             found += _deciders(obj, persons)

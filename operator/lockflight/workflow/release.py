@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
+from functools import partial
 from itertools import chain
 from typing import Final
 
@@ -76,7 +77,7 @@ from lockflight.workflow.audit.release_record import (
     names_of,
     seal_adverse_events,
 )
-from lockflight.workflow.change.assess import Assessment, assess
+from lockflight.workflow.change.assess import Assessment, assess, pattern_targets
 from lockflight.workflow.change.data_obstacles import data_obstacles
 from lockflight.workflow.change.losses import value_obstacles, warn_of_losses, with_losses
 from lockflight.workflow.change.rejections import keep_rejections
@@ -657,6 +658,10 @@ async def _matching_standard_change(
         ballot = pattern_approvals(standard, control.standard.catalog, stack, effective)
         count = ballot.count(await ask_rights(deps, ballot.questions(), fresh=False))
         now, rule = deps.clock.now(), control.standard
-        if all(check_pattern(standard, rule, count, uses, target, now).open for target in assessment.targets):
+        check = partial(check_pattern, standard, rule, count, uses, now=now)
+        # The running charts are only rendered if all else fits.
+        if all(check(each).open for each in assessment.targets) and all(
+            check(each).open for each in await pattern_targets(deps, assessment)
+        ):
             return name
     return None

@@ -205,7 +205,7 @@ async def test_nothing_is_applied_if_an_image_of_the_plan_is_left_by_its_tag(
 
 def footprint(objects: Sequence[Mapping[str, Any]]) -> Footprint:
     """The value that identifies equal revisions."""
-    return build_footprint(name="", chart="", chart_version="", values={}, objects=objects, key=b"")
+    return build_footprint(name="", chart="", chart_version="", values={}, objects=objects)
 
 
 def test_only_images_of_the_plan_change() -> None:

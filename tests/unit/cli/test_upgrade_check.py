@@ -51,7 +51,7 @@ def test_what_outlasts_the_upgrade_needs_no_attention(format_):
         situation: [reason for reason, each in check(installed(situation, format_)).items() if each["level"] != "Info"]
         for situation in json.loads(recorded(format_))
     }
-    expected = {"block_without_line_break": ["ValuesReadDifferently"]}
+    expected = {"block_without_line_break": ["ValuesReadDifferently"], "random": ["NotChecked"]}
     expected |= {"not_approved": ["StatementMissing"]} if format_ == 1 else {}
     assert {situation: reasons for situation, reasons in levels.items() if reasons} == expected
 

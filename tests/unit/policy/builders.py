@@ -38,7 +38,15 @@ from lockflight.policy.gates import evaluate_all
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.digests import change_digest
-from lockflight.policy.terms.plan import Footprint, HelmStatus, Plan, PlannedComponent, Revision, short_digest
+from lockflight.policy.terms.plan import (
+    Footprint,
+    HelmStatus,
+    Plan,
+    PlannedComponent,
+    RenderedObject,
+    Revision,
+    short_digest,
+)
 from lockflight.policy.terms.rights import ASSUMED_RIGHTS
 from lockflight.policy.terms.verdicts import Verdict
 
@@ -182,7 +190,7 @@ def part(name: str = "payments-app", version: str = "2.3.1") -> Footprint:
         chart_version=version,
         chart_digest="",
         values={},
-        objects={"Deployment/payments": digest(version)},
+        objects={"Deployment/payments": RenderedObject("Deployment", "payments", digest(version))},
     )
 
 

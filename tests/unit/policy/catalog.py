@@ -33,9 +33,7 @@ def part(
 ) -> Footprint:
     """One Helm release."""
     chart: dict[str, Any] = {"chart": "payments", "chart_version": "2.3.1", **given}
-    return footprint.build_footprint(
-        name=name, values=values or {}, objects=objects or (deployment(),), key=b"k", **chart
-    )
+    return footprint.build_footprint(name=name, values=values or {}, objects=objects or (deployment(),), **chart)
 
 
 def standard(*approvers: str, creator: str = "gina@example", generation: int = 1, **given: Any) -> StandardChange:
@@ -92,8 +90,9 @@ def patch_world(
     running: Sequence[Footprint] | None = None, planned_parts: Sequence[Footprint] | None = None, **given: Any
 ) -> Snapshot:
     """Release 2.3.2 on its way to production over 2.3.1 under the patch upgrade: every gate is open."""
-    before = (part(values={"image": {"tag": "2.3.1"}}),) if running is None else tuple(running)
     image = deployment(image="registry.example/payments:2.3.2")
+    usual = replace(part(values={"image": {"tag": "2.3.1"}}), with_new_values=part(image))
+    before = (usual,) if running is None else tuple(running)
     after = (part(image, values={"image": {"tag": "2.3.2"}}, chart_version="2.3.2"),)
     version = given.pop("version", "2.3.2")
     s = world(

@@ -1,13 +1,22 @@
 """What a change would change, field by field."""
 
-from collections.abc import Mapping
+import base64
+import random
+import string
+import uuid
+from collections.abc import Callable, Mapping
+from dataclasses import replace
 from typing import Any
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from lockflight.api.changerequest import FieldChange
-from lockflight.policy.plans.difference import MASKED, RANDOM, field_changes, fields_of, limit_changes
+from lockflight.policy.plans.comparison import changed_objects, compare_objects, fields_of
+from lockflight.policy.plans.footprint import build_footprint
+from lockflight.policy.plans.whole_difference import MASKED, RANDOM, limit_changes, shortened, whole_changes
+from lockflight.policy.terms.plan import Footprint
 
 
 def deployment(image: str = "app:1", **env: str) -> dict[str, Any]:
@@ -24,6 +33,20 @@ def secret(**data: str) -> dict[str, Any]:
 
 def config(text: str) -> dict[str, Any]:
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "conf"}, "data": {"app.ini": text}}
+
+
+def parts(old: Any, new: Any, again: Any) -> tuple[list[Footprint], list[Footprint]]:
+    """If the new objects are random, so is the chart that runs."""
+    before, after = (
+        build_footprint(name="a", chart="a", chart_version="1", values={}, objects=objects, again=second)
+        for objects, second in ((old, None), (new, again))
+    )
+    objects = {key: replace(obj, may_be_random=again is not None) for key, obj in before.objects.items()}
+    return [replace(before, objects=objects)], [after]
+
+
+def field_changes(old: Any, new: Any, again: Any, hide: Callable[[str], str]) -> list[FieldChange]:
+    return list(map(shortened, whole_changes(compare_objects(*parts(old, new, again)), hide)))
 
 
 def compare(
@@ -74,6 +97,67 @@ def test_values_of_secrets_are_masked_in_the_secret_and_elsewhere() -> None:
 def test_random_values_are_marked_and_not_shown() -> None:
     found = compare([secret(password="YQ==")], [secret(password="Yg==")], [secret(password="Yw==")])
     assert [(row.random, row.old, row.new) for row in found] == [(True, RANDOM, RANDOM)]
+
+
+def _word(chance: random.Random, length: int, letters: str = string.ascii_letters + string.digits) -> str:
+    return "".join(chance.choices(letters, k=length))
+
+
+def _certificate(chance: random.Random) -> str:
+    lines = [_word(chance, 64), "A" * 64, *(_word(chance, 64) for _ in range(chance.randint(3, 4)))]
+    return "\n".join(["-----BEGIN CERTIFICATE-----", *lines, "-----END CERTIFICATE-----", ""])
+
+
+GENERATED: dict[str, Callable[[random.Random], str]] = {
+    "a password": lambda r: _word(r, 16),
+    "any characters": lambda r: _word(r, 32, "".join(map(chr, range(32, 127)))),
+    "bytes": lambda r: base64.b64encode(r.randbytes(32)).decode(),
+    "a UUID": lambda r: str(uuid.UUID(int=r.getrandbits(128), version=4)),
+    "a URL": lambda r: f"postgres://app:{_word(r, 10)}@db:5432/app",
+    "a file": lambda r: f"user: app\npassword: {_word(r, 10)}\nid: {_word(r, 5)} of 2026-01-0{r.randint(1, 9)}\n",
+    "a certificate": _certificate,
+    "an encoded certificate": lambda r: base64.b64encode(_certificate(r).encode()).decode(),
+    "a hash": lambda r: f"admin:$2a$10${_word(r, 53)}",
+}
+
+
+@pytest.mark.parametrize("make", GENERATED.values(), ids=GENERATED)
+def test_what_is_generated_is_no_change(make: Callable[[random.Random], str]) -> None:
+    chance = random.Random(1)  # noqa: S311
+    for _ in range(200):
+        texts = [make(chance) for _ in range(3)]
+        assert changed_objects(*parts(*([config(text)] for text in texts))) == [], texts
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "shown"),
+    [
+        ("--token=oldvalue", "--skip={}", f"--skip={RANDOM}"),
+        ("--mode=strict", "--mode={}{}", f"--mode={RANDOM}"),
+        ("db://app:oldvalue@live/app", "db://app:{}@test/app", f"db://app:{RANDOM}@test/app"),
+        ("run oldvalue oldvalue", "run {} --unsafe {}", f"run {RANDOM} --unsafe {RANDOM}"),
+        ("key: oldvalue\nverify: true", "key: {}\nverify: false", f"key: {RANDOM}\nverify: false"),
+        ("key: oldvalue", "key: {}\nverify: false", f"key: {RANDOM}\nverify: false"),
+    ],
+)
+def test_a_random_part_hides_nothing_else_of_its_text(old: str, new: str, shown: str) -> None:
+    objects = [[config(text)] for text in (old, new.replace("{}", "newvalue"), new.replace("{}", "oncemore"))]
+    assert list(map(str, changed_objects(*parts(*objects)))) == ["ConfigMap conf changed"]
+    (row,) = compare(*objects)
+    assert (row.new, "oldvalue" in (row.old or "")) == (shown, False)
+
+
+def test_the_order_of_named_items_counts_unless_it_is_random() -> None:
+    one, other = [deployment(A="a", B="b")], [deployment(B="b", A="a")]
+    assert rows(compare(one, other)) == [
+        ("Deployment web", "spec.template.spec.containers[app].env (order)", "A, B", "B, A")
+    ]
+    assert compare(one, other, one) == []
+
+
+def test_an_object_does_not_hide_another_of_the_same_name() -> None:
+    hook = {**config("hook"), "metadata": {"name": "conf", "annotations": {"helm.sh/hook": "pre-upgrade"}}}
+    assert rows(compare([config("a"), hook], [config("b"), hook])) == [("ConfigMap conf", "data[app.ini]", "a", "b")]
 
 
 def test_only_the_changed_part_of_a_long_text_is_shown() -> None:

@@ -8,13 +8,14 @@ import pytest
 
 from lockflight.api.common import Tier
 from lockflight.policy.plans import footprint
-from lockflight.policy.plans.difference import PlanDifference, compare_with_plan, fields_of
+from lockflight.policy.plans.comparison import fields_of
+from lockflight.policy.plans.difference import PlanDifference, compare_with_plan
 from lockflight.policy.plans.plan import build_plan
 from lockflight.policy.terms.plan import Plan
 
 
 def part(*objects: dict[str, Any]) -> Any:
-    return footprint.build_footprint(name="a", chart="a", chart_version="1.0.0", values={}, objects=objects, key=b"key")
+    return footprint.build_footprint(name="a", chart="a", chart_version="1.0.0", values={}, objects=objects)
 
 
 def between(old: list[dict[str, Any]], new: list[dict[str, Any]]) -> PlanDifference:
@@ -50,18 +51,13 @@ def test_a_changed_value_in_a_secret_is_a_change_and_names_its_key() -> None:
     assert found.kinds == ("Secret",)
 
 
-def test_the_encoding_of_a_secret_does_not_matter() -> None:
-    plain = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "a"}, "data": {}, "stringData": {"a": "x"}}
-    encoded = {**plain, "data": {"a": base64.b64encode(b"x").decode()}, "stringData": {}}
-    assert part(plain).secret_data == part(encoded).secret_data
+def test_string_data_is_compared_by_key_too() -> None:
+    old, new = ({**secret(), "stringData": {"a": text, "b": "same"}} for text in ("x", "y"))
+    assert [str(each) for each in between([old], [new]).objects] == ["Secret startup: a changed"]
 
 
-def test_digests_of_secrets_are_keyed() -> None:
-    one, other = (
-        footprint.build_footprint(name="a", chart="a", chart_version="1", values={}, objects=[secret(a="x")], key=key)
-        for key in (b"one", b"other")
-    )
-    assert one.secret_data != other.secret_data
+def test_a_footprint_prints_nothing_that_depends_on_a_secret() -> None:
+    assert repr(part(secret(a="one"))) == repr(part(secret(a="other")))
 
 
 @pytest.mark.parametrize(
@@ -100,9 +96,7 @@ def test_new_workloads_are_reported_and_new_versions_are_not() -> None:
 
 def test_fields_below_a_long_key_do_not_use_up_the_memory() -> None:
     values = {"k" * 100_000: {f"a{n}": [n] for n in range(1000)}}
-    found = footprint.build_footprint(
-        name="a", chart="a", chart_version="1.0.0", values=values, objects=[], key=b"key"
-    ).values
+    found = footprint.build_footprint(name="a", chart="a", chart_version="1.0.0", values=values, objects=[]).values
     for paths in (found, fields_of(values)):
         assert len(paths) == 1000
         assert sum(map(len, paths)) < 1_000_000

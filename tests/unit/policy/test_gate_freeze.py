@@ -13,7 +13,7 @@ from lockflight.policy.changes import authorization
 from lockflight.policy.changes.override import aborting_freeze, change_is_exempt, freeze_permits, overridden_freezes
 from lockflight.policy.gates import evaluate_all
 from lockflight.policy.snapshot import Snapshot
-from lockflight.policy.terms.plan import Footprint, HelmStatus, Hook, Plan
+from lockflight.policy.terms.plan import Footprint, HelmStatus, Plan, RenderedObject
 from tests.unit.policy.builders import (
     BEFORE,
     FIVE,
@@ -216,7 +216,7 @@ def test_without_a_measurement_each_hook_that_runs_adds_the_timeout() -> None:
     plan = s.plan
 
     def is_open(kind: str, *events: str) -> bool:
-        part = Footprint("app", "", "", "", {}, {}, hooks=(Hook(kind, "a", "", events=events),))
+        part = Footprint("app", "", "", "", {}, {"a": RenderedObject(kind, "a", "", events=events)})
         return verdict(reasons.FREEZE, replace(s, revisions=(), plan=replace(plan, parts=(part,)))).open
 
     assert not is_open("Job", "pre-install", "post-install")

@@ -23,7 +23,8 @@ from lockflight.policy.changes.risk import (
     rollback_rehearsals,
     running_digest,
 )
-from lockflight.policy.plans.difference import ObjectChange, PlanDifference, VersionChange, VersionStep
+from lockflight.policy.plans.comparison import ObjectChange
+from lockflight.policy.plans.difference import PlanDifference, VersionChange, VersionStep
 from tests.unit.policy.builders import (
     FIVE,
     NOW,
@@ -81,7 +82,6 @@ def touching(*kinds: str) -> PlanDifference:
         ({"delta": replace(touching("ServiceAccount", "Service", "Secret"), first=True)}, "Medium", "+2 first"),
         ({"delta": replace(touching("RoleBinding", "Service"), first=True)}, "High", "+2 access: RoleBinding"),
         ({"delta": replace(PATCH, replaced=("component web added",))}, "Medium", "+1 component web added"),
-        ({"delta": replace(PATCH, unstable=("app",))}, "Medium", "+1 app renders differently"),
         ({"delta": replace(PATCH, steps=("step load, taken by others",))}, "Medium", "+2 step load, taken by others"),
         ({"delta": replace(PATCH, workloads=("Deployment miner",))}, "Medium", "+2 new workloads: Deployment miner"),
         ({"delta": replace(PATCH, images=("evil/miner",))}, "Medium", "+1 new images: evil/miner"),

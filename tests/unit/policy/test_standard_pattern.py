@@ -15,6 +15,7 @@ from lockflight.api.promotion import Outcome
 from lockflight.api.standardchange import VersionBump
 from lockflight.policy.changes.standard import PatternTarget, covers, exceeding
 from lockflight.policy.plans import footprint
+from lockflight.policy.plans.comparison import changed_objects
 from lockflight.policy.plans.difference import compare_with_plan, version_step
 from lockflight.policy.terms.plan import Footprint, Plan, PlannedStep, PlanProblem
 from tests.unit.policy.builders import approval, change, environment, planned, verdict
@@ -43,7 +44,6 @@ def test_a_patch_upgrade_passes_without_approval() -> None:
         ({"chart_version": "2.2.0"}, "chart of payments-app 2.3.1 → 2.2.0 (Down), lower versions are never allowed"),
         ({"chart": "elsewhere"}, "chart of payments-app payments → elsewhere"),
         ({"name": "payments-web"}, "component payments-web added"),
-        ({"unstable": True}, "renders differently each time"),
     ],
 )
 def test_differences_beyond_the_pattern_are_listed(after: dict[str, Any], named: str) -> None:
@@ -82,12 +82,14 @@ def test_version_labels_and_checksums_are_ignored() -> None:
     assert part(before).objects == part(after).objects
 
 
-def test_only_the_keys_of_a_secret_are_compared() -> None:
+def test_a_secret_names_its_keys_unless_it_gets_others() -> None:
     def secret(**data: str) -> dict[str, Any]:
         return {"kind": "Secret", "metadata": {"name": "db"}, "data": data}
 
-    assert part(secret(password="YQ==")).objects == part(secret(password="Yg==")).objects
-    assert part(secret(password="YQ==")).objects != part(secret(user="YQ==")).objects
+    def changed(**data: str) -> list[str]:
+        return list(map(str, changed_objects([part(secret(password="YQ=="))], [part(secret(**data))])))
+
+    assert (changed(password="Yg=="), changed(user="YQ==")) == (["Secret db: password changed"], ["Secret db changed"])
 
 
 def test_values_that_come_from_secrets_are_not_compared() -> None:
@@ -214,7 +216,7 @@ objects_of_values = st.dictionaries(st.text("ab/~", min_size=1, max_size=2), jso
 
 
 def leaves(values: dict[str, Any]) -> Footprint:
-    return footprint.build_footprint(name="a", chart="a", chart_version="1.0.0", values=values, objects=(), key=b"k")
+    return footprint.build_footprint(name="a", chart="a", chart_version="1.0.0", values=values, objects=())
 
 
 @given(objects_of_values, objects_of_values)

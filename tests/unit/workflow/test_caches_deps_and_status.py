@@ -11,7 +11,6 @@ from lockflight.api.changerequest import Observed
 from lockflight.api.in_force import InForce
 from lockflight.api.promotion import ComponentStatus
 from lockflight.policy.environments.configuration import ValuesOverTime
-from lockflight.policy.plans.renderings import Renderings
 from lockflight.policy.terms.plan import HelmStatus
 from lockflight.ports.errors import ConflictError, GoneError
 from lockflight.ports.helm import HelmOutcome, Recorded
@@ -19,7 +18,7 @@ from lockflight.ports.tools import NoTools
 from lockflight.workflow.plans.rendering import Source
 from lockflight.workflow.plans.returning_values import current_values, read_values_over_time
 from lockflight.workflow.runtime import deps as deps_module
-from lockflight.workflow.runtime.caches import PlanCache, RenderCache
+from lockflight.workflow.runtime.caches import PlanCache
 from lockflight.workflow.runtime.deps import ToolAction
 from lockflight.workflow.runtime.status import merge_patch, truncate, write_fewer_approvals, write_status
 from tests.fakes import FakeCluster
@@ -34,15 +33,9 @@ def test_those_who_make_the_same_plan_wait_for_each_other() -> None:
     assert (cache.making("a") is lock, cache.making("b") is lock) == (True, False)
 
 
-def test_a_rendering_belongs_to_the_very_values_that_it_was_made_with() -> None:
-    cache, values, rendered = RenderCache(), {"a": 1}, Renderings(((), ()), ((), ()))
-    cache.put(values, rendered)
-    assert (cache.get(values), cache.get({"a": 1})) == (rendered, None)
-
-
 async def running(target: Target) -> Any:
     deps = target.deps
-    return await deps.revision_cache.running(deps.helm, deps.store, NAMESPACE, target.revisions, b"key")
+    return await deps.revision_cache.running(deps.helm, deps.store, NAMESPACE, target.revisions)
 
 
 async def test_a_revision_is_read_once_unless_it_could_not_be_read() -> None:

@@ -161,7 +161,7 @@ class Generating(Target):
 
     def _generate(self, job: HelmJob) -> Rendered:
         found = {obj["metadata"]["name"]: obj for obj in job.installed or ()}.get(self.looks_up)
-        password = b64decode(found["data"]["password"]).decode() if found else f"random-{next(self._numbers):020}"
+        password = b64decode(found["data"]["password"]).decode() if found else f"random{next(self._numbers):021}"
         missed = () if found or not self.looks_up else ((NAMESPACE, self.looks_up),)
         return Rendered((secret(annotations=self.annotations, password=password),), missed_secrets=missed)
 

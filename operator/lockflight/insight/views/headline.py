@@ -152,6 +152,7 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.STANDARD_CHANGE_SUSPENDED: "Standard change suspended",
         reasons.PATTERN_EXCEEDED: "Needs a normal change",
         reasons.NO_RUNNING_RELEASE: "Needs a normal change",
+        reasons.RUNNING_CHART_UNAVAILABLE: "Running chart unavailable",
         reasons.ASSESSMENT_MISSING: "Needs a risk assessment",
         reasons.SECURITY_IMPACT_MISSING: "Needs security impact",
         reasons.NO_ROLLBACK_PLAN: "Needs a rollback plan",

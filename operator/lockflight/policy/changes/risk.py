@@ -259,8 +259,6 @@ def _delta_factors(difference: PlanDifference) -> Iterator[tuple[int, str]]:
             yield points, f"{description}: {join_names(touched, 5)}"
     if difference.steps:
         yield 2, join_names(difference.steps, 2)
-    if difference.unstable:
-        yield 1, f"{', '.join(difference.unstable)} renders differently each time"
 
 
 def _add_on_factors(difference: PlanDifference) -> Iterator[tuple[int, str]]:

@@ -1,7 +1,7 @@
 """Decides whether a StandardChange can be used, and whether a change stays within its pattern."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import UTC, date, datetime, time, timedelta
 from typing import Final
 
@@ -15,12 +15,14 @@ from lockflight.api.standardchange import Pattern, StandardChange, StandardUse
 from lockflight.policy.approvals.required import Count, merge_role_counts
 from lockflight.policy.calendar.times import YEARS
 from lockflight.policy.plans.difference import PlanDifference, VersionStep
+from lockflight.policy.plans.pattern_fields import ChartEffects, uncovered_fields
 from lockflight.policy.terms.services import describe_absence
 from lockflight.policy.terms.status_text import join_names
 from lockflight.policy.terms.verdicts import Verdict, passed, waiting
 
 DEFAULT_SUSPEND_AFTER: Final = 1
 """How many failed uses suspend a StandardChange by default."""
+_FETCH_AGAIN: Final = timedelta(minutes=1)
 
 
 def valid_until(standard: StandardChange) -> datetime:
@@ -108,6 +110,7 @@ class PatternTarget:
     """The data that it deletes or may delete, as text."""
     objection: str = ""
     """What has happened to the release that people have to decide about: see ``adverse.standard_objection``."""
+    charts: ChartEffects = field(default_factory=ChartEffects)
 
 
 def check_pattern(  # noqa: PLR0913
@@ -142,6 +145,13 @@ def check_pattern(  # noqa: PLR0913
             reasons.PATTERN_EXCEEDED,
             f"standard change {name} does not cover {'; '.join(excess)}: create a normal change",
         )
+    if target.charts.unknown:
+        return waiting(
+            reasons.RUNNING_CHART_UNAVAILABLE,
+            f"it is not known what the new chart changes, because {'; '.join(target.charts.unknown)}: make it "
+            "available again, or create a normal change",
+            retry_at=now + _FETCH_AGAIN,
+        )
     pattern = f"; the pattern was approved by {', '.join(approvals.people)}" if approvals.people else ""
     return passed(f"standard change {name} covers it: {changes.summary}{pattern}", retry_at=approved.retry_at)
 
@@ -171,6 +181,8 @@ def _exceeding(pattern: Pattern, target: PatternTarget) -> Iterator[str]:
         yield target.delta
     else:
         yield from _exceeding_changes(pattern, target.delta, target.risk)
+        if fields := list(dict.fromkeys(uncovered_fields(pattern.may_change, target.delta, target.charts))):
+            yield f"what changes although no value does it: {join_names(fields, 5)}"
 
 
 def _exceeding_changes(pattern: Pattern, changes: PlanDifference, risk: RiskLevel) -> Iterator[str]:
@@ -188,8 +200,6 @@ def _exceeding_changes(pattern: Pattern, changes: PlanDifference, risk: RiskLeve
     if risk.rank > pattern.max_risk.rank:
         yield f"risk {risk} (allowed: {pattern.max_risk})"
     yield from (f"{step} (external steps are not allowed)" for step in changes.steps)
-    for name in (*changes.unstable, *changes.random_hooks):
-        yield f"{name}, which renders differently each time, so its changes are not known"
 
 
 def is_unfit(change: ChangeRequest) -> bool:

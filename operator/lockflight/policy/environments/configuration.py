@@ -128,7 +128,7 @@ def returning_values(release: Release, components: Iterable[ValuesOverTime]) -> 
 
 
 def _digests(values: Values) -> Mapping[str, str]:
-    return build_footprint(name="", chart="", chart_version="", values=_as_stored(values), objects=(), key=b"").values
+    return build_footprint(name="", chart="", chart_version="", values=_as_stored(values), objects=()).values
 
 
 def _as_stored(value: Any) -> Any:

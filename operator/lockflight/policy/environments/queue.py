@@ -325,7 +325,7 @@ def _hook_runs(s: Snapshot) -> int:
     """How often Helm waits for the Job or the pod of a hook."""
     action = "rollback" if s.promotion.spec.action is Action.ROLLBACK else "upgrade" if s.revisions else "install"
     parts = s.plan.parts if isinstance(s.plan, Plan) else ()
-    hooks = (hook for part in parts for hook in ((part.upgrade or part) if s.revisions else part).hooks)
+    hooks = (hook for part in parts for hook in ((part.upgrade or part) if s.revisions else part).objects.values())
     return sum(event.endswith(action) for hook in hooks if hook.kind in ("Job", "Pod") for event in hook.events)
 
 

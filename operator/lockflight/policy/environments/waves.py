@@ -24,7 +24,8 @@ from lockflight.policy.analysis.watch import is_watching
 from lockflight.policy.environments.revisions import revision_is_verified, rollback_targets
 from lockflight.policy.environments.targets import revisions_from_status, target_statuses
 from lockflight.policy.live.manifest_comparison import Drift
-from lockflight.policy.plans.difference import compare_with_plan
+from lockflight.policy.plans.comparison import compare_objects
+from lockflight.policy.plans.difference import parts_to_apply
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.helm_history import settled_revision
@@ -411,8 +412,10 @@ def _may_have_old_secrets(s: Snapshot, plan: Plan) -> bool:
         return False
     if s.running_footprints is None or isinstance(s.running_footprints, PlanProblem):
         return True
-    difference = compare_with_plan(s.running_footprints, plan, before="", after="")
-    return bool(difference.unstable) or any(change.keys for change in difference.objects)
+    changes = compare_objects(s.running_footprints, parts_to_apply(s.running_footprints, plan).values())
+    # A random field may contain such a value, and the digest of a random chart has none of them.
+    is_random = any(each.unstable for each in plan.components)
+    return any(each.keys or (is_random and not each.is_test) for each in changes)
 
 
 # Progress

@@ -8,6 +8,7 @@ from lockflight.policy.approvals.decisions import pattern_approvals
 from lockflight.policy.changes.adverse import standard_objection
 from lockflight.policy.changes.risk import target_difference, target_risk
 from lockflight.policy.changes.standard import PatternTarget, check_pattern
+from lockflight.policy.plans.pattern_fields import chart_effects
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.plan import Plan
 from lockflight.policy.terms.verdicts import Verdict, not_applicable, waiting
@@ -37,6 +38,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     if not isinstance(inputs.snapshot.plan, Plan):
         return waiting(reasons.PLAN_MISSING, "it is not known yet what would be applied: see gate Binding")
     risk, difference = target_risk(inputs), target_difference(inputs)
+    running = inputs.snapshot.running_footprints
     target = PatternTarget(
         inputs.effective.name,
         inputs.release.spec.application,
@@ -51,6 +53,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             change,
             inputs.snapshot.releases_by_name,
         ),
+        chart_effects(running if isinstance(running, tuple) else (), inputs.snapshot.plan),
     )
     approvals = pattern_approvals(standard, control.standard.catalog, inputs.snapshot.stack, inputs.effective)
     return check_pattern(

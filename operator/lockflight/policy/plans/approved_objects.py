@@ -66,7 +66,7 @@ class ApprovedObjects:
         return None
 
     def _difference_in_namespace(self, applied: Objects, revision: int) -> str | None:
-        approved = _pairs(self.planned, self.planned_again)
+        approved = pairs_of(self.planned, self.planned_again)
         missing, unknown = set(approved), []
         for obj in applied:
             identity = identity_of(obj)
@@ -98,7 +98,7 @@ class ApprovedObjects:
 
     def differing_fields(self, applied: Iterable[Manifest], revision: int) -> Iterator[tuple[Manifest, str, Any, Any]]:
         """Each object that differs from the planned one of its name, its first such field, and the value in both."""
-        approved = _pairs(self.planned, self.planned_again)
+        approved = pairs_of(self.planned, self.planned_again)
         for obj in applied:
             pairs = approved.get(identity_of(obj), ())[:_MAX_SAME]
             paths = [_Comparison(revision, str(obj.get("kind"))).find(*pair, obj) for pair in pairs]
@@ -243,7 +243,7 @@ def random_names(planned: Objects, again: Objects) -> tuple[str, ...]:
     """The objects that both renderings have, as text. Those with random names have none."""
     found = (
         (*identity_of(obj)[:2], identity_of(obj)[2] if identity_of(obj) == identity_of(same_obj) else "")
-        for pairs in _pairs(planned, again).values()
+        for pairs in pairs_of(planned, again).values()
         for obj, same_obj in pairs
     )
     return tuple(sorted(map("/".join, found)))
@@ -257,7 +257,7 @@ def _by_namespace(objects: Iterable[Manifest], target: str) -> defaultdict[str, 
     return result
 
 
-def _pairs(planned: Objects, again: Objects) -> Mapping[_Identity, Sequence[Pair]]:
+def pairs_of(planned: Objects, again: Objects) -> Mapping[_Identity, Sequence[Pair]]:
     """The objects of both renderings, by their identity in ``planned``. Objects with random names keep their
     order."""
     remaining: dict[_Identity, list[Manifest]] = defaultdict(list)

@@ -8,8 +8,8 @@ from dataclasses import replace
 from typing import Final
 
 from lockflight.api.common import GROUP, Manifest
-from lockflight.policy.plans.footprint import build_footprint
-from lockflight.policy.terms.plan import Footprint, Plan, Ref
+from lockflight.policy.plans.footprint import rendered_objects
+from lockflight.policy.terms.plan import Footprint, Plan, Ref, RenderedObject
 from lockflight.policy.terms.versions import version_order
 
 KIND: Final = "CustomResourceDefinition"
@@ -22,10 +22,14 @@ def is_definition(obj: Manifest) -> bool:
     return obj.get("kind") == KIND
 
 
+def definition_ref(name: str) -> Ref:
+    """The reference to a definition."""
+    return Ref(_API_VERSION, KIND, name)
+
+
 def with_digest_label(definition: Manifest) -> Manifest:
     """The definition as it is applied."""
-    footprint = build_footprint(name="", chart="", chart_version="", values={}, objects=[definition], key=b"")
-    (digest,) = footprint.objects.values()
+    digest = next(iter(rendered_objects([definition]).values())).digest
     metadata = definition["metadata"]
     return {**definition, "metadata": {**metadata, "labels": {**(metadata.get("labels") or {}), DIGEST_LABEL: digest}}}
 
@@ -43,11 +47,17 @@ def unrecorded_definitions(running: Sequence[Footprint], plan: Plan) -> tuple[Re
 def with_live_definitions(
     running: Sequence[Footprint], plan: Plan, labels: Mapping[Ref, Mapping[str, str]], *, kept: bool
 ) -> tuple[Footprint, ...]:
-    """What runs, with the definitions that exist. ``labels`` are theirs. ``kept``: a rollback does not change them."""
+    """What runs, with the definitions that exist. ``labels`` are theirs. ``kept``: a rollback does not change them.
+
+    Of those that differ from the plan, only the digest is known.
+    """
+
+    def found(planned: RenderedObject, digest: str) -> RenderedObject:
+        return planned if kept or digest == planned.digest else RenderedObject(KIND, planned.name, digest)
 
     def completed(before: Footprint) -> Footprint:
         live = {
-            f"{KIND}/{ref.name}": planned if kept else labels[ref].get(DIGEST_LABEL, "")
+            f"{KIND}/{ref.name}": found(planned, labels[ref].get(DIGEST_LABEL, ""))
             for ref, planned in _unrecorded(before, plan).items()
             if ref in labels
         }
@@ -56,13 +66,13 @@ def with_live_definitions(
     return tuple(map(completed, running))
 
 
-def _unrecorded(before: Footprint, plan: Plan) -> Mapping[Ref, str]:
+def _unrecorded(before: Footprint, plan: Plan) -> Mapping[Ref, RenderedObject]:
     return {
-        Ref(_API_VERSION, KIND, identity.partition("/")[2]): digest
+        definition_ref(obj.name): obj
         for part in plan.parts
         if part.name == before.name
-        for identity, digest in (part.upgrade or part).objects.items()
-        if identity.startswith(f"{KIND}/") and identity not in before.objects
+        for identity, obj in (part.upgrade or part).objects.items()
+        if obj.kind == KIND and identity not in before.objects
     }
 
 

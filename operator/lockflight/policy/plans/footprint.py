@@ -1,34 +1,30 @@
-"""The footprint of a Helm release: digests of its values and objects, access to nodes, and the data that it uses."""
+"""The footprint of a Helm release: digests of its values, its objects, access to nodes, and the data that it uses."""
 
 import base64
 import binascii
 import hashlib
 import json
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+import re
+import zlib
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any, Final
 
+from lockflight.api.common import Manifest
 from lockflight.api.environment_rules import DATA_CLASS_LABEL
 from lockflight.policy.live.facts import has_pods, is_test_hook, pod_specs, ref_of
 from lockflight.policy.plans.add_ons import in_further_namespaces, wildcard_role
+from lockflight.policy.plans.approved_objects import pairs_of
 from lockflight.policy.plans.canaries import planned_canaries
 from lockflight.policy.plans.cluster_scoped import ClusterScope
-from lockflight.policy.plans.hooks import (
-    Objects,
-    hook_events,
-    is_hook,
-    name_of,
-    names_when_rendered_again,
-    only_hooks_are_random,
-    without_name,
-)
+from lockflight.policy.plans.hooks import Objects, hook_events, is_hook, name_of, with_name
 from lockflight.policy.plans.images import images_of, other_images, repository_of
-from lockflight.policy.plans.plan import without_secret_data
 from lockflight.policy.plans.stand_ins import CHECKSUM
 from lockflight.policy.terms.digests import shorten_path
 from lockflight.policy.terms.numbers import rounded
 from lockflight.policy.terms.placement import further_namespace, qualified_name
-from lockflight.policy.terms.plan import LABELED_KINDS, DataUse, Footprint, Hook, Ref
+from lockflight.policy.terms.plan import LABELED_KINDS, DataUse, Footprint, Ref, RenderedObject
 
 _HARMLESS: Final = frozenset(
     {
@@ -96,8 +92,10 @@ def _digest(details: list[Any]) -> str:
     return hashlib.blake2b(text.encode("utf-8", "surrogatepass"), digest_size=16).hexdigest()
 
 
-VERSION_LABELS: Final = frozenset({"app.kubernetes.io/version", "helm.sh/chart", "chart", "version"})
+_VERSION_LABELS: Final = frozenset({"app.kubernetes.io/version", "helm.sh/chart", "chart", "version"})
 """Labels that only contain a version."""
+_CHECKSUM_KEY: Final = re.compile(r"checksum|hash", re.IGNORECASE)
+_CHECKSUM_VALUE: Final = re.compile(r"[0-9a-f]{32,128}")
 
 
 def build_footprint(  # noqa: PLR0913
@@ -108,15 +106,14 @@ def build_footprint(  # noqa: PLR0913
     chart_digest: str = "",
     values: Mapping[str, Any],
     public: Mapping[str, Any] | None = None,
-    objects: Sequence[Mapping[str, Any]],
-    key: bytes,
-    unstable: bool = False,
+    objects: Objects,
+    again: Objects | None = None,
     target: str = "",
 ) -> Footprint:
     """The footprint of one Helm release in the namespace ``target``.
 
-    ``values`` are those passed to Helm, ``public`` the same with values from Secrets masked. ``key`` protects the
-    digests of secret data against guessing.
+    ``values`` are those passed to Helm, ``public`` the same with values from Secrets masked. ``again`` is a second
+    rendering of ``objects``.
     """
 
     def identity(obj: Mapping[str, Any]) -> str:
@@ -131,51 +128,55 @@ def build_footprint(  # noqa: PLR0913
         chart_version=chart_version,
         chart_digest=chart_digest,
         values={pointer: digest for pointer, digest in leaves.items() if pointer not in secret},
-        objects={identity(obj): _object_digest(obj) for obj in objects},
-        unstable=unstable,
+        objects=rendered_objects(objects, again, target=target),
         secret=secret,
-        secret_data={identity(obj): _secret_data(obj, key) for obj in objects if obj.get("kind") == "Secret"},
-        workloads=frozenset(identity(obj) for obj in objects if has_pods(obj)),
         images=frozenset(repository_of(image) for obj in objects for image in images_of(obj)),
         other_images=other_images(objects),
-        host_access={identity(obj): access for obj in objects if (access := host_access(without_name(obj)))},
-        hooks=hooks_of(objects, objects),
         further_objects=frozenset(identity(obj) for *_, obj in in_further_namespaces(objects, target, ClusterScope())),
         wildcard_roles=frozenset(identity(obj) for obj in objects if wildcard_role(obj)),
         canaries=planned_canaries(objects),
     )
 
 
-def with_random_hooks(footprint: Footprint, objects: Objects, again: Objects) -> Footprint:
-    """The footprint with what two renderings show about its hooks, if the chart renders differently each time."""
-    if not footprint.unstable:
-        return footprint
-    names = names_when_rendered_again(objects, again)
-    hooks = tuple(replace(hook, name_again=names.get((hook.kind, hook.name), "")) for hook in footprint.hooks)
-    return replace(footprint, hooks=hooks, only_hooks_are_random=only_hooks_are_random(objects, again))
+def rendered_objects(objects: Objects, again: Objects | None = None, *, target: str = "") -> dict[str, RenderedObject]:
+    """The objects of ``Footprint``. Slow: call it in a thread."""
+    pairs = pairs_of(objects, again).values() if again is not None and again != objects else ()
+    second = {id(obj): same for each in pairs for obj, same in each}
+    found, seen = {}, Counter[str]()
+    # A hook may have the name of another object, and so may an object of another API group.
+    for obj in sorted(objects, key=lambda each: (hook_events(each), str(each.get("apiVersion")).rpartition("/")[0])):
+        rendered = _rendered_object(obj, second.get(id(obj), obj), target)
+        seen[key := f"{rendered.kind}/{rendered.name}"] += 1
+        found[key if seen[key] == 1 else f"{key} ({seen[key]})"] = rendered
+    return found
 
 
-def hooks_of(objects: Objects, again: Objects) -> tuple[Hook, ...]:
-    """The hooks and tests among ``objects``. ``again`` is a second rendering of them."""
-    names = names_when_rendered_again(objects, again)
-    hooks = ((str(obj.get("kind")), name_of(obj), obj) for obj in objects if is_hook(obj))
-    return tuple(
-        Hook(kind, name, _object_digest(obj), is_test_hook(obj), names.get((kind, name), ""), hook_events(obj))
-        for kind, name, obj in hooks
+def _rendered_object(obj: Manifest, again: Manifest, target: str) -> RenderedObject:
+    name, name_again = qualified_name(obj, target), qualified_name(again, target)
+    text = _json(_compared_form(obj))
+    text_again = text if again is obj else _json(_compared_form(with_name(again, name_of(obj))))
+    is_nameless = is_hook(obj) or name != name_again
+    nameless = with_name(obj, "\0") if is_nameless else obj
+    return RenderedObject(
+        kind=str(obj.get("kind", "?")),
+        name=name,
+        digest=_text_digest(_json(_compared_form(nameless)) if is_nameless else text),
+        content=zlib.compress(text.encode(), level=1),
+        content_again=zlib.compress(text_again.encode(), level=1) if text_again != text else b"",
+        name_again=name_again if name_again != name else "",
+        is_hook=is_hook(obj),
+        is_test=is_test_hook(obj),
+        events=hook_events(obj),
+        has_pods=has_pods(obj),
+        host_access=host_access(nameless),
     )
 
 
-def _object_digest(obj: Mapping[str, Any]) -> str:
-    return _footprint_digest(_plain(without_secret_data(without_name(obj))))
-
-
-def _secret_data(obj: Mapping[str, Any], key: bytes) -> dict[str, str]:
-    """A keyed digest of each value of a Secret. ``stringData`` takes precedence, as in the API server."""
-    encoded, string_data = obj.get("data"), obj.get("stringData")
-    decoded = {name: _decoded(value) for name, value in encoded.items()} if isinstance(encoded, Mapping) else {}
-    if isinstance(string_data, Mapping):
-        decoded |= {name: str(value).encode("utf-8", "surrogatepass") for name, value in string_data.items()}
-    return {name: hashlib.blake2b(value, key=key[:64], digest_size=16).hexdigest() for name, value in decoded.items()}
+def _compared_form(obj: Manifest) -> Any:
+    """The data of a Secret is decoded, so that its random parts can be found."""
+    if obj.get("kind") != "Secret" or not (data := _map(obj.get("data"))):
+        return _plain(obj)
+    return _plain({**obj, "data": {key: _decoded(value).decode("latin-1") for key, value in data.items()}})
 
 
 def _decoded(value: Any) -> bytes:
@@ -196,7 +197,7 @@ def _leaves(value: Any, pointer: str = "") -> Iterator[tuple[str, str]]:
         for index, member in enumerate(value):
             yield from _leaves(member, shorten_path(f"{pointer}/{index}"))
     elif pointer:
-        yield pointer, _footprint_digest(rounded(value))
+        yield pointer, _text_digest(_json(rounded(value)))
 
 
 def _plain(value: Any) -> Any:
@@ -208,22 +209,29 @@ def _plain(value: Any) -> Any:
     result = {key: _plain(member) for key, member in value.items()}
     metadata = result.get("metadata")
     if isinstance(metadata, dict):
-        _drop(metadata, "labels", VERSION_LABELS.__contains__)
-        _drop(metadata, "annotations", lambda key: key.startswith(CHECKSUM))
+        _drop(metadata, "labels", lambda key, _: key in _VERSION_LABELS)
+        _drop(metadata, "annotations", _is_checksum)
         if not metadata.get("annotations", True):
             # Helm's post-renderer leaves out what is empty.
             del metadata["annotations"]
     return result
 
 
-def _drop(metadata: dict[str, Any], field: str, dropped: Callable[[str], bool]) -> None:
+def _is_checksum(key: str, value: Any) -> bool:
+    return key.startswith(CHECKSUM) or bool(_CHECKSUM_KEY.search(key) and _CHECKSUM_VALUE.fullmatch(str(value)))
+
+
+def _drop(metadata: dict[str, Any], field: str, dropped: Callable[[str, Any], bool]) -> None:
     members = metadata.get(field)
     if isinstance(members, dict):
-        metadata[field] = {key: value for key, value in members.items() if not dropped(str(key))}
+        metadata[field] = {key: value for key, value in members.items() if not dropped(str(key), value)}
 
 
-def _footprint_digest(value: Any) -> str:
-    text = json.dumps(value, sort_keys=True, separators=(",", ":"), default=str)
+def _json(value: Any) -> str:
+    return json.dumps(value, sort_keys=True, separators=(",", ":"), default=str)
+
+
+def _text_digest(text: str) -> str:
     return hashlib.blake2b(text.encode("utf-8", "surrogatepass"), digest_size=16).hexdigest()
 
 

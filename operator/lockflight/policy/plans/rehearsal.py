@@ -13,7 +13,6 @@ from typing import Final
 from lockflight.api.common import Manifest
 from lockflight.policy.plans.approved_objects import Objects
 from lockflight.policy.plans.data_objects import field_of
-from lockflight.policy.plans.difference import MASKED, fields_of
 from lockflight.policy.plans.generated import (
     Keys,
     by_secret,
@@ -23,7 +22,8 @@ from lockflight.policy.plans.generated import (
     secrets_in,
     values_of,
 )
-from lockflight.policy.plans.whole_difference import WholeChange
+from lockflight.policy.plans.whole_difference import MASKED, WholeChange
+from lockflight.policy.terms.digests import child_path
 
 _KEPT: Final = "(kept)"
 
@@ -45,9 +45,9 @@ class Fates:
     def shown_in(self, changes: Iterable[WholeChange]) -> Iterator[WholeChange]:
         """The changed fields of the plan, in which a value that stays does not look like one that is replaced."""
         kept = {
-            (name.replace("/", " ", 1), path)
+            (name.replace("/", " ", 1), child_path(data, key))
             for name, key in self.kept
-            for path in fields_of({"data": {key: ""}, "stringData": {key: ""}})
+            for data in ("data", "stringData")
         }
         for change in changes:
             is_kept = change.random and (change.object, change.field) in kept

@@ -51,7 +51,7 @@ def is_same_text(planned: str, again: str, applied: str, revision: int, *, hashe
         return True
     if max(map(len, (planned, again, applied))) > _MAX_TEXT_LENGTH:
         return False
-    texts = [_without_time(text) for text in _without_generated(planned, again, applied)]
+    texts = [_without_time(text) for text in without_generated(planned, again, applied)]
     if hashes:
         texts = [_HASH.sub("0", text) for text in texts]
     planned_parts, again_parts, applied_parts = (_SEPARATORS.split(text) for text in texts)
@@ -60,8 +60,8 @@ def is_same_text(planned: str, again: str, applied: str, revision: int, *, hashe
     if planned_parts == again_parts:
         return False
     # Certificates can have a different number of lines each time.
-    start = _count_equal(planned_parts, again_parts)
-    end = _count_equal(planned_parts[::-1], again_parts[::-1])
+    start = count_equal(planned_parts, again_parts)
+    end = count_equal(planned_parts[::-1], again_parts[::-1])
     before, after = "".join(planned_parts[:start]), "".join(planned_parts[len(planned_parts) - end :])
     middle = texts[2][len(before) : len(texts[2]) - len(after)]
     return texts[2].startswith(before) and texts[2].endswith(after) and _ENCODED.fullmatch(middle) is not None
@@ -81,8 +81,8 @@ def _without_time(text: str) -> str:
     return _TIME_IN_WORDS.sub("0", text) if _HAS_MONTH.search(text) else text
 
 
-def _without_generated(planned: str, again: str, applied: str) -> tuple[str, str, str]:
-    """The texts without the certificates, keys, and password hashes that each rendering generates anew."""
+def without_generated(planned: str, again: str, applied: str, marks: Sequence[str] = "000") -> tuple[str, str, str]:
+    """The texts with ``marks`` for the certificates, keys, and password hashes that each rendering generates anew."""
     texts = planned_parts, again_parts, applied_parts = [_GENERATED.split(text) for text in (planned, again, applied)]
     if not len(planned_parts) == len(again_parts) == len(applied_parts) > 1:
         return planned, again, applied
@@ -90,8 +90,8 @@ def _without_generated(planned: str, again: str, applied: str) -> tuple[str, str
         # A certificate is not replaced by a hash.
         types = {parts[index][:4] for parts in texts}
         if planned_parts[index] != again_parts[index] and len(types) == 1:
-            for parts in texts:
-                parts[index] = "0"
+            for parts, mark in zip(texts, marks, strict=True):
+                parts[index] = mark
     return "".join(planned_parts), "".join(again_parts), "".join(applied_parts)
 
 
@@ -102,6 +102,6 @@ def _is_same_part(planned: str, again: str, applied: str, revision: int) -> bool
     return applied in (planned, again) or applied == re.sub(r"(?<!\d)1(?!\d)", str(revision), planned)
 
 
-def _count_equal(planned: Sequence[str], again: Sequence[str]) -> int:
+def count_equal(planned: Sequence[str], again: Sequence[str]) -> int:
     """The number of equal parts at the beginning."""
     return next((n for n, pair in enumerate(zip(planned, again, strict=False)) if pair[0] != pair[1]), len(planned))

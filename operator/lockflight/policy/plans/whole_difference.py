@@ -1,4 +1,4 @@
-"""All changed fields of a plan with their complete values, compressed so that they fit into the status of a change."""
+"""The changed fields of a plan as approvers see them: masked, and cut or compressed to fit into a status."""
 
 import base64
 import binascii
@@ -7,15 +7,24 @@ import gzip
 import json
 import re
 import zlib
-from collections.abc import Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final, Literal
 
 from lockflight.api.changerequest import FieldChange
+from lockflight.policy.plans.chance import could_render, outline
+from lockflight.policy.plans.comparison import ABSENT, FieldDifference, ObjectChange, as_json
+from lockflight.policy.plans.same_text import count_equal
 
+MASKED: Final = "(secret)"
+RANDOM: Final = "(differs each time)"
 MAX_EXCERPT: Final = 200
 """Characters of a value, of a field's path, and of an object's name in the short list of changes."""
 
+_FIRST: Final = ("Deployment", "StatefulSet", "DaemonSet", "CronJob", "Job", "Pod")
+_EACH: Final = 8
+"""Fields of one object that are shown before the rest of another."""
 _MAX_UNPACKED: Final = 64 * 2**20
 _RESERVED: Final = 32 * 1024
 _MAX_COMPARED_LINES: Final = 4000
@@ -61,6 +70,64 @@ class WholeDifference:
     detail: Detail = "Values"
     more: int = 0
     """How many changes had no room even without their values."""
+
+
+@dataclass(frozen=True, slots=True)
+class LimitedChanges:
+    """The changes that fit into a status, and how many were left out."""
+
+    changes: tuple[FieldChange, ...] = ()
+    more: int = 0
+
+
+def whole_changes(objects: Iterable[ObjectChange], hide: Callable[[str], str]) -> Iterator[WholeChange]:
+    """The result of ``compare_objects``, field by field. ``hide`` masks values of Secrets in a text."""
+    for each in sorted(objects, key=lambda o: ((*_FIRST, o.kind).index(o.kind), o.kind, o.name)):
+        name = f"{each.kind} {each.name}"
+        if each.old is None or each.new is None:
+            yield WholeChange(name, "Removed" if each.new is None else "Added", test=each.is_test)
+        for field in each.fields():
+            before, after, random = _texts(field, hide)
+            old, new = None if field.values.old is ABSENT else before, None if field.values.new is ABSENT else after
+            yield WholeChange(name, "Changed", field.path, old, new, random, test=each.is_test)
+
+
+def _texts(field: FieldDifference, hide: Callable[[str], str]) -> tuple[str, str, bool]:
+    """The old and the new value, without secrets and without what a chart generates, and whether that is all of it."""
+    if field.is_chance:
+        return RANDOM, RANDOM, True
+    if field.secret_key:
+        is_generated = field.has_same_form or (field.is_random and field.values.old is ABSENT)
+        return MASKED, RANDOM if is_generated else MASKED, is_generated
+    old, _, new, again = (hide(each if isinstance(each, str) else as_json(each)) for each in field.values)
+    if field.is_random:
+        old = _without_random_lines(old, new, again) if field.may_have_been_random else old
+        new = outline(new, again, RANDOM)
+    return (MASKED, MASKED, False) if old == new and len(old) > MAX_EXCERPT else (old, new, new == RANDOM)
+
+
+def _without_random_lines(old: str, new: str, again: str) -> str:
+    """Any line of ``old`` that the new text lacks may contain a generated password."""
+    lines, lines_again = new.split("\n"), again.split("\n")
+    fixed = set(lines).intersection(lines_again)
+    random = [pair for pair in zip(lines, lines_again, strict=False) if pair[0] != pair[1]][:_EACH]
+
+    def masked(line: str) -> str:
+        return next((outline(*pair, RANDOM) for pair in random if could_render(line, *pair)), MASKED)
+
+    return "\n".join(line if line in fixed else masked(line) for line in old.split("\n"))
+
+
+def limit_changes(changes: Iterable[FieldChange], limit: int) -> LimitedChanges:
+    """Keep at most ``limit`` changes, distributed over the objects."""
+    rows = list(changes)
+    count_by_object: dict[str, int] = defaultdict(int)
+    rank = []
+    for number, row in enumerate(rows):
+        rank.append((count_by_object[row.object] // _EACH, number))
+        count_by_object[row.object] += 1
+    kept_numbers = sorted(number for _, number in sorted(rank)[:limit])
+    return LimitedChanges(tuple(rows[number] for number in kept_numbers), len(rows) - len(kept_numbers))
 
 
 def shortened(change: WholeChange) -> FieldChange:
@@ -144,8 +211,8 @@ def _differing_lines(old: Sequence[str], new: Sequence[str]) -> Iterator[str]:
     if old == new:
         yield "@@ only line breaks differ @@"
         return
-    start = _count_equal(old, new)
-    end = _count_equal(old[start:][::-1], new[start:][::-1])
+    start = count_equal(old, new)
+    end = count_equal(old[start:][::-1], new[start:][::-1])
     # One equal line on each side says where it is.
     start, end = max(start - 1, 0), max(end - 1, 0)
     old, new = old[start : len(old) - end], new[start : len(new) - end]
@@ -160,16 +227,11 @@ def _differing_lines(old: Sequence[str], new: Sequence[str]) -> Iterator[str]:
                 yield from (f"+{line}" for line in new[new_start:new_end])
 
 
-def _count_equal(old: Sequence[str], new: Sequence[str]) -> int:
-    """The length of the common beginning."""
-    return next((n for n, (a, b) in enumerate(zip(old, new, strict=False)) if a != b), min(len(old), len(new)))
-
-
 def _excerpts(old: str | None, new: str | None) -> tuple[str | None, str | None]:
     """Both texts, shortened to the part in which they differ."""
     if old is None or new is None or max(len(old), len(new)) <= MAX_EXCERPT:
         return (old if old is None else _cut(old)), (new if new is None else _cut(new))
-    common_length = _count_equal(old, new)
+    common_length = count_equal(old, new)
     start = max(old.rfind("\n", 0, common_length) + 1, common_length - MAX_EXCERPT // 4)
     ellipsis = "…" if start else ""
     return _cut(f"{ellipsis}{old[start:]}"), _cut(f"{ellipsis}{new[start:]}")

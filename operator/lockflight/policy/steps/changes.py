@@ -55,6 +55,7 @@ from lockflight.policy.terms.undone_text import accept_command, awaiting_accepta
 _NEEDS_NORMAL_CHANGE: Final = (
     reasons.PATTERN_EXCEEDED,
     reasons.NO_RUNNING_RELEASE,
+    reasons.RUNNING_CHART_UNAVAILABLE,
     reasons.STANDARD_CHANGE_MISSING,
     reasons.STANDARD_CHANGE_EXPIRED,
     reasons.STANDARD_CHANGE_SUSPENDED,

@@ -1,5 +1,7 @@
 """The plan of a promotion, by digest, the Helm revisions that it is compared with, and the labels that connect both."""
 
+import json
+import zlib
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -8,7 +10,7 @@ from typing import Final
 
 from lockflight.api import legacy
 from lockflight.api.address import namespace_in
-from lockflight.api.common import GROUP
+from lockflight.api.common import GROUP, Manifest
 from lockflight.api.deployer import DEFAULT_NAMESPACES, DeployerType, Tool
 from lockflight.api.environment_rules import DataClass, DataRules
 from lockflight.api.rollbacks import RollbackWay
@@ -191,23 +193,43 @@ class PlannedStep:
 
 
 @dataclass(frozen=True, slots=True)
-class Hook:
-    """A hook or test of a chart, with what is needed to recognize it under another name."""
+class RenderedObject:
+    """An object of a Helm release in the form in which it is compared: see policy.plans.footprint."""
 
     kind: str
     name: str
-    content: str
-    """A digest of it without its name."""
-    is_test: bool = False
+    """``namespace/name`` in a further namespace."""
+    digest: str = field(repr=False)
+    content: bytes = field(default=b"", repr=False)
+    """Compressed JSON, which may contain secrets; empty if only its digest is known."""
+    content_again: bytes = field(default=b"", repr=False)
+    """The same in a second rendering, if that differs in more than the name."""
     name_again: str = ""
-    """Its name in a second rendering; empty if there was none."""
+    """Its name in a second rendering, if that differs."""
+    may_be_random: bool = False
+    """It has been deployed by a chart with random values, and it is not known which fields have them."""
+    is_hook: bool = False
+    is_test: bool = False
     events: tuple[str, ...] = ()
-    """When Helm runs it, such as pre-upgrade."""
+    """When Helm runs it as a hook, such as pre-upgrade."""
+    has_pods: bool = False
+    host_access: Mapping[str, str] = field(default_factory=dict)
+    """Its pods' access to the node, each with a digest of the details."""
+
+    @property
+    def is_random(self) -> bool:
+        """Whether a field other than its name differs in each rendering."""
+        return bool(self.content_again)
+
+    def renderings(self) -> tuple[Manifest, Manifest]:
+        """The object in both renderings, under the same name."""
+        first = json.loads(zlib.decompress(self.content))
+        return first, json.loads(zlib.decompress(self.content_again)) if self.content_again else first
 
 
 @dataclass(frozen=True, slots=True)
 class Footprint:
-    """The content of one Helm release as digests, to compare it with another state. It never contains values."""
+    """The content of one Helm release in little memory, to compare it with another state."""
 
     name: str
     """Name of the Helm release."""
@@ -217,27 +239,18 @@ class Footprint:
     """Empty if unknown."""
     values: Mapping[str, str]
     """JSON pointer of each value to its digest, without values from Secrets."""
-    objects: Mapping[str, str]
-    """``Kind/name`` of each rendered object to a digest of it, without version labels and checksum annotations."""
-    unstable: bool = False
-    """The chart renders differently each time, so its objects cannot be compared."""
+    objects: Mapping[str, RenderedObject]
+    """By ``Kind/name``, with a number if several have the same."""
     secret: frozenset[str] = frozenset()
     """JSON pointers of values from Secrets, which are not compared."""
-    secret_data: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
-    """``Secret/name`` to a keyed digest of the value behind each of its keys."""
-    workloads: frozenset[str] = frozenset()
-    """``Kind/name`` of the objects that create pods."""
     images: frozenset[str] = frozenset()
-    """Their images without tag and digest."""
+    """Its images without tag and digest."""
     other_images: tuple[str, ...] = field(default=(), kw_only=True)
     """See ``PlannedComponent``."""
-    host_access: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
-    """``Kind/name`` to its pods' access to the node, with a digest of the details: see policy.plans.footprint."""
     upgrade: "Footprint | None" = None
     """What an upgrade applies instead, if the chart renders differently then."""
-    hooks: tuple[Hook, ...] = ()
-    only_hooks_are_random: bool = False
-    """It is ``unstable`` only because of its tests or the names of its hooks, so its objects can be compared."""
+    with_new_values: "Footprint | str | None" = None
+    """Of what runs: what its chart makes of a plan's values, or why that is not known; None if nobody has asked."""
     further_objects: frozenset[str] = frozenset()
     """``Kind/namespace/name`` of the objects in further namespaces."""
     wildcard_roles: frozenset[str] = frozenset()
@@ -245,6 +258,11 @@ class Footprint:
     tool: Tool | None = None
     """The tool that applies it, without its repository; None for Helm."""
     canaries: tuple[PlannedCanary, ...] = ()
+
+    @property
+    def workloads(self) -> frozenset[str]:
+        """``Kind/name`` of the objects that create pods."""
+        return frozenset(f"{obj.kind}/{obj.name}" for obj in self.objects.values() if obj.has_pods)
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,9 +2,9 @@
 
 import asyncio
 import re
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime, timedelta
+from datetime import datetime
 from itertools import chain
 from typing import Any, Final
 
@@ -45,37 +45,38 @@ from lockflight.policy.environments.waves import (
 )
 from lockflight.policy.environments.way_back import WayBack
 from lockflight.policy.plans.adoption import nothing_changes
+from lockflight.policy.plans.comparison import compare_objects, fields_of
 from lockflight.policy.plans.definitions import goes_back
-from lockflight.policy.plans.difference import (
+from lockflight.policy.plans.difference import PlanDifference, compare_with_plan, parts_to_apply, running_version
+from lockflight.policy.plans.pattern_fields import chart_effects
+from lockflight.policy.plans.removals import staying_objects, with_staying, worst_first
+from lockflight.policy.plans.stand_ins import scalars
+from lockflight.policy.plans.whole_difference import (
     MASKED,
-    PlanDifference,
-    compare_with_plan,
-    fields_of,
+    WholeChange,
     limit_changes,
-    running_version,
+    pack,
+    room_for_plan,
+    shortened,
     whole_changes,
 )
-from lockflight.policy.plans.removals import staying_objects, with_staying, worst_first
-from lockflight.policy.plans.stand_ins import restore_secrets, scalars
-from lockflight.policy.plans.whole_difference import WholeChange, pack, room_for_plan, shortened
 from lockflight.policy.promotion.change_decision import ACTIVITY_RECHECK_INTERVAL, check_activity
 from lockflight.policy.promotion.obstacles import check_authorized
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot, TargetPromotions
 from lockflight.policy.terms import former_digests
 from lockflight.policy.terms.former_digests import VERSION_1, StoredDigest, stored_in_change, with_version
 from lockflight.policy.terms.helm_history import replaced_revisions, running_revisions
-from lockflight.policy.terms.plan import Plan, PlannedComponent, PlanProblem, Revision
+from lockflight.policy.terms.plan import Footprint, Plan, PlanProblem, Revision
 from lockflight.policy.terms.services import service_of
 from lockflight.policy.terms.verdicts import Verdict
 from lockflight.ports.errors import PortError
-from lockflight.ports.helm import HelmJob, RenderError
 from lockflight.workflow.audit.release_record import recorded_in_target
 from lockflight.workflow.gather import gatherer, selftest
 from lockflight.workflow.gather.adoption import find_adoption_problem
 from lockflight.workflow.gather.artifacts import look_up_ahead
 from lockflight.workflow.gather.claims import own_revisions
 from lockflight.workflow.gather.clusters import problem_with_cluster
-from lockflight.workflow.gather.definitions import live_definitions, running_with_definitions
+from lockflight.workflow.gather.definitions import running_with_definitions, with_live_contents
 from lockflight.workflow.gather.gatherer import secrets_allowed
 from lockflight.workflow.gather.gone import plan_removal
 from lockflight.workflow.gather.live_objects import read_revisions as helm_revisions
@@ -92,8 +93,9 @@ from lockflight.workflow.plans.immutable import find_immutable_changes
 from lockflight.workflow.plans.kept_digest import with_kept_digest
 from lockflight.workflow.plans.planning import plan_for, used_no_secrets
 from lockflight.workflow.plans.removals import find_removals
-from lockflight.workflow.plans.rendering import redact, render
+from lockflight.workflow.plans.rendering import redact
 from lockflight.workflow.plans.rollback import objects_without_secrets, plan_rollback
+from lockflight.workflow.plans.running_charts import with_running_charts
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, target_value
@@ -134,6 +136,8 @@ class Assessment:
     """What it follows: ``revisions``, or those in the place from which the target has moved."""
     releases: Mapping[str, Release] = field(default_factory=dict)
     """The releases of the application, and while it is renamed those of its old name."""
+    running: tuple[Footprint, ...] = ()
+    """What ``delta`` compares the plan with."""
 
     @property
     def rollback(self) -> RollbackWay | None:
@@ -148,12 +152,25 @@ class Assessment:
 
     @property
     def targets(self) -> tuple[PatternTarget, ...]:
-        """The form in which a StandardChange is matched with it, for each cluster."""
+        """The form in which a StandardChange is matched with it, for each cluster, apart from new charts."""
         each = tuple(self.by_cluster.values()) or (self,)
         return tuple(
             PatternTarget(a.environment, a.application, a.delta, a.risk.level, a.risk.unhealthy, a.risk.deleted_data)
             for a in each
         )
+
+
+async def pattern_targets(deps: Deps, assessment: Assessment) -> list[PatternTarget]:
+    """``assessment.targets`` with what new charts change, for which the running ones are rendered."""
+
+    async def completed(target: PatternTarget, each: Assessment) -> PatternTarget:
+        running = await with_running_charts(
+            deps, each.running, each.revisions, each.planned, each.releases, each.environment
+        )
+        return replace(target, charts=chart_effects(running, each.plan))
+
+    clusters = assessment.by_cluster.values() or (assessment,)
+    return [await completed(*pair) for pair in zip(assessment.targets, clusters, strict=True)]
 
 
 async def assess(  # noqa: PLR0913
@@ -351,7 +368,7 @@ async def _assess_target(  # noqa: PLR0913
         return await _assess_adoption(deps, release, environment, effective, ignored_promotions, planned, revisions)
     if not removes:
         await look_up_ahead(deps, release, environment, effective, planned.plan)
-    difference = await _compare_with_running(deps, release, environment, planned.plan, revisions)
+    running, difference = await _compare_with_running(deps, release, environment, planned.plan, revisions)
     place = target_value(application, environment.metadata.name)
     promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, stack, place)
     siblings = deps.store.siblings(stack, application)
@@ -423,6 +440,7 @@ async def _assess_target(  # noqa: PLR0913
         reversal=reversal,
         replaced=replaced_revisions(environment, application, running_revisions),
         releases=siblings,
+        running=running,
     )
 
 
@@ -500,22 +518,28 @@ async def read_revisions(
     return own_revisions(deps, release, environment, namespace, revisions)
 
 
+async def _read_footprints(
+    deps: Deps, release: Release, plan: Plan, revisions: tuple[Revision, ...]
+) -> tuple[Footprint, ...] | PlanProblem:
+    async with deps.working_on(plan.namespace):
+        running = await deps.revision_cache.running(deps.helm, deps.store, plan.namespace, revisions)
+    is_rollback = goes_back(running_version(revisions), release.spec.version)
+    return await running_with_definitions(deps, running, plan, rollback=is_rollback)
+
+
 async def _compare_with_running(
     deps: Deps, release: Release, environment: Environment, plan: Plan, revisions: tuple[Revision, ...] | PlanProblem
-) -> PlanDifference | str:
+) -> tuple[tuple[Footprint, ...], PlanDifference | str]:
     if isinstance(revisions, PlanProblem):
-        return revisions.message
-    async with deps.working_on(plan.namespace):
-        running = await deps.revision_cache.running(deps.helm, deps.store, plan.namespace, revisions, deps.digest_key)
-    before, after = running_version(revisions), release.spec.version
-    running = await running_with_definitions(deps, running, plan, rollback=goes_back(before, after))
+        return (), revisions.message
+    running = await _read_footprints(deps, release, plan, revisions)
     if isinstance(running, PlanProblem):
-        return running.message
-    return compare_with_plan(
+        return (), running.message
+    return running, compare_with_plan(
         running,
         plan,
-        before=before,
-        after=after,
+        before=running_version(revisions),
+        after=release.spec.version,
         takeovers=describe_takeovers(environment, release),
         absence=service_of(environment, release).absence,
     )
@@ -565,17 +589,6 @@ _MAX_FIELDS_PER_CHANGE: Final = 192
 _MAX_FIELDS_PER_ENVIRONMENT: Final = 64
 _PROBLEM: Final = 512
 
-Objects = Sequence[Mapping[str, Any]]
-
-
-@dataclass(frozen=True, slots=True)
-class _RunningHelmRelease:
-    """A deployed Helm release."""
-
-    objects: Objects
-    secrets: tuple[str, ...]
-    """Strings in its values that may come from a Secret."""
-
 
 async def add_field_changes(
     deps: Deps, change: ChangeRequest, plans: Sequence[ChangePlan], assessed: Mapping[str, Assessment | PlanProblem]
@@ -614,7 +627,7 @@ async def _changes_or_problem(deps: Deps, assessment: Assessment) -> Sequence[Wh
         return ()
     try:
         return await _compare_clusters(deps, assessment)
-    except (PortError, RenderError) as error:
+    except PortError as error:
         return redact(str(error), assessment.planned.secrets)
 
 
@@ -654,45 +667,35 @@ async def _compare_clusters(deps: Deps, assessment: Assessment) -> Sequence[Whol
 async def _compare_fields(deps: Deps, assessment: Assessment) -> Sequence[WholeChange]:
     if assessment.plan.hands_over:
         return ()
+    running = await _read_footprints(deps, assessment.release, assessment.plan, assessment.revisions)
+    if isinstance(running, PlanProblem):
+        raise PortError(running.message)
     async with deps.working_on(assessment.plan.namespace):
-        return await _changed_fields(deps, assessment)
+        return await _changed_fields(deps, assessment, running)
 
 
-async def _changed_fields(deps: Deps, assessment: Assessment) -> Sequence[WholeChange]:
+async def _changed_fields(deps: Deps, assessment: Assessment, running: Sequence[Footprint]) -> Sequence[WholeChange]:
     planned, namespace = assessment.planned, assessment.plan.namespace
-    deployed = {r.helm_release: r for r in running_revisions(assessment.revisions)}
+    deployed = running_revisions(assessment.revisions)
     public = frozenset(chain(_public_values(planned), _values_of_releases(deps, assessment.release)))
     releases = deps.store.siblings(assessment.release.metadata.namespace, assessment.application)
-    running = await asyncio.gather(*(_read_running(deps, namespace, r, public, releases) for r in deployed.values()))
-    rendered = await asyncio.gather(
-        *(_render(deps, assessment, c, upgrade=c.helm_release in deployed) for c in assessment.plan.components)
-    )
-    secrets = [*planned.secrets, {"": [text for each in running for text in each.secrets]}]
-    before = [obj for each in running for obj in each.objects]
-    rollback = goes_back(running_version(assessment.revisions), assessment.release.spec.version)
-    planned_objects = [obj for first, _ in rendered for obj in first]
-    before += await live_definitions(deps, namespace, before, planned_objects, rollback=rollback)
-
+    earlier = await asyncio.gather(*(_running_secrets(deps, namespace, r, public, releases) for r in deployed))
+    secrets = [*planned.secrets, {"": list(chain(*earlier))}]
+    parts = parts_to_apply(running, assessment.plan).values()
+    objects = await with_live_contents(deps, namespace, await asyncio.to_thread(list, compare_objects(running, parts)))
     is_random = any(each.unstable for each in planned.plan.components)
     fates = await find_fates(deps, planned, assessment.revisions) if is_random else None
     harmless = await objects_without_secrets(deps, assessment.release, planned) if planned.disguised else None
 
     def compared() -> Sequence[WholeChange]:
-        # Helm rendered placeholders instead of secrets. Restore the values to compare them; they are masked afterwards.
-        new = restore_secrets(planned_objects, planned.stand_ins)
-        again = restore_secrets([obj for _, again in rendered for obj in again], planned.stand_ins)
         # A chart can transform secrets, so of the running objects show only lines that the new objects also contain.
-        readable_lines = (
-            _manifest_lines(new) | public if any(secrets) and any(each.secrets for each in running) else None
-        )
+        new = (obj.renderings() for part in parts for obj in part.objects.values() if obj.kind != "Secret")
+        readable_lines = _manifest_lines(new) | public if any(earlier) else None
         if harmless is not None:
             readable_lines = _manifest_lines(harmless) | public
         changes = whole_changes(
-            before,
-            new,
-            again,
+            objects,
             lambda text: redact(text if readable_lines is None else _mask_unknown_lines(readable_lines, text), secrets),
-            assessment.plan.namespace,
         )
         staying = {name.replace("/", " ", 1) for name in staying_objects(assessment.removals)}
         changes = (each for each in changes if each.how != "Removed" or each.object not in staying)
@@ -701,8 +704,8 @@ async def _changed_fields(deps: Deps, assessment: Assessment) -> Sequence[WholeC
     return await asyncio.to_thread(compared)
 
 
-def _manifest_lines(objects: Objects) -> frozenset[str]:
-    return frozenset(line for value in scalars(objects) for line in str(value).splitlines())
+def _manifest_lines(objects: Iterable[object]) -> frozenset[str]:
+    return frozenset(line for each in objects for value in scalars(each) for line in str(value).splitlines())
 
 
 def _mask_unknown_lines(readable_lines: frozenset[str], text: str) -> str:
@@ -717,36 +720,10 @@ _HARMLESS: Final = re.compile(
 )
 
 
-async def _render(
-    deps: Deps, assessment: Assessment, component: PlannedComponent, *, upgrade: bool
-) -> tuple[Objects, Objects]:
-    """A component rendered without secrets, twice if its output differs each time.
-
-    A revision that a rollback restores has no chart, and its objects contain the real secrets.
-    """
-    if component.name not in assessment.planned.charts:
-        restored = (await asyncio.to_thread(assessment.planned.approved[component.name].of, 1)).planned
-        return restored, restored
-    job = HelmJob(
-        namespace=assessment.plan.namespace,
-        helm_release=component.helm_release,
-        chart=assessment.planned.charts[component.name],
-        values=assessment.planned.rendered_with[component.name],
-        timeout=timedelta(minutes=1),
-        images=assessment.planned.images.references,
-        revision=2 if upgrade else 1,
-        by_tool=any(part.tool for part in assessment.plan.parts),
-    )
-    rendered = deps.render_cache.get(job.values)
-    if rendered is not None:
-        return rendered.with_images(job.images).of(job.revision)
-    first = await render(deps, job)
-    return first, await render(deps, job) if component.unstable else first
-
-
-async def _read_running(
+async def _running_secrets(
     deps: Deps, namespace: str, revision: Revision, public: frozenset[str], releases: Mapping[str, Release]
-) -> _RunningHelmRelease:
+) -> tuple[str, ...]:
+    """The strings in the values of a revision that may come from a Secret."""
     recorded = await deps.revision_cache.recorded(deps.helm, namespace, revision)
     if recorded is None:
         msg = f"revision {revision.revision} of {revision.helm_release} in {namespace} is not readable"
@@ -754,8 +731,8 @@ async def _read_running(
     secrets = tuple(text for text in _strings_in(recorded.values) if text not in public)
     if has_withheld_secrets([revision], releases):
         # After a takeover, only its objects have the real secrets. With any secret, unknown lines are masked.
-        return _RunningHelmRelease(recorded.objects, (*secrets, WITHHELD))
-    return _RunningHelmRelease(recorded.objects, () if used_no_secrets(deps, revision) else secrets)
+        return (*secrets, WITHHELD)
+    return () if used_no_secrets(deps, revision) else secrets
 
 
 def _public_values(planned: Planned) -> Iterator[str]:

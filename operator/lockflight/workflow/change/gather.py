@@ -57,7 +57,7 @@ from lockflight.policy.terms.verdicts import Verdict, passed, waiting
 from lockflight.workflow.audit.release_record import adverse_events
 from lockflight.workflow.change import assess as activities
 from lockflight.workflow.change.assess import Assessment as EnvironmentAssessment
-from lockflight.workflow.change.assess import add_field_changes
+from lockflight.workflow.change.assess import add_field_changes, pattern_targets
 from lockflight.workflow.change.assess import assess as assess_target
 from lockflight.workflow.change.authorized import gather_targets
 from lockflight.workflow.change.context import with_contexts
@@ -575,7 +575,7 @@ async def _evaluate_standard_change(
             events = await adverse_events(deps, assessment.release, change)
             siblings = deps.store.siblings(change.metadata.namespace, assessment.release.spec.application)
             objection = standard_objection(events, assessment.release, effective_environments[name], change, siblings)
-            targets = (replace(each, objection=objection) for each in assessment.targets)
+            targets = (replace(each, objection=objection) for each in await pattern_targets(deps, assessment))
             verdicts += [
                 judge_standard_change(standard, rule, count, uses, target, now, asking=own_promotion)
                 for target in targets

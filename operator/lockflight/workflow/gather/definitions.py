@@ -1,23 +1,20 @@
 """Read the live CRDs of a chart's folder ``crds``, which Helm's record of what runs does not have."""
 
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Sequence
+from dataclasses import replace
 
 from lockflight.api import reasons
-from lockflight.policy.live.facts import ref_of
+from lockflight.policy.plans.comparison import ObjectChange
 from lockflight.policy.plans.definitions import (
-    DIGEST_LABEL,
     as_manifest,
-    is_definition,
+    definition_ref,
     unrecorded_definitions,
-    with_digest_label,
     with_live_definitions,
 )
+from lockflight.policy.plans.footprint import rendered_objects
 from lockflight.policy.terms.plan import Footprint, Plan, PlanProblem
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.workflow.runtime.deps import Deps
-
-Objects = Sequence[Mapping[str, Any]]
 
 
 async def running_with_definitions(
@@ -36,20 +33,16 @@ async def running_with_definitions(
     return with_live_definitions(running, plan, labels, kept=rollback)
 
 
-async def live_definitions(
-    deps: Deps, namespace: str, recorded: Objects, planned: Objects, *, rollback: bool
-) -> Objects:
-    """The planned CRDs that exist but are not recorded, as manifests. Reads only changed ones. Raises PortError."""
-    known = {ref_of(obj).name for obj in recorded if is_definition(obj)}
-    wanted = {ref_of(obj): obj for obj in planned if is_definition(obj) and ref_of(obj).name not in known}
-    try:
-        labels = await deps.target.labels(namespace, tuple(wanted)) if wanted else {}
-    except RefusedError:
-        return ()
-    changed = [
-        ref
-        for ref, live in labels.items()
-        if not rollback and live.get(DIGEST_LABEL) != with_digest_label(wanted[ref])["metadata"]["labels"][DIGEST_LABEL]
-    ]
-    live = (await deps.target.live(namespace, changed, pods=False)).objects if changed else {}
-    return [as_manifest(live[ref], wanted[ref]) if ref in live else wanted[ref] for ref in labels]
+async def with_live_contents(deps: Deps, namespace: str, changes: Sequence[ObjectChange]) -> list[ObjectChange]:
+    """The changes with the content of the CRDs of which only the digest is known. Raises PortError."""
+    refs = [definition_ref(each.name) for each in changes if each.old is not None and not each.old.content]
+    live = (await deps.target.live(namespace, refs, pods=False)).objects if refs else {}
+
+    def completed(change: ObjectChange) -> ObjectChange:
+        found = live.get(definition_ref(change.name))
+        if found is None or change.new is None or change.old is None or change.old.content:
+            return change
+        (old,) = rendered_objects([as_manifest(found, change.new.renderings()[0])]).values()
+        return replace(change, old=old)
+
+    return list(map(completed, changes))

@@ -90,6 +90,7 @@ from lockflight.workflow.plans.planning import plan_for
 from lockflight.workflow.plans.removals import find_removals
 from lockflight.workflow.plans.returning_values import find_returning_values
 from lockflight.workflow.plans.rollback import plan_rollback
+from lockflight.workflow.plans.running_charts import with_running_charts
 from lockflight.workflow.plans.taking_over import find_claimed_objects
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
@@ -512,11 +513,15 @@ async def _read_bound_target(
     is_under_change = effective.spec.change_control is not None and snapshot.change is not None
     if is_under_change or (isinstance(plan, Planned) and plan.plan.other_images):
         async with deps.working_on(target):
-            running = await deps.revision_cache.running(deps.helm, deps.store, target, revisions, deps.digest_key)
+            running = await deps.revision_cache.running(deps.helm, deps.store, target, revisions)
         if isinstance(plan, Planned):
             running = await running_with_definitions(
                 deps, running, plan.plan, rollback=_is_rollback(snapshot.promotion)
             )
+            is_standard = snapshot.change is not None and snapshot.change.spec.standard_change_ref is not None
+            if is_standard and not _is_rollback(snapshot.promotion) and not isinstance(running, PlanProblem):
+                releases = snapshot.releases_by_name
+                running = await with_running_charts(deps, running, revisions, plan, releases, effective.name)
         snapshot = replace(snapshot, running_footprints=running)
     labels: _Labels = {}
     drift = await _compare_with_live(deps, snapshot, release, revisions, labels, fresh=read_again)

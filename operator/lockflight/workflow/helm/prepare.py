@@ -16,8 +16,9 @@ from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.release import ChartComponent
 from lockflight.policy.live.facts import assign_to_helm
 from lockflight.policy.plans.approved_objects import ApprovedObjects
+from lockflight.policy.plans.chance import fixed_fields
 from lockflight.policy.plans.cluster_scoped import defined_apis
-from lockflight.policy.plans.difference import changed_objects
+from lockflight.policy.plans.comparison import changed_objects
 from lockflight.policy.plans.images import images_of
 from lockflight.policy.plans.stand_ins import SecretsRepeatedError, find_unapproved_difference
 from lockflight.policy.plans.values import MergedValues
@@ -66,7 +67,12 @@ async def _with_real_values(
             # Such charts are approved by chart, values, and the names of their objects.
             real, again = await render_twice(run.deps, _job(run, component, revision, real=True))
             names = replace(planned, all_fields=False)
-            return names.find_difference(real, namespace_in(run.namespace), revision) or ApprovedObjects(real, again)
+            difference = names.find_difference(real, namespace_in(run.namespace), revision)
+            if difference is None and run.change is not None and run.change.spec.standard_change_ref is not None:
+                # A pattern was matched with the fields of the plan, and nobody has approved the chart.
+                fixed = fixed_fields(planned.planned, planned.planned_again), fixed_fields(real, again)
+                difference = _depends_on_secret(run, *fixed)
+            return difference or ApprovedObjects(real, again)
         with_stand_ins = await render(run.deps, _job(run, component, revision, real=False))
         real = await render(run.deps, _job(run, component, revision, real=True))
     except RenderError:
@@ -74,12 +80,10 @@ async def _with_real_values(
             "the chart does not render with the values from the environment's Secrets, but it does with stand-ins for "
             "them. Helm's error may quote secret values and is not shown: check the values with helm template"
         )
-    running = await run.deps.revision_cache.running(
-        run.deps.helm, run.deps.store, run.namespace, run.revisions, run.deps.digest_key
-    )
+    running = await run.deps.revision_cache.running(run.deps.helm, run.deps.store, run.namespace, run.revisions)
     if isinstance(running, PlanProblem):
         return running.message
-    before = next((part for part in running if part.name == component.helm_release), None)
+    before = [part for part in running if part.name == component.helm_release]
     try:
         difference = await asyncio.to_thread(_unplanned, run, component, with_stand_ins, real, before, revision)
     except SecretsRepeatedError:
@@ -120,30 +124,34 @@ def _part(run: PlannedRun, component: PlannedComponent) -> ChartComponent:
     return next(part for part in run.release.spec.parts(run.effective.name) if part.name == component.name)
 
 
+def _depends_on_secret(run: PlannedRun, planned: Objects, real: Objects) -> str | None:
+    field = find_unapproved_difference(planned, real, run.planned.stand_ins)
+    return field and (
+        f"it differs from the plan: {field}, depends on a value from a Secret but does not contain it. "
+        "Move values that control what the chart renders to a ConfigMap"
+    )
+
+
 def _unplanned(
     run: PlannedRun,
     component: PlannedComponent,
     planned: Objects,
     real: Objects,
-    running: Footprint | None,
+    running: Sequence[Footprint],
     revision: int,
 ) -> str | None:
     """What the real values change that was not in the plan, apart from containing the secret values."""
-    differing_field = find_unapproved_difference(planned, real, run.planned.stand_ins)
-    if differing_field is not None:
-        return (
-            f"it differs from the plan: {differing_field}, depends on a value from a Secret but does not contain it. "
-            "Move values that control what the chart renders to a ConfigMap"
-        )
+    if (difference := _depends_on_secret(run, planned, real)) is not None:
+        return difference
     part, layered = _part(run, component), MergedValues(run.planned.values[component.name], ())
     planned_footprint = next(each for each in run.planned.plan.parts if each.name == component.helm_release)
     if revision > 1:
         planned_footprint = planned_footprint.upgrade or planned_footprint
-    real_footprint = footprint_of(part, component, layered, layered, real, run.deps.digest_key, run.namespace)
-    before = {(t.kind, t.name) for t in changed_objects(running, planned_footprint)}
+    real_footprint = footprint_of(part, component, layered, layered, (real, real), run.namespace)
+    before = {(t.kind, t.name) for t in changed_objects(running, [planned_footprint])}
     unplanned = [
         str(t)
-        for t in changed_objects(running, real_footprint)
+        for t in changed_objects(running, [real_footprint])
         if t.kind == "Secret" and (t.kind, t.name) not in before
     ]
     return f"it changes Secrets that are not in the plan: {', '.join(unplanned)}" if unplanned else None

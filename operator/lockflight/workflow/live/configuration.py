@@ -256,7 +256,7 @@ async def _read_running(
     missing = sorted(names - {revision.helm_release for revision in deployed})
     if missing:
         return f"Helm release {join_names(missing)} in {target.namespace} is not what {target.promotion} deployed"
-    running = await deps.revision_cache.running(deps.helm, deps.store, target.namespace, deployed, deps.digest_key)
+    running = await deps.revision_cache.running(deps.helm, deps.store, target.namespace, deployed)
     return running.message if isinstance(running, PlanProblem) else {part.name: part for part in running}
 
 

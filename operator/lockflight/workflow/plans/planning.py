@@ -286,7 +286,6 @@ async def _render(
         jobs.append(replace(job, by_tool=inputs.tool is not None))
         try:
             rendered.append(await render_all(deps, jobs[-1]))
-            deps.render_cache.put(job.values, rendered[-1])
             apis |= defined_apis(rendered[-1].objects)
         except RenderError as error:
             # Helm only got stand-ins for secret values, so its message can be shown.

@@ -50,7 +50,7 @@ async def read_revision(deps: Deps, target: str, revision: Revision, contents: s
     """The revision in the namespace ``target``. ``contents``: the digest of what Lockflight has stored, if known."""
     name = revision.helm_release
     recorded = await deps.revision_cache.recorded(deps.helm, target, revision)
-    footprint = await deps.revision_cache.footprint(deps.helm, deps.store, target, revision, deps.digest_key)
+    footprint = await deps.revision_cache.footprint(deps.helm, deps.store, target, revision)
     if recorded is None or footprint is None:
         message = f"revision {revision.revision} of {name} in {target} is not readable as a Helm release"
         return PlanProblem(reasons.HELM_STORAGE_UNREADABLE, message)

@@ -105,12 +105,10 @@ def plan_part(  # noqa: PLR0913
         generated = merged(generated_keys(*rendered.install, target), generated_keys(*rendered.upgrade, target))
         component = replace(component, generated=tuple(sorted(generated.items())))
     try:
-        install, upgrade = rendered.install[0], rendered.upgrade[0]
-        comparable = footprint_of(part, component, real, public, restore_secrets(install, stand_ins), key, target)
-        comparable = footprint.with_random_hooks(comparable, *rendered.install)
-        if upgrade != install:
-            upgraded = footprint_of(part, component, real, public, restore_secrets(upgrade, stand_ins), key, target)
-            comparable = replace(comparable, upgrade=footprint.with_random_hooks(upgraded, *rendered.upgrade))
+        comparable = footprint_of(part, component, real, public, _restored(rendered.install, stand_ins), target)
+        if rendered.upgrade != rendered.install:
+            upgraded = footprint_of(part, component, real, public, _restored(rendered.upgrade, stand_ins), target)
+            comparable = replace(comparable, upgrade=upgraded)
     except SecretsRepeatedError:
         message = f"component {part.name} repeats secret values so often that comparing them would need too much memory"
         return PlannedPart(PlanProblem(reasons.RENDER_FAILED, message))
@@ -129,16 +127,20 @@ def plan_part(  # noqa: PLR0913
     )
 
 
-def footprint_of(  # noqa: PLR0913
+def _restored(twice: tuple[Objects, Objects], stand_ins: StandIns) -> tuple[Objects, Objects]:
+    first = restore_secrets(twice[0], stand_ins)
+    return first, first if twice[0] == twice[1] else restore_secrets(twice[1], stand_ins)
+
+
+def footprint_of(
     part: ChartComponent,
     component: PlannedComponent,
     real: MergedValues,
     public: MergedValues,
-    objects: Objects,
-    key: bytes,
+    twice: tuple[Objects, Objects],
     target: str = "",
 ) -> Footprint:
-    """The component in the form that is compared with what runs."""
+    """Two renderings of the component in the form that is compared with what runs."""
     return footprint.build_footprint(
         name=component.helm_release,
         chart=part.chart.name or (part.chart.oci or "").rpartition("/")[2],
@@ -146,9 +148,8 @@ def footprint_of(  # noqa: PLR0913
         chart_digest=component.chart_digest,
         values=real.values,
         public=public.values,
-        objects=objects,
-        key=key,
-        unstable=component.unstable,
+        objects=twice[0],
+        again=twice[1],
         target=target,
     )
 

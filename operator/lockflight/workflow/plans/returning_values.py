@@ -48,7 +48,7 @@ async def read_values_over_time(
     """``targets``: by component, the revision that a rollback restores. Raises PortError."""
 
     async def read(revision: Revision) -> Footprint:
-        found = await deps.revision_cache.footprint(deps.helm, deps.store, namespace, revision, deps.digest_key)
+        found = await deps.revision_cache.footprint(deps.helm, deps.store, namespace, revision)
         if found is None:
             msg = f"revision {revision.revision} of {revision.helm_release} is not readable as a Helm release"
             raise GoneError(msg)

@@ -1,4 +1,4 @@
-"""What this process remembers: plans, renderings, and Helm's revisions."""
+"""What this process remembers: plans, and Helm's revisions."""
 
 import asyncio
 from collections.abc import Mapping, Sequence
@@ -8,7 +8,7 @@ from typing import Any, Final
 from weakref import WeakValueDictionary
 
 from lockflight.api import reasons
-from lockflight.api.promotion import Action, Promotion
+from lockflight.api.promotion import Action, PlannedComponentStatus, Promotion
 from lockflight.api.release import Release
 from lockflight.api.removals import Removal
 from lockflight.api.replacing import ImmutableChange
@@ -18,7 +18,6 @@ from lockflight.memory.large_work import make_room
 from lockflight.policy.plans import footprint
 from lockflight.policy.plans.approved_objects import ApprovedObjects, Objects, PackedApproval
 from lockflight.policy.plans.images import PlannedImages
-from lockflight.policy.plans.renderings import Renderings
 from lockflight.policy.plans.stand_ins import NO_STAND_INS, StandIns
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import (
@@ -26,6 +25,7 @@ from lockflight.policy.terms.plan import (
     Plan,
     PlannedComponent,
     PlanProblem,
+    RenderedObject,
     Revision,
     helm_labels,
 )
@@ -89,6 +89,8 @@ class Planned:
         default_factory=dict, compare=False
     )
     """By digest of what ``lookup`` found: the Secrets in two renderings, and those that the charts have missed."""
+    running_charts: dict[tuple[str, str], Mapping[str, RenderedObject]] = field(default_factory=dict, compare=False)
+    """By component and digest of another chart: what that renders with the same values."""
 
 
 def helm_job(  # noqa: PLR0913
@@ -122,7 +124,6 @@ def helm_job(  # noqa: PLR0913
 
 
 _MAX_PLAN_BYTES: Final = 64 * MIB
-_MAX_RENDERING_BYTES: Final = 8 * MIB
 _MAX_RECORDED_BYTES: Final = 16 * MIB
 _MAX_FOOTPRINT_BYTES: Final = 32 * MIB
 
@@ -153,23 +154,6 @@ class PlanCache:
 _Key = tuple[str, str, int, str, str, str]
 
 
-class RenderCache:
-    """The components that were rendered last for a plan: a change soon needs them again to show what it changes."""
-
-    def __init__(self) -> None:
-        self._rendered: SizedCache[int, tuple[object, Packed[Renderings]]] = SizedCache(_MAX_RENDERING_BYTES)
-
-    def get(self, values: Mapping[str, Any]) -> Renderings | None:
-        """What was rendered with ``values``: this very object, which belongs to one component of one plan."""
-        kept = self._rendered.get(id(values))
-        return kept[1].unpack() if kept is not None else None
-
-    def put(self, values: Mapping[str, Any], rendered: Renderings) -> None:
-        """Add a result, and drop the oldest ones if the cache is full."""
-        # The values are kept as well, so that no other object gets the same identity.
-        self._rendered[id(values)] = values, Packed(rendered)
-
-
 class RevisionCache:
     """Helm revisions in comparable form. A revision never changes, so each is read only once."""
 
@@ -178,16 +162,13 @@ class RevisionCache:
         self._recorded: SizedCache[_Key, Packed[Recorded]] = SizedCache(_MAX_RECORDED_BYTES, size=len)
 
     async def running(
-        self, helm: Helm, store: Store, namespace: str, revisions: Sequence[Revision], digest_key: bytes
+        self, helm: Helm, store: Store, namespace: str, revisions: Sequence[Revision]
     ) -> tuple[Footprint, ...] | PlanProblem:
-        """The deployed revision of every Helm release among ``revisions``; one request for each not seen before.
-
-        ``digest_key`` is the one with which plans are compared: the same all the time.
-        """
+        """The deployed revision of every Helm release among ``revisions``; one request for each not seen before."""
         deployed = {each.helm_release: each for each in running_revisions(revisions)}
         try:
             parts = await asyncio.gather(
-                *(self.footprint(helm, store, namespace, deployed[name], digest_key) for name in sorted(deployed))
+                *(self.footprint(helm, store, namespace, deployed[name]) for name in sorted(deployed))
             )
         except PortError as error:
             return PlanProblem(reasons.HELM_STORAGE_UNREADABLE, f"Helm's storage in {namespace}: {error}")
@@ -216,9 +197,7 @@ class RevisionCache:
         if recorded.stored:
             self._recorded[_key_of_written(namespace, helm_release, revision, recorded.stored)] = Packed(recorded)
 
-    async def footprint(
-        self, helm: Helm, store: Store, namespace: str, revision: Revision, digest_key: bytes
-    ) -> Footprint | None:
+    async def footprint(self, helm: Helm, store: Store, namespace: str, revision: Revision) -> Footprint | None:
         """One revision; None if it cannot be read. Raises PortError."""
         key = _key(namespace, revision)
         cached = self._parts.get(key)
@@ -227,17 +206,19 @@ class RevisionCache:
         recorded = await self.recorded(helm, namespace, revision)
         if recorded is None:
             return None
+        planned = _planned_component(store, revision)
         part = await asyncio.to_thread(
             footprint.build_footprint,
             name=revision.helm_release,
             chart=recorded.chart,
             chart_version=recorded.chart_version,
-            chart_digest=_chart_digest(store, revision),
+            chart_digest=planned.chart_digest if planned else "",
             values=recorded.values,
             objects=recorded.objects,
-            key=digest_key,
             target=namespace,
         )
+        if planned is None or planned.unstable:
+            part = replace(part, objects={k: replace(obj, may_be_random=True) for k, obj in part.objects.items()})
         part = self._parts[key] = replace(part, tool=revision.tool)
         return part
 
@@ -252,13 +233,13 @@ def _key_of_written(namespace: str, helm_release: str, revision: int, stored: st
     return (namespace, helm_release, revision, "", "", stored)
 
 
-def _chart_digest(store: Store, revision: Revision) -> str:
-    """The digest of its chart; empty if the promotion that deployed it no longer exists."""
+def _planned_component(store: Store, revision: Revision) -> PlannedComponentStatus | None:
+    """What the promotion that deployed it says of it; None if that no longer exists."""
     promotion = store.promotion(revision.promotion_uid)
     plan = promotion.status.plan if promotion else None
     if promotion is None or plan is None:
-        return ""
+        return None
     component = next(
         (row.name for row in promotion.status.components if row.helm_release == revision.helm_release), None
     )
-    return next((c.chart_digest for c in plan.components if c.name == component), "")
+    return next((c for c in plan.components if c.name == component), None)

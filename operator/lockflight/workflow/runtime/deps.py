@@ -22,7 +22,7 @@ from lockflight.ports.operator import Clock, Events, Leadership, Metrics, NoNoti
 from lockflight.ports.signatures import ArtifactSignatures, NoArtifactSignatures
 from lockflight.ports.tool_settings import NoToolSettings, ToolSettings
 from lockflight.ports.tools import HelmSteps, NoTools, Tools
-from lockflight.workflow.runtime.caches import PlanCache, RenderCache, RevisionCache
+from lockflight.workflow.runtime.caches import PlanCache, RevisionCache
 from lockflight.workflow.runtime.context import Options, ReadContext
 from lockflight.workflow.runtime.former_fields import with_former_fields
 from lockflight.workflow.runtime.lookups import Lookups
@@ -129,7 +129,6 @@ class Deps:
     notify: Notify = field(default_factory=NoNotify)
     options: Options = field(default_factory=Options)
     plan_cache: PlanCache = field(default_factory=PlanCache)
-    render_cache: RenderCache = field(default_factory=RenderCache)
     revision_cache: RevisionCache = field(default_factory=RevisionCache)
     deployment_slots: DeploymentSlots = field(default_factory=DeploymentSlots)
     change_writers: ChangeWriters = field(default_factory=ChangeWriters)

@@ -10,8 +10,7 @@ from lockflight.api.environment_rules import Debt
 from lockflight.api.reviews import Reviews
 from lockflight.policy.changes import risk
 from lockflight.policy.changes.bound_rules import rules_of
-from lockflight.policy.plans.difference import MASKED
-from lockflight.policy.plans.whole_difference import WholeChange
+from lockflight.policy.plans.whole_difference import MASKED, WholeChange
 from lockflight.policy.terms import former_digests
 from lockflight.ports.errors import UnreachableError
 from lockflight.ports.helm import Rendered
@@ -108,7 +107,7 @@ async def test_a_comparison_that_fails_says_why_within_the_size_of_the_field():
     deps = holding(PRODUCTION, RELEASE)
     found = replace(await assessed(deps), revisions=(revision(helm_release="x" * 600),))
     plan = await fields_of(deps, found)
-    assert plan.changes_problem.startswith("revision 1 of xxx")
+    assert plan.changes_problem.startswith("the deployed revision of xxx")
     assert (len(plan.changes_problem), plan.more_changes) == (512, None)
 
 
@@ -172,9 +171,8 @@ def config(name="settings", kind="ConfigMap", annotations=None, **data):
     }
 
 
-@pytest.mark.parametrize("is_cached", [True, False])
 @pytest.mark.parametrize(("runs", "expected"), [(False, "ConfigMap first"), (True, "ConfigMap upgrade")])
-async def test_the_chart_is_shown_as_an_upgrade_where_it_runs(runs, expected, is_cached):
+async def test_the_chart_is_shown_as_an_upgrade_where_it_runs(runs, expected):
     deps = holding(PRODUCTION, OLD, RELEASE)
     with_chart(
         deps, lambda job: [config({1: "first", 2: "upgrade"}[job.revision])] * (job.values.get("greeting") == "2.4.0")
@@ -182,17 +180,14 @@ async def test_the_chart_is_shown_as_an_upgrade_where_it_runs(runs, expected, is
     if runs:
         install(deps)
     found = await assessed(deps)
-    deps.render_cache = deps.render_cache if is_cached else type(deps.render_cache)()
     assert [each.object for each in (await fields_of(deps, found)).changes if "Map" in each.object] == [expected]
 
 
-@pytest.mark.parametrize("is_cached", [True, False])
-async def test_a_value_that_differs_each_time_is_shown_as_random(is_cached):
+async def test_a_value_that_differs_each_time_is_shown_as_random():
     deps, numbers = holding(PRODUCTION, OLD, RELEASE), itertools.count()
     with_chart(deps, lambda _: [config(salt=f"salt-{next(numbers)}")])
     install(deps)
     found = await assessed(deps)
-    deps.render_cache = deps.render_cache if is_cached else type(deps.render_cache)()
     assert [(each.field, each.random) for each in (await fields_of(deps, found)).changes] == [("data.salt", True)]
 
 

@@ -4,11 +4,13 @@ from dataclasses import replace
 from typing import Any
 
 from lockflight.policy.live.facts import ref_of
+from lockflight.policy.plans.comparison import changed_objects
 from lockflight.policy.plans.definitions import DIGEST_LABEL, with_digest_label
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.ports.errors import RefusedError, UnreachableError
-from lockflight.workflow.gather.definitions import live_definitions, running_with_definitions
+from lockflight.workflow.gather.definitions import running_with_definitions, with_live_contents
 from tests.unit.policy import builders as b
+from tests.unit.policy.catalog import part
 from tests.unit.workflow.gather.installation import TARGET, Installation, cases
 
 KIND = "CustomResourceDefinition"
@@ -27,32 +29,39 @@ def cluster(labels: Any = None, error: Any = None) -> Installation:
     return site
 
 
+PLAN = replace(b.planned(), parts=(part(PLANNED, NAMESAKE),))
+SCOPE, ADDED = [("changed", ["spec.scope"])], [("added", [])]
+
+
 @cases(
     "site, recorded, rollback, found",
     {
-        "it differs": (lambda: cluster({}), [NAMESAKE], False, [LIVE]),
-        "its label says that it is the same": (lambda: cluster(SAME), [], False, [PLANNED]),
-        "a rollback leaves it alone": (lambda: cluster({}), [], True, [PLANNED]),
-        "Helm has recorded it": (lambda: cluster({}), [PLANNED], False, []),
-        "it does not exist": (cluster, [], False, []),
-        "the deployer may not read any": (lambda: cluster({}, RefusedError("forbidden")), [], False, []),
+        "it differs": (lambda: cluster({}), [], False, SCOPE),
+        "its label is of another manifest": (lambda: cluster({DIGEST_LABEL: "live"}), [], False, SCOPE),
+        "its label says that it is the same": (lambda: cluster(SAME), [], False, []),
+        "a rollback leaves it alone": (lambda: cluster({}), [], True, []),
+        "Helm has recorded it": (lambda: cluster({}, UnreachableError("no answer")), [PLANNED], False, []),
+        "it does not exist": (cluster, [], False, ADDED),
+        "the deployer may not read any": (lambda: cluster({}, RefusedError("forbidden")), [], False, ADDED),
     },
 )
 async def test_the_live_definition(site: Any, recorded: list[Any], rollback: bool, found: list[Any]) -> None:
-    assert list(await live_definitions(site().deps, TARGET, recorded, [PLANNED, NAMESAKE], rollback=rollback)) == found
+    deps = site().deps
+    running = await running_with_definitions(deps, (part(NAMESAKE, *recorded),), PLAN, rollback=rollback)
+    assert not isinstance(running, PlanProblem)
+    changes = await with_live_contents(deps, TARGET, changed_objects(running, PLAN.parts))
+    assert [(each.action, [field.path for field in each.fields()]) for each in changes] == found
 
 
-async def test_what_runs_includes_the_definitions_that_exist() -> None:
-    identity = f"{KIND}/a.example"
-    plan = replace(b.planned(), parts=(replace(b.part(), objects={identity: "planned"}),))
+async def test_what_runs_is_not_known_without_its_definitions() -> None:
+    async def problem(site: Installation, before: Any) -> str:
+        found = await running_with_definitions(site.deps, before, PLAN, rollback=False)
+        assert isinstance(found, PlanProblem)
+        return found.reason
 
-    async def running(site: Installation, before: Any = None, *, rollback: bool = False) -> Any:
-        found = await running_with_definitions(site.deps, before or (b.part(),), plan, rollback=rollback)
-        return found.reason if isinstance(found, PlanProblem) else found[0].objects.get(identity)
+    assert await problem(cluster({}, UnreachableError("no answer")), (part(),)) == "CannotEvaluate"
+    assert await problem(cluster({}), PlanProblem("HelmStorageUnreadable", "")) == "HelmStorageUnreadable"
 
-    assert await running(cluster({DIGEST_LABEL: "live"})) == "live"
-    assert await running(cluster({DIGEST_LABEL: "live"}), rollback=True) == "planned"
-    assert await running(cluster({}, RefusedError("forbidden"))) is None
-    assert await running(cluster({}, UnreachableError("no answer"))) == "CannotEvaluate"
-    assert await running(cluster({}, UnreachableError("no answer")), plan.parts) == "planned"
-    assert await running(cluster({}), PlanProblem("HelmStorageUnreadable", "")) == "HelmStorageUnreadable"
+
+def test_the_label_is_the_one_that_earlier_versions_have_written() -> None:
+    assert SAME == {DIGEST_LABEL: "3c52944e0ed966e375103a4d9b510258"}

@@ -1,10 +1,11 @@
 """The real values of Secrets may change nothing that approvers have not seen; fields of others go back to Helm."""
 
+import itertools
 from dataclasses import replace
 
 import pytest
 
-from lockflight.policy.plans.approved_objects import ApprovedObjects
+from lockflight.policy.plans.approved_objects import ApprovedObjects, pack_approval
 from lockflight.policy.plans.stand_ins import StandIns
 from lockflight.policy.plans.values import MergedValues
 from lockflight.workflow.helm import prepare
@@ -19,7 +20,9 @@ def secret(value):
     return obj("Secret", "login", stringData={"password": value})
 
 
-async def approve(chart, *, running=None, unstable=False, environment=None, planned_for_upgrades=None, bench=None):
+async def approve(
+    chart, *, running=None, unstable=False, environment=None, planned_for_upgrades=None, bench=None, change=None
+):
     """``chart`` renders the objects for a password. The second of two components has it."""
     bench = bench or Bench(parts=["db", "app"], environment=environment)
     if running is not None:
@@ -39,11 +42,13 @@ async def approve(chart, *, running=None, unstable=False, environment=None, plan
 
     def footprint(objects):
         part = bench.release.spec.parts("production")[1]
-        return footprint_of(part, app, none, none, objects, bench.deps.digest_key, TARGET)
+        return footprint_of(part, app, none, none, (objects, objects), TARGET)
 
     own = replace(footprint(chart(STAND_IN)), upgrade=planned_for_upgrades and footprint(planned_for_upgrades))
     plan = replace(run.planned.plan, components=(db, app), parts=(run.planned.plan.parts[0], own))
-    run.planned = replace(run.planned, plan=plan)
+    twice = chart(STAND_IN), chart(STAND_IN)
+    approved = {**run.planned.approved, "app": pack_approval(twice, twice)}
+    run = replace(run, planned=replace(run.planned, plan=plan, approved=approved), change=change)
     return await prepare.approve_component(run, app, 1 if running is None else 2)
 
 
@@ -104,6 +109,17 @@ APPROVED = {
 async def test_the_real_values_are_applied(chart, given):
     approved = await approve(chart, **given)
     assert ([*approved.planned], [*approved.planned_again], approved.all_fields) == (chart(REAL), chart(REAL), True)
+
+
+@pytest.mark.parametrize(("chart", "is_refused"), [(by_length, True), (in_config_map, False)])
+async def test_under_a_standard_change_the_other_fields_of_a_random_chart_count(chart, is_refused):
+    numbers = itertools.count()
+
+    def salted(password):
+        return [*chart(password), obj("ConfigMap", "salt", data={"salt": f"salt{next(numbers)}"})]
+
+    found = await approve(salted, unstable=True, change=builders.change(**STANDARD))
+    assert "depends on a value from a Secret" in found if is_refused else isinstance(found, ApprovedObjects)
 
 
 async def test_nothing_is_approved_while_what_runs_cannot_be_read():

@@ -1,0 +1,88 @@
+"""Render the charts that run with the values of a plan, to tell what its new charts change from what its values do.
+
+Only a standard change needs that, and only for the components whose chart changes.
+"""
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from lockflight.api.release import Release
+from lockflight.policy.plans.cluster_scoped import defined_apis
+from lockflight.policy.plans.footprint import rendered_objects
+from lockflight.policy.plans.stand_ins import SecretsRepeatedError, mask_stand_ins, restore_secrets
+from lockflight.policy.snapshot import ApplicationReleases
+from lockflight.policy.terms.helm_history import running_revision
+from lockflight.policy.terms.plan import Footprint, PlannedComponent, RenderedObject, Revision
+from lockflight.ports.errors import PortError
+from lockflight.ports.helm import RenderError
+from lockflight.workflow.plans.planning import pull_chart, render_job
+from lockflight.workflow.plans.rendering import render_twice
+from lockflight.workflow.runtime.caches import Planned
+from lockflight.workflow.runtime.deps import Deps
+
+
+async def with_running_charts(
+    deps: Deps,
+    running: Sequence[Footprint],
+    revisions: Sequence[Revision],
+    planned: Planned,
+    releases: Mapping[str, Release],
+    environment: str,
+) -> tuple[Footprint, ...]:
+    """``running``, with ``with_new_values`` where the plan has another chart. ``releases`` are the application's."""
+    components = {each.helm_release: each for each in planned.plan.components if each.name in planned.charts}
+
+    async def completed(part: Footprint) -> Footprint:
+        component, revision = components.get(part.name), running_revision(revisions, part.name)
+        if component is None or revision is None or part.chart_digest == component.chart_digest:
+            return part
+        release = ApplicationReleases.of(releases).behind(revision)
+        if release is None:
+            return replace(part, with_new_values="its Release was deleted")
+        try:
+            objects = await _render(deps, release, environment, planned, component)
+        except PortError as error:
+            objects = str(error)
+        if objects is None:
+            return part
+        return replace(part, with_new_values=objects if isinstance(objects, str) else replace(part, objects=objects))
+
+    return tuple([await completed(part) for part in running])
+
+
+async def _render(
+    deps: Deps, release: Release, environment: str, planned: Planned, component: PlannedComponent
+) -> Mapping[str, RenderedObject] | str | None:
+    """What the chart of ``release`` renders instead of ``component``, or why it does not; None if it is the same chart.
+
+    Raises PortError.
+    """
+    parts = release.spec.parts(environment)
+    part = next((p for p in parts if p.helm_release(release.spec.application) == component.helm_release), None)
+    digest = next((c.chart_digest for c in release.status.components if part and c.name == part.name), None)
+    if part is None or digest is None:
+        return f"release {release.metadata.name} does not name it"
+    if digest == component.chart_digest:
+        return None
+    if (key := (component.name, digest)) not in planned.running_charts:
+        chart = await pull_chart(deps, release, part, digest)
+        components, target = planned.plan.components, planned.plan.namespace
+        earlier = [planned.approved[each.name] for each in components[: components.index(component)]]
+        apis = await asyncio.to_thread(defined_apis, (obj for each in earlier for obj in each.of(2).planned))
+        job = replace(
+            render_job(release, part, chart, planned.rendered_with[component.name], target, apis),
+            images={**{row.name: row.reference for row in release.status.images}, **planned.images.references},
+            revision=2,
+            by_tool=any(each.tool for each in planned.plan.parts),
+        )
+        try:
+            async with deps.working_on(target):
+                twice = await asyncio.to_thread(restore_secrets, await render_twice(deps, job), planned.stand_ins)
+                planned.running_charts[key] = await asyncio.to_thread(rendered_objects, *twice, target=target)
+        except RenderError as error:
+            # Helm only got stand-ins for secret values, so its message can be shown.
+            return f"it does not render the new values: {mask_stand_ins(str(error), planned.stand_ins)}"
+        except SecretsRepeatedError:
+            return "it repeats secret values too often"
+    return planned.running_charts[key]
