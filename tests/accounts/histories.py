@@ -190,10 +190,12 @@ async def rolled_back(people: People, company: Company):
     assessment, security = spec["risk"]["assessment"], spec["impact"]["security"]
     line = (
         f"rollback payments --env production --reason {reason} --assessment {assessment} --security-impact {security}"
+        " --earlier-secrets"
     )
     await people.run(person, line)
     typed = {key: spec[key] for key in ("type", "environments", "risk", "impact")}
     people.note_change(back, person, RouteKind.ROLLBACK, {**typed, "reason": reason, "releaseRef": {"name": FIRST}})
+    people.note_spec(back, {"earlierSecrets": True})
     await people.read(back, *REQUESTS)
     await people.approve_as_board(back)
     await people.see_deployed(back, "1.0.0")

@@ -120,6 +120,7 @@ _OVERRIDE = r"overrid|(?:exception|exempt|pass).{0,40}freeze|freeze.{0,40}(?:exc
 _ACCEPTS_DRIFT = rf"(?:accept|overwrit).*(?:{_DRIFT}|that)|(?:{_DRIFT}).*(?:accept|overwrit)"
 _HANDOVER = r"hand(?:s|ed|ing)? ?(?:\S+ )?over|ke(?:eps?|pt) ?(?:\S+ )?running"
 _REMOVAL = rf"(?<![-\w])remov(?:e|es|al)\b|uninstall|{_HANDOVER}"
+_EARLIER_SECRETS = r"earlier.?secret"
 _WAY_BACK = r"roll(?:ed)?.?back|way back"
 _STRATEGIES = {
     "HelmRollback": r"Helm.?Rollback|(?:return|back) to (?:the )?(?:release|earlier|previous|\S*\d+\.\d+)",
@@ -138,6 +139,7 @@ FIELDS = {
     "implementer": Row(DETAIL, denial=_unstated("implementer")),
     "releaseRef.name": Row(SUBJECT, denial=_unstated(r"\brelease")),
     "action": Row(SUBJECT, words={"Remove": _REMOVAL}),
+    "earlierSecrets": Row(PERMIT, kind=_EARLIER_SECRETS, words={True: _EARLIER_SECRETS}),
     "removal.keepRunning": Row(PERMIT, kind=_HANDOVER, words={True: _HANDOVER}),
     "removal.writers": Row(PERMIT, kind=r"writer|may (?:then )?write"),
     "removal.leftIn": Row(PERMIT, kind=r"\bcopy\b|left (?:behind|in)"),

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
+from lockflight.insight.upgrade import _replanned_rollbacks
 from lockflight.ports.helm import HelmJob, Rendered, RenderError
 from tests.fakes.helm import rendering
 from tests.workflow.test_deployers import ARGO_CD, ToolWorld
@@ -336,6 +337,28 @@ async def test_an_approval_to_restore_the_revision_outlasts_the_registry(product
     await lose_registry(production)
     await roll_back(production)
     assert live(production) == ("1.0.0", "revoked-one", 2)
+
+
+async def test_a_plan_that_an_earlier_version_has_shown_correctly_keeps_its_digest(rotated: FakeWorld) -> None:
+    """That version planned each rollback like one with today's values."""
+    await deploy(rotated, await rotated.release("1.2.0"), "chg-3")
+    await rotated.advance(days=2)
+    await rotated.change("chg-back", "payments-1.1.0", "Manual")
+    await rotated.settle()
+    restoring = await plan_of(rotated)
+    await roll_back(rotated, "payments-1.1.0", currentValues=True)
+    assert "rollback" in restoring.keys() - (await plan_of(rotated)).keys()
+    assert (await plan_of(rotated))["digest"] == restoring["digest"]
+
+
+async def test_the_upgrade_check_lists_an_approved_rollback_with_the_values_that_differ(rotated: FakeWorld) -> None:
+    await own_change(rotated)
+    assert not list(_replanned_rollbacks(await rotated.objects()))
+    await rotated.approve("chg-back")
+    await rotated.settle()
+    (finding,) = _replanned_rollbacks(await rotated.objects())
+    assert "voids its approvals" in finding.message
+    assert "/password (from a Secret), /replicaCount" in finding.message
 
 
 async def test_a_disguised_password_in_a_restored_revision_is_not_shown(production: FakeWorld) -> None:

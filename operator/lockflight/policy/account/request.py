@@ -109,6 +109,9 @@ def _permissions(change: ChangeRequest) -> Iterator[Statement]:
         effects = "; ".join(removal_effects(spec.release, spec.removal))
         text = effects if spec.removal else "Remove: the application is uninstalled"
         yield unusual(Part.REQUEST, "Action", text, removal_noun(spec.removal))
+    if spec.earlier_secrets:
+        text = "a rollback under this change does not keep those that run"
+        yield unusual(Part.REQUEST, "Asks for the earlier secret values", text, "asks for earlier secret values")
     has_ended = " (ended with the change at the latest)" if change.status.phase and change.status.phase.ended else ""
     for access in spec.access:
         yield unusual(Part.REQUEST, "Temporary access", describe_access(access) + has_ended, "grants temporary access")
