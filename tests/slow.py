@@ -14,6 +14,7 @@ SLOW = (
     "tests/integration/devcluster/*",
     "tests/integration/runtime/*",
     "tests/simulation/test_real_server.py",
+    "tests/workflow/test_shown_is_applied.py",
     # Many runs of Helm or of the command.
     "tests/contract/test_helm.py",
     "tests/integration/adapters/*",
