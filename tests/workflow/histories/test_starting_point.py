@@ -140,7 +140,7 @@ async def test_a_failed_emergency_returns_to_it(adopted):
     hotfix = await adopted.build("payments", "1.4.1", type="Hotfix", basedOn={"name": ADOPTED})
     await adopted.run("jo", f"emergency deploy {hotfix} --env production --incident INC-1 --name inc")
     adopted.helm.fail("payments-app")
-    await adopted.run("erin", "approve inc --role ecab --yes")
+    await adopted.run("erin", f"approve inc --role ecab --accept-loss values-of-{ADOPTED} --yes")
 
     assert await phase(adopted, f"{hotfix}-production") == "RolledBack"
     assert live_values(adopted) == VALUES | {"password": "hunter2"}
