@@ -121,7 +121,7 @@ spec:
                     type: array
                     x-kubernetes-list-type: set
                   kinds:
-                    description: Kinds of objects that may be added, changed or removed.
+                    description: Kinds of objects that the allowed values and images may add, change or remove.
                     items:
                       maxLength: 63
                       pattern: ^[A-Z][A-Za-z0-9]*$

@@ -991,8 +991,8 @@ spec:
                         the reason in comment. This is not final.'
                       type: boolean
                     generation:
-                      description: Generation that the decision is for. An approval
-                        names the current one, and may leave it out until an edit.
+                      description: Generation that the decision is for. Set automatically,
+                        except in the approval of an edited change or rule.
                       format: int64
                       type: integer
                     groups:
@@ -1009,9 +1009,9 @@ spec:
                       maxLength: 253
                       type: string
                     planDigest:
-                      description: Plan that the decision is for. An approval names
-                        the current one, and may leave it out until an edit or a new
-                        plan.
+                      description: Plan that the decision is for. Set automatically,
+                        except in the approval of a change or rule after an edit or
+                        a new plan.
                       maxLength: 71
                       pattern: ^sha256:[0-9a-f]{64}$
                       type: string

@@ -241,7 +241,8 @@ spec:
                       type: array
                   type: object
                   x-kubernetes-validations:
-                  - message: an entry needs values, valuesFrom or hold
+                  - message: 'an entry needs values, valuesFrom or hold: for an empty
+                      one, write values: {}'
                     rule: has(self.values) || has(self.valuesFrom) || has(self.hold)
                 description: Configuration and hold for one application.
                 maxProperties: 64

@@ -2386,8 +2386,8 @@ spec:
                         the reason in comment. This is not final.'
                       type: boolean
                     generation:
-                      description: Generation that the decision is for. An approval
-                        names the current one, and may leave it out until an edit.
+                      description: Generation that the decision is for. Set automatically,
+                        except in the approval of an edited change or rule.
                       format: int64
                       type: integer
                     groups:
@@ -2399,9 +2399,9 @@ spec:
                       maxItems: 2048
                       type: array
                     planDigest:
-                      description: Plan that the decision is for. An approval names
-                        the current one, and may leave it out until an edit or a new
-                        plan.
+                      description: Plan that the decision is for. Set automatically,
+                        except in the approval of a change or rule after an edit or
+                        a new plan.
                       maxLength: 71
                       pattern: ^sha256:[0-9a-f]{64}$
                       type: string
