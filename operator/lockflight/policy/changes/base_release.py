@@ -4,8 +4,8 @@ from collections.abc import Collection, Iterable, Iterator
 from datetime import datetime
 
 from lockflight.api.release import Passage, Release
-from lockflight.policy.changes.fixes.undoing import Build
 from lockflight.policy.snapshot import ApplicationReleases, Snapshot
+from lockflight.policy.terms.builds import bases_of
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import Revision
 from lockflight.policy.terms.versions import is_version, version_order
@@ -69,7 +69,7 @@ def fixes_failed_migration(s: Snapshot) -> bool:
     """Return whether the release is based on production's failed migration, so that it has no way back either."""
     if s.release is None or (failed := s.failed_migration) is None:
         return False
-    return any(each.metadata.name == failed.release for each in Build(s.release, s.releases_by_name).bases)
+    return any(each.metadata.name == failed.release for each in (s.release, *bases_of(s.release, s.releases_by_name)))
 
 
 def _what_runs_instead(s: Snapshot, base: Release, hotfix: Release) -> str | None:

@@ -13,6 +13,7 @@ from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.release_record import RecordedPromotion
 from lockflight.policy.snapshot import TargetPromotions
+from lockflight.policy.terms.builds import bases_of
 from lockflight.policy.terms.progress import execution_start, has_left_changes
 from lockflight.policy.terms.services import service_of
 from lockflight.policy.terms.versions import is_version, version_order, without_config
@@ -31,13 +32,11 @@ def base_older_than(version: str, release: Release, releases: Mapping[str, Relea
 
     A Config release has the code of its base, so its number does not count.
     """
-    limit, seen = version_order(without_config(version)), set[str]()
-    while version_order(without_config(release.spec.version)) > limit and release.metadata.name not in seen:
-        seen.add(release.metadata.name)
-        if release.spec.based_on is None or release.spec.based_on.name not in releases:
-            return None
-        release = releases[release.spec.based_on.name]
-    return release if version_order(without_config(release.spec.version)) < limit else None
+    limit = version_order(without_config(version))
+    for each in (release, *bases_of(release, releases)):
+        if (own := version_order(without_config(each.spec.version))) <= limit:
+            return each if own < limit else None
+    return None
 
 
 def may_follow(environment: Environment, release: Release, releases: Mapping[str, Release]) -> bool:

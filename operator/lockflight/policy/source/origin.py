@@ -1,7 +1,7 @@
 """The commit that a release was built from, and the commits that it has to continue in an environment."""
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from lockflight.api.common import Tier
@@ -10,6 +10,7 @@ from lockflight.api.release import Release, ReleaseType, Source
 from lockflight.api.reviews import COMMIT_ID
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.source.chain import History
+from lockflight.policy.terms.builds import bases_of
 from lockflight.policy.terms.git_refs import is_fix_branch
 from lockflight.policy.terms.versions import version_order
 
@@ -22,7 +23,7 @@ Releases = Mapping[str, Release]
 
 def origin_of(release: Release, releases: Releases) -> Release | None:
     """The release whose code this one has: for a Config release its base, or None if that is missing."""
-    for each in (release, *_bases(release, releases)):
+    for each in (release, *bases_of(release, releases)):
         if each.spec.type is not ReleaseType.CONFIG:
             return each
     return None
@@ -102,7 +103,7 @@ def _detours(effective: EffectiveEnvironment, release: Release, releases: Releas
         origin = origin_of(each, releases)
         if origin is None or origin.spec.type is not ReleaseType.HOTFIX:
             return []
-        return [commit_here(base) for base in _bases(origin, releases)]
+        return [commit_here(base) for base in bases_of(origin, releases)]
 
     def patched(each: Release) -> list[str]:
         """A fix that is no Hotfix names no base, so it is one of the versions before it."""
@@ -134,12 +135,3 @@ def _merged_from(running: Release, release: Release, releases: Releases) -> str 
     source, others = source_of(release, releases), (each.status.source for each in releases.values())
     pull = History(running.status.source, filter(None, others)).last_pull_request if running.status.source else None
     return pull.head if pull and source and source.branch != pull.branch else None
-
-
-def _bases(release: Release, releases: Releases) -> Iterator[Release]:
-    """Its ``basedOn``, and theirs."""
-    seen = {release.metadata.name}
-    while (ref := release.spec.based_on) and ref.name in releases and ref.name not in seen:
-        release = releases[ref.name]
-        seen.add(ref.name)
-        yield release

@@ -4,6 +4,7 @@ Images in the digest would void stored approvals, and are only known once a char
 """
 
 from collections.abc import Iterable, Mapping
+from itertools import pairwise, takewhile
 
 from lockflight.api.failures import MAX_BUILD_IMAGES, Build
 from lockflight.api.promotion import Promotion
@@ -50,11 +51,15 @@ def _hash(text: str) -> str:
     return canonical_digest(text)[-12:]
 
 
-def config_bases(release: Release, releases: Mapping[str, Release]) -> list[Release]:
-    """The releases whose code a Config release has: its base and, if that is a Config release too, the base of that."""
+def bases_of(release: Release, releases: Mapping[str, Release]) -> list[Release]:
+    """Its ``basedOn``, and theirs, as far as they exist."""
     chain = {release.metadata.name: release}
-    while release.spec.type is ReleaseType.CONFIG and (base := release.spec.based_on):
-        if base.name not in releases or base.name in chain:
-            break
+    while (base := release.spec.based_on) and base.name in releases and base.name not in chain:
         chain[base.name] = release = releases[base.name]
     return list(chain.values())[1:]
+
+
+def config_bases(release: Release, releases: Mapping[str, Release]) -> list[Release]:
+    """The releases whose code a Config release has: its base and, if that is a Config release too, the base of that."""
+    pairs = pairwise((release, *bases_of(release, releases)))
+    return [base for _, base in takewhile(lambda pair: pair[0].spec.type is ReleaseType.CONFIG, pairs)]

@@ -14,6 +14,7 @@ from lockflight.api.routes import RouteKind
 from lockflight.policy.changes.fixes.values import hash_in
 from lockflight.policy.source.judgment import history_of
 from lockflight.policy.source.origin import commit_of
+from lockflight.policy.terms.builds import bases_of
 from lockflight.policy.terms.versions import version_order
 
 _MAX_PATHS: Final = 8
@@ -249,10 +250,7 @@ class Build:
     @cached_property
     def bases(self) -> Sequence[Release]:
         """The release, its ``basedOn``, and theirs, as far as they exist."""
-        chain = {self.release.metadata.name: (last := self.release)}
-        while (ref := last.spec.based_on) and ref.name in self.releases and ref.name not in chain:
-            chain[ref.name] = last = self.releases[ref.name]
-        return tuple(chain.values())
+        return self.release, *bases_of(self.release, self.releases)
 
     @cached_property
     def names(self) -> frozenset[str]:
