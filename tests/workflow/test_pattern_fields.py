@@ -36,6 +36,8 @@ class Chart:
             return {"apiVersion": api, "kind": kind, "metadata": meta, **rest}
 
         pods = {"metadata": {"labels": labels, "annotations": self.annotations}, "spec": {"containers": [self.app]}}
+        if "metrics" in values:
+            pods["spec"]["containers"].append({"name": "metrics", **values["metrics"]})
         job = {"template": {"spec": {"containers": [self.migration]}}}
         self.objects = [
             named("Deployment", "app", spec={"replicas": values.get("replicaCount", 1), "template": pods}),
@@ -171,6 +173,17 @@ async def test_so_does_a_tag_that_has_moved(fake: FakeWorld, allowed: list[str],
     fake.images.push(tag, "after")
     gate = await shop.standard("1.0.0", image=tag)
     assert gate["outcome"] == "Passed" if fits else "image (tag stable has another digest)" in gate["message"]
+
+
+@pytest.mark.parametrize("has_moved", [True, False])
+async def test_a_new_sidecar_lets_no_moved_tag_of_the_application_in(fake: FakeWorld, has_moved: bool) -> None:
+    tag = "registry.example/app:stable"
+    fake.images.push(tag, "before")
+    sidecar = IMAGE.replace("/app", "/exporter")
+    shop = await Shop(fake).open(["/metrics/image"], image=tag, metrics={"image": sidecar})
+    fake.images.push(tag, "after" if has_moved else "before")
+    gate = await shop.standard("1.0.0", image=tag, metrics={"image": OTHER_IMAGE.replace("/app", "/exporter")})
+    assert "[app].image (tag stable has another" in gate["message"] if has_moved else gate["outcome"] == "Passed"
 
 
 async def test_it_waits_while_the_running_chart_cannot_be_fetched(fake: FakeWorld) -> None:

@@ -47,14 +47,15 @@ def uncovered_fields(may_change: Sequence[str], changes: PlanDifference, charts:
         for each, is_image in _fields(change):
             if not (is_image and _is_allowed_version(may_change, each)) and not _is_time_of_rendering(each):
                 yield _describe(change, each, is_image=is_image)
-    if any(_image_owner(pointer) is not None for _, pointer in changes.values):
-        # A value may name another digest for the same tag.
+    images = [(change, each) for change in changes.objects for each, is_image in _fields(change) if is_image]
+    pointers = [pointer for _, pointer in changes.values]
+    # A value may name another digest for the same tag, but only for one image.
+    if len({repository_of(each.values.new) for _, each in images}) <= len(set(map(_image_owner, pointers)) - {None}):
         return
-    for change in changes.objects:
-        for each in (each for each, is_image in _fields(change) if is_image):
-            old, new = (image.partition("@")[0] for image in (each.values.old, each.values.new))
-            if old == new and tag_of(new) and not _is_allowed_version(may_change, each):
-                yield f"{change.kind} {change.name} {each.path} (tag {tag_of(new)} has another digest)"
+    for change, each in images:
+        old, new = (image.partition("@")[0] for image in (each.values.old, each.values.new))
+        if old == new and tag_of(new) and not _is_allowed_version((*may_change, *pointers), each):
+            yield f"{change.kind} {change.name} {each.path} (tag {tag_of(new)} has another digest)"
 
 
 def _fields(change: ObjectChange) -> Iterator[tuple[FieldDifference, bool]]:
