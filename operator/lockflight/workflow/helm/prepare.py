@@ -70,8 +70,8 @@ async def _with_real_values(
             difference = names.find_difference(real, namespace_in(run.namespace), revision)
             if difference is None and run.change is not None and run.change.spec.standard_change_ref is not None:
                 # A pattern was matched with the fields of the plan, and nobody has approved the chart.
-                fixed = fixed_fields(planned.planned, planned.planned_again), fixed_fields(real, again)
-                difference = _depends_on_secret(run, *fixed)
+                twice = await render_twice(run.deps, _job(run, component, revision, real=False))
+                difference = _depends_on_secret(run, fixed_fields(*twice), fixed_fields(real, again))
             return difference or ApprovedObjects(real, again)
         with_stand_ins = await render(run.deps, _job(run, component, revision, real=False))
         real = await render(run.deps, _job(run, component, revision, real=True))

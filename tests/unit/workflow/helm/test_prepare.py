@@ -122,6 +122,24 @@ async def test_under_a_standard_change_the_other_fields_of_a_random_chart_count(
     assert "depends on a value from a Secret" in found if is_refused else isinstance(found, ApprovedObjects)
 
 
+async def test_the_number_of_the_revision_is_no_effect_of_a_secret():
+    bench, numbers = Bench(parts=["app"]), itertools.count()
+
+    def chart(password, revision):
+        return [secret(password), obj("ConfigMap", "run", data={"salt": f"s{next(numbers)}", "n": str(revision)})]
+
+    bench.helm.renders = lambda job: chart(job.values["password"], job.revision)
+    values = {"values": {"app": {"password": REAL}}, "rendered_with": {"app": {"password": STAND_IN}}}
+    run = bench.planned_run(*chart(STAND_IN, 2), stand_ins=StandIns({STAND_IN: REAL}), **values)
+    twice = chart(STAND_IN, 2), chart(STAND_IN, 2)
+    app = replace(run.planned.plan.components[0], unstable=True)
+    plan = replace(run.planned.plan, components=(app,))
+    planned = replace(run.planned, plan=plan, approved={"app": pack_approval(twice, twice)})
+    run = replace(run, planned=planned, change=builders.change(**STANDARD))
+    found = await prepare.approve_component(run, app, 7)
+    assert isinstance(found, ApprovedObjects), found
+
+
 async def test_nothing_is_approved_while_what_runs_cannot_be_read():
     bench = Bench(parts=["db", "app"])
     bench.ran(APP)
