@@ -172,7 +172,8 @@ class KubeApi:
             raise _refused(web.HTTPForbidden, 403, f"{who.name} has no right {verb} on {roles}/{entry['role']}")
         status = found["status"]
         current = status.get("planDigest") or status.get("plan", {}).get("digest")
-        if field_ not in ("review", "submissions") and entry.get("planDigest", current) != current:
+        in_force = status.get("inForce", {}).get("planDigest") if entry.get("decision") != "Approved" else None
+        if field_ not in ("review", "submissions") and entry.get("planDigest", current) not in (current, in_force):
             raise _refused(web.HTTPUnprocessableEntity, 422, "the plan has changed since you read it: look again")
         status[field_].append({**entry, "by": who.name, "groups": list(who.groups)})
         return self._store(request, found)

@@ -183,7 +183,7 @@ def decide(
     vote = decider.check(matter, options.vote(decision))
     digest = subject.digest
     if matter.is_no(decision):
-        digest = matter.digest_of_no(options.plan) or ""
+        digest = matter.digest_for(decision, options.plan) or ""
         named = {"--generation": (options.generation, subject.generation), "--plan": (options.plan, digest)}
         for option in (option for option, (given, current) in named.items() if given not in (None, current)):
             output.note(f"warning: {option} has no effect, because this counts for {subject.name} as it is now")

@@ -284,7 +284,7 @@ class Decider:
         """
         if matter.is_no(fields.get("decision", APPROVED)):
             generation = matter.subject.metadata.generation
-            fields = {**fields, "planDigest": matter.digest_of_no(fields.get("planDigest"))}
+            fields = {**fields, "planDigest": matter.digest_for(fields["decision"], fields.get("planDigest"))}
         else:
             require_unchanged(matter, generation, fields.get("planDigest"))
         entry = signed(self.name, self._user.groups, generation, **fields)
@@ -506,7 +506,8 @@ def require_unchanged(matter: Matter, generation: int, digest: str | None) -> No
 def is_repeated(matter: Matter, user: str, generation: int, fields: Mapping[str, Any]) -> bool:
     """Whether this is the person's last entry already, and still counts. One for an earlier plan does not."""
     index = matter.last_index(user, fields["role"])
-    is_current = (generation, fields.get("planDigest")) == (matter.subject.metadata.generation, matter.digest)
+    digest = matter.digest_for(fields.get("decision", APPROVED), fields.get("planDigest"))
+    is_current = (generation, fields.get("planDigest")) == (matter.subject.metadata.generation, digest)
     if index is None or index in matter.uncounted or not is_current:
         return False
     last = {key: value for key, value in matter.entries[index].dump().items() if value}

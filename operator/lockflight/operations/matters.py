@@ -94,10 +94,12 @@ class Matter:
         """Whether this decision counts for whatever the object has become since it was shown."""
         return self.policy.is_versioned and choice != APPROVED
 
-    def digest_of_no(self, shown: str | None) -> str | None:
-        """The digest that such a decision is recorded with: the current one, or that of a rule in force if it was
-        ``shown``. None if this generation has no plan yet."""
+    def digest_for(self, choice: str, shown: str | None) -> str | None:
+        """The digest that a decision is recorded with: the current one. A "no" keeps that of a rule in force if it was
+        ``shown``, and has none if this generation has no plan yet."""
         subject = self.subject
+        if not self.is_no(choice):
+            return self.digest
         if isinstance(subject, Rule) and subject.status.in_force and shown == subject.status.in_force.plan_digest:
             return shown
         return self.digest if subject.status.observed_generation == subject.metadata.generation else None

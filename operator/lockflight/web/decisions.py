@@ -13,7 +13,6 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Decision, Meta
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import Kind
-from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.insight.decisions import DEFERRED
 from lockflight.operations.decisions import MAX_COMMENT as MAX_COMMENT
@@ -63,7 +62,7 @@ class Version:
 
 @dataclass(frozen=True, slots=True)
 class Given:
-    """What a form says. ``digest`` and ``generation`` are those that were shown."""
+    """What a form says. ``digest``, ``generation``, and ``uid`` are those that were shown."""
 
     role: str
     decision: str
@@ -74,6 +73,7 @@ class Given:
     confirms: tuple[int, ...] = ()
     accepts_loss_of: tuple[str, ...] = ()
     takes_back: tuple[int, ...] = ()
+    uid: str = ""
 
     @property
     def vote(self) -> Vote:
@@ -181,7 +181,9 @@ def own_decision(visit: Visit, change: ChangeRequest) -> Decision | None:
     return Matter(change, APPROVALS).own_decision(visit.person.name)
 
 
-def given(form: MultiDictProxy[Any], digest: str, generation: str, choices: Iterable[str] = DECISIONS) -> Given:
+def given(
+    form: MultiDictProxy[Any], generation: str, digest: str, uid: str = "", *, choices: Iterable[str] = DECISIONS
+) -> Given:
     """The decision in a form, for one of its objects. Raises HTTPBadRequest if it is incomplete."""
     role, decision = text_of(form, "role"), text_of(form, "decision")
     if not role or decision not in choices or not (digest or decision in (REJECTED, DEFERRED)):
@@ -190,7 +192,8 @@ def given(form: MultiDictProxy[Any], digest: str, generation: str, choices: Iter
     confirms = tuple(map(generation_of, texts_of(form, "confirms"))) if decision == APPROVED else ()
     losses = tuple(texts_of(form, "acceptsLossOf")) if decision == APPROVED else ()
     taken_back = tuple(map(generation_of, texts_of(form, "takesBack")))
-    return Given(role, decision, comment, digest, generation_of(generation), condition, confirms, losses, taken_back)
+    number = generation_of(generation)
+    return Given(role, decision, comment, digest, number, condition, confirms, losses, taken_back, uid)
 
 
 def generation_of(text: str) -> int:
@@ -216,7 +219,8 @@ class Entry:
 
     field: str
     generation: int
-    """The one that was shown."""
+    uid: str
+    """Those that were shown."""
     fields: Mapping[str, Any]
     check: Callable[[Decider, Matter], object] = lambda _decider, _matter: None
     """Raises CliError if the entry is refused."""
@@ -227,8 +231,9 @@ class Entry:
         """A yes stays with the version that was shown. A no is for the matter as it is now."""
         if not self.says_no(matter):
             return self
-        fields = {**self.fields, "planDigest": matter.digest}
-        return replace(self, generation=matter.subject.metadata.generation, fields=fields)
+        meta, shown = matter.subject.metadata, self.fields.get("planDigest")
+        fields = {**self.fields, "planDigest": matter.digest_for(self.fields["decision"], shown)}
+        return replace(self, generation=meta.generation, uid=meta.uid, fields=fields)
 
 
 async def send(visit: Visit, kind: Kind, namespace: str, name: str, field: str, given: Given) -> Mapping[str, Any]:
@@ -237,6 +242,7 @@ async def send(visit: Visit, kind: Kind, namespace: str, name: str, field: str, 
     entry = Entry(
         field,
         given.generation,
+        given.uid,
         vote.fields(given.digest),
         lambda decider, matter: decider.check(matter, vote),
         lambda matter: _says_no(matter, vote, visit.person.name),
@@ -245,21 +251,12 @@ async def send(visit: Visit, kind: Kind, namespace: str, name: str, field: str, 
 
 
 def _says_no(matter: Matter, vote: Vote, user: str) -> bool:
-    """A withdrawal does if it takes back a yes. That from a rule is about one version: another may be in force."""
+    """A withdrawal does if it takes back a yes."""
     if vote.takes_back or vote.choice != WITHDRAWN:
         return not vote.takes_back and vote.choice in (REJECTED, DEFERRED)
     index = matter.last_index(user, vote.role)
     last = None if index is None else matter.entries[index]
-    return (
-        isinstance(matter.subject, ChangeRequest | Promotion) and isinstance(last, Decision) and last.choice == APPROVED
-    )
-
-
-async def append(  # noqa: PLR0913
-    visit: Visit, kind: Kind, namespace: str, name: str, field: str, generation: int, fields: Mapping[str, Any]
-) -> Mapping[str, Any]:
-    """Like ``append_once``, for an entry that only the API server checks."""
-    return await append_once(visit, kind, namespace, name, Entry(field, generation, fields))
+    return isinstance(last, Decision) and last.choice == APPROVED
 
 
 async def append_once(visit: Visit, kind: Kind, namespace: str, name: str, entry: Entry) -> Mapping[str, Any]:
@@ -268,7 +265,11 @@ async def append_once(visit: Visit, kind: Kind, namespace: str, name: str, entry
 
     def work(app: PageSession, matter: Matter, entry: Entry) -> Mapping[str, Any]:
         decider = Decider(app)
-        require_unchanged(matter, entry.generation, entry.fields.get("planDigest"))
+        if entry.uid not in ("", matter.subject.metadata.uid):
+            msg = f"{name} was deleted and created again since you read it: look again"
+            raise RefusedError(msg)
+        if not entry.says_no(matter):
+            require_unchanged(matter, entry.generation, entry.fields.get("planDigest"))
         entry.check(decider, matter)
         return decider.record(matter, entry.generation, entry.fields)
 
@@ -297,7 +298,9 @@ async def record(visit: Visit, kind: Kind, field: str, show: Callable[..., Await
     """
     stack, name = visit.request.match_info["stack"], visit.request.match_info["name"]
     form = await visit.request.post()
-    decision = given(form, text_of(form, "digest"), text_of(form, "generation"), (*DECISIONS, WITHDRAWN))
+    decision = given(
+        form, *(text_of(form, key) for key in ("generation", "digest", "uid")), choices=(*DECISIONS, WITHDRAWN)
+    )
     if decision.errors:
         return await show(visit, "", 422, Unsent.of(form, decision.errors))
     try:

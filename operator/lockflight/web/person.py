@@ -269,14 +269,6 @@ class Person(Rights):
         """Delete an object. Raises PortError."""
         await self._client.write("DELETE", _path(kind, namespace, name), {})
 
-    async def append(
-        self, kind: Kind, namespace: str, name: str, field: str, entry: Mapping[str, Any]
-    ) -> Mapping[str, Any]:
-        """Append an entry to a list in status, and return the object. Raises PortError."""
-        patch = [{"op": "add", "path": f"/status/{field}/-", "value": dict(entry)}]
-        path = f"{_path(kind, namespace, name)}/status"
-        return await self._client.write("PATCH", path, patch, query=_MANAGER, content_type=_JSON_PATCH)
-
 
 def _path(kind: Kind, namespace: str, *name: str) -> str:
     return path_of("apis", GROUP, VERSION, "namespaces", namespace, kind.plural, *name)

@@ -62,6 +62,61 @@ async def test_so_does_one_to_a_rule_and_to_a_test(api: KubeApi, opened: Open) -
     assert (of_rule["decision"], of_rule["generation"], of_test["decision"]) == ("Rejected", 3, "Rejected")
 
 
+@pytest.mark.parametrize("choice", ["Rejected", "Deferred"])
+async def test_a_no_that_comes_before_the_plan_counts_once(api: KubeApi, opened: Open, choice: str) -> None:
+    browser = await opened("alice")
+    stored(api)["metadata"]["generation"] = 3
+    assert 'id="reject"' in (await show(browser, CHANGE)).source
+    for _ in range(2):
+        page = await decide(browser, CHANGE, "cab", choice, PLAN, 2, comment="Not before the audit")
+    (entry,) = stored(api)["status"]["approvals"]
+    assert (entry["generation"], entry.get("planDigest")) == (3, None)
+    assert "nothing was recorded" not in page.lower()
+
+
+def in_force(shown: str) -> dict[str, Any]:
+    return {"generation": 2, "planDigest": shown, "approvals": [0]}
+
+
+@pytest.mark.parametrize("is_in_force", [True, False])
+async def test_a_withdrawal_from_a_rule_counts_after_an_edit(api: KubeApi, opened: Open, is_in_force: bool) -> None:
+    shown = digest("production 2")
+    own = {"role": "cab", "decision": "Approved", "by": "vera@bank.example", "generation": 2, "planDigest": shown}
+    api.put(rule("Environment", 3, approvals=[own], **({"inForce": in_force(shown)} if is_in_force else {})))
+    await decide(await opened("vera"), path_of("Environment"), "cab", "Withdrawn", shown, 2)
+    entry = api.get("Environment", *RULES["Environment"][:2])["status"]["approvals"][-1]
+    assert (entry["decision"], entry["planDigest"]) == ("Withdrawn", shown if is_in_force else digest("production 3"))
+
+
+async def test_rejecting_an_edit_leaves_the_rule_in_force_while_the_next_is_unseen(api: KubeApi, opened: Open) -> None:
+    running = digest("running")
+    api.put(rule("Environment", 4, observedGeneration=3, planDigest=running, inForce=in_force(running)))
+    await decide(await opened("vera"), path_of("Environment"), "cab", "Rejected", digest("edit"), 2, comment="No")
+    (entry,) = api.get("Environment", *RULES["Environment"][:2])["status"]["approvals"]
+    assert (entry["generation"], entry.get("planDigest")) == (4, None)
+
+
+async def test_a_yes_is_not_for_a_change_that_was_created_again(api: KubeApi, opened: Open) -> None:
+    browser = await opened("alice")
+    form = await show(browser, CHANGE)
+    ticked = re.findall(r'name="change" value="([^"]+)"', (await show(browser, "/cab")).source)[0]
+    for stack, name in (("payments", "chg-1042"), ("ledger", "chg-1051")):
+        change = api.get("ChangeRequest", stack, name)
+        api.delete("ChangeRequest", stack, name)
+        api.put({**change, "metadata": {**change["metadata"], "uid": f"another-{name}"}})
+    assert "was deleted and created again" in (await send(browser, form, decision="Approved")).text
+    together = {"role": "cab", "decision": "Approved", "send": "yes", "change": ticked}
+    assert (
+        "was deleted and created again" in await (await browser.post(BASE + "/cab", data=together, headers=FORM)).text()
+    )
+    assert (
+        stored(api)["status"]["approvals"]
+        == api.get("ChangeRequest", "ledger", "chg-1051")["status"]["approvals"]
+        == []
+    )
+    assert (await send(browser, await show(browser, CHANGE), decision="Approved")).status == 303
+
+
 async def test_a_withdrawal_is_a_no_only_if_it_takes_back_a_yes(api: KubeApi, opened: Open) -> None:
     for who, choice in (("alice", "Approved"), ("bob", "Deferred")):
         await decide(await opened(who), CHANGE, "cab", choice, PLAN, 2, comment="Why")

@@ -78,7 +78,7 @@ class Item:
     def value(self) -> str:
         """The value of a checkbox: the change, and the digest of the plan that is shown."""
         meta, status = self.change.metadata, self.change.status
-        return f"{meta.namespace}/{meta.name}/{meta.generation}/{status.plan_digest}"
+        return f"{meta.namespace}/{meta.name}/{meta.generation}/{status.plan_digest}/{meta.uid}"
 
     @property
     def version(self) -> Version:
@@ -105,8 +105,10 @@ class Ticked:
     given: Given
 
     def is_outdated(self, change: ChangeRequest) -> bool:
-        """Whether the change was edited since, or has another plan."""
-        return (self.given.generation, self.given.digest) != (change.metadata.generation, change.status.plan_digest)
+        """Whether the change was edited or created again since, or has another plan."""
+        meta, given = change.metadata, self.given
+        shown = given.uid or meta.uid, given.generation, given.digest
+        return shown != (meta.uid, meta.generation, change.status.plan_digest)
 
 
 @dataclass(frozen=True, slots=True)
@@ -361,10 +363,10 @@ def _ticked(form: MultiDictProxy[Any]) -> list[Ticked]:
     selected = []
     for value in dict.fromkeys(form.getall("change", [])):
         parts = str(value).split("/")
-        if len(parts) != 4:
+        if len(parts) not in (4, 5):
             raise web.HTTPBadRequest(text=decisions.INCOMPLETE)
-        namespace, name, generation, digest = parts
-        selected.append(Ticked(namespace, name, decisions.given(form, digest, generation)))
+        namespace, name, *version = parts
+        selected.append(Ticked(namespace, name, decisions.given(form, *version)))
     if len(selected) > _MAX_DECISIONS:
         raise web.HTTPBadRequest(text=f"More than {_MAX_DECISIONS} changes were ticked: decide on fewer at once.")
     return selected

@@ -35,7 +35,11 @@ async def review(visit: Visit) -> web.Response:
     if assessment.errors:
         return await show(visit, "", 422, Unsent.of(form, assessment.errors))
     entry = decisions.Entry(
-        REVIEW, generation, assessment.fields(), lambda decider, matter: decider.check_review(matter, assessment)
+        REVIEW,
+        generation,
+        text_of(form, "uid"),
+        assessment.fields(),
+        lambda decider, matter: decider.check_review(matter, assessment),
     )
     try:
         await decisions.append_once(visit, CHANGE_REQUEST, stack, name, entry)
