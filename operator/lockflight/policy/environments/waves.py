@@ -24,8 +24,7 @@ from lockflight.policy.analysis.watch import is_watching
 from lockflight.policy.environments.revisions import revision_is_verified, rollback_targets
 from lockflight.policy.environments.targets import revisions_from_status, target_statuses
 from lockflight.policy.live.manifest_comparison import Drift
-from lockflight.policy.plans.comparison import compare_objects
-from lockflight.policy.plans.difference import parts_to_apply
+from lockflight.policy.plans.comparison import compare_objects, parts_to_apply
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.helm_history import settled_revision

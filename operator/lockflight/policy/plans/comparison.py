@@ -15,7 +15,7 @@ from lockflight.policy.plans.chance import could_render
 from lockflight.policy.plans.hooks import with_name
 from lockflight.policy.plans.same_text import is_same_text
 from lockflight.policy.terms.digests import child_path, shorten_path
-from lockflight.policy.terms.plan import Footprint, RenderedObject
+from lockflight.policy.terms.plan import Footprint, Plan, RenderedObject
 from lockflight.policy.terms.status_text import join_names
 
 ABSENT: Final = object()
@@ -103,6 +103,12 @@ class ObjectChange:
             key = (data[1] or data[2] or path) if data else ""
             was_random = old.may_be_random or not _is_same(values.old, values.old_again)
             yield FieldDifference(path, values, key, was_random)
+
+
+def parts_to_apply(running: Iterable[Footprint], plan: Plan) -> Mapping[str, Footprint]:
+    """By Helm release: what the plan installs, or applies as an upgrade."""
+    names = {p.name for p in running}
+    return {p.name: p.upgrade if p.upgrade is not None and p.name in names else p for p in plan.parts}
 
 
 def changed_objects(old: Iterable[Footprint], new: Iterable[Footprint]) -> list[ObjectChange]:

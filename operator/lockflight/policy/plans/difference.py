@@ -10,7 +10,7 @@ import semver
 from lockflight.api.deployer import describe_deployer
 from lockflight.api.services import Departure
 from lockflight.api.standardchange import VersionBump
-from lockflight.policy.plans.comparison import ObjectChange, changed_objects
+from lockflight.policy.plans.comparison import ObjectChange, changed_objects, parts_to_apply
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import Footprint, Plan, Revision
 from lockflight.policy.terms.services import describe_absence
@@ -168,12 +168,6 @@ def compare_with_plan(
         first=not running and not plan.removes,
         steps=tuple(f"step {step.name}, taken by others ({step.role}): {step.description}" for step in plan.steps),
     )
-
-
-def parts_to_apply(running: Iterable[Footprint], plan: Plan) -> Mapping[str, Footprint]:
-    """By Helm release: what the plan installs, or applies as an upgrade."""
-    names = {p.name for p in running}
-    return {p.name: p.upgrade if p.upgrade is not None and p.name in names else p for p in plan.parts}
 
 
 def _reach(

@@ -5,8 +5,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from lockflight.policy.plans.comparison import FieldDifference, ObjectChange, changed_objects
-from lockflight.policy.plans.difference import PlanDifference, parts_to_apply
+from lockflight.policy.plans.comparison import FieldDifference, ObjectChange, changed_objects, parts_to_apply
+from lockflight.policy.plans.difference import PlanDifference
 from lockflight.policy.plans.images import images_of, other_images, repository_of, tag_of
 from lockflight.policy.plans.same_text import without_times
 from lockflight.policy.terms.plan import Footprint, Plan

@@ -45,9 +45,9 @@ from lockflight.policy.environments.waves import (
 )
 from lockflight.policy.environments.way_back import WayBack
 from lockflight.policy.plans.adoption import nothing_changes
-from lockflight.policy.plans.comparison import compare_objects, fields_of
+from lockflight.policy.plans.comparison import compare_objects, fields_of, parts_to_apply
 from lockflight.policy.plans.definitions import goes_back
-from lockflight.policy.plans.difference import PlanDifference, compare_with_plan, parts_to_apply, running_version
+from lockflight.policy.plans.difference import PlanDifference, compare_with_plan, running_version
 from lockflight.policy.plans.pattern_fields import chart_effects
 from lockflight.policy.plans.removals import staying_objects, with_staying, worst_first
 from lockflight.policy.plans.stand_ins import scalars
