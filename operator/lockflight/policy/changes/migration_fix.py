@@ -14,15 +14,16 @@ def fix_command(stack: str, failed: FailedMigration, release: Release | None, ef
     if effective.spec.tier is not Tier.PRODUCTION:
         return f"{create_release_command(stack, failed.application)} --irreversible"
     takes_values = release is None or any(part.manifests is None for part in release.spec.parts())
-    content = "--set PATH=VALUE" if takes_values else "--manifests PATH --push REGISTRY"
-    fix = f"--application {failed.application} --version VERSION --hotfix-of {failed.release} {content} --from-git"
     control = effective.spec.change_control
     if control is None or control.emergency is None:
-        return f"lockflight -n {stack} release create {fix}"
-    return (
-        f"lockflight -n {stack} emergency deploy RELEASE {fix} --env {effective.name} --incident INCIDENT "
-        "--strategy RollForward --step HOW"
-    )
+        command = f"lockflight -n {stack} release create --application {failed.application} --version VERSION"
+    else:
+        command = (
+            f"lockflight -n {stack} emergency deploy RELEASE --application {failed.application} --version VERSION "
+            f"--env {effective.name} --incident INCIDENT --strategy RollForward --step HOW"
+        )
+    content = "--set PATH=VALUE" if takes_values else "--manifests PATH --push REGISTRY"
+    return f"{command} --hotfix-of {failed.release} {content} --from-git"
 
 
 def fix_step(
