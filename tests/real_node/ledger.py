@@ -61,6 +61,11 @@ class Ledger(Stack):
 
     def version(self, version: str, **values: Any) -> str:
         """Create a release, with values as in chart/values.yaml. Returns its name."""
+        self.push(version)
+        return self.release(version, values=values)
+
+    def push(self, version: str) -> tuple[str, str]:
+        """Push the chart. Returns its OCI reference and digest."""
 
         def replace_sample(folder: Path) -> None:
             shutil.rmtree(folder)
@@ -69,8 +74,7 @@ class Ledger(Stack):
             for name, changes in (("Chart.yaml", {"version": version}), ("values.yaml", images)):
                 (folder / name).write_text(yaml.safe_dump(yaml.safe_load((CHART / name).read_text()) | changes))
 
-        self.chart(version, edit=replace_sample)
-        return self.release(version, values=values)
+        return self.chart(version, edit=replace_sample)
 
     def start(self, release: str, environment: str) -> str:
         """Promote a release; to production with the approved change chg-RELEASE. Returns the promotion's name."""

@@ -12,6 +12,10 @@ from urllib.request import urlopen
 
 VERSION = os.environ.get("VERSION", "")
 _NEVER = threading.Event()
+_QUESTIONS = {
+    "/events": "select text from events order by id",
+    "/currency": "select attnotnull from pg_attribute where attrelid = 'events'::regclass and attname = 'currency'",
+}
 
 
 def query(sql):
@@ -52,7 +56,7 @@ class _Handler(BaseHTTPRequestHandler):
     def do_GET(self):
         if self.path.startswith("/note/"):
             note(self.path.removeprefix("/note/"))
-        lines = query("select text from events order by id" if self.path == "/events" else f"select '{VERSION}'")
+        lines = query(_QUESTIONS.get(self.path, f"select '{VERSION}'"))
         self.send_response(200)
         self.end_headers()
         self.wfile.write("\n".join(lines).encode())
@@ -77,6 +81,14 @@ def migrate():
     note(f"start-{VERSION}")
     if os.environ["MIGRATION"] == "fails":
         query("alter table bookings add currency text")
+    if os.environ["MIGRATION"].startswith("currency"):
+        # The first statement stays, even if the last one fails.
+        query("alter table events add if not exists currency text default 'EUR'")
+        query("update events set currency = null where text = 'booking'")
+        note(f"halfway-{VERSION}")
+        if os.environ["MIGRATION"] == "currency-filled":
+            query("update events set currency = 'EUR' where currency is null")
+        query("alter table events alter currency set not null")
     print("waiting for a lock", flush=True)
     while os.environ["MIGRATION"] == "waits" and f"proceed-{VERSION}" not in query("select text from events"):
         _NEVER.wait(0.5)
