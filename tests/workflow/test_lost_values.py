@@ -237,6 +237,16 @@ async def test_what_runs_with_overlapping_secrets_can_be_fixed_rotated_and_rolle
     assert await ship(world, BASE, "back", action="Rollback") == "Succeeded"
 
 
+async def test_it_can_still_be_rotated_after_a_rollback_that_has_kept_its_secret_values():
+    world = await live(valuesFrom=SECRETS)
+    world.cluster.configs["Secret", "payments", "ledger", "values.yaml"] = b"password: rotated"
+    assert await ship(world, await world.release("1.1.0"), "second") == "Succeeded"
+    await add_ledger(world)
+    assert await ship(world, BASE, "back", action="Rollback") == "Succeeded"
+    world.cluster.configs["Secret", "payments", "ledger", "values.yaml"] = b"password: again"
+    assert await ship(world, BASE, "rotation") == "Succeeded"
+
+
 async def test_a_baseline_with_values_from_waits_until_the_environment_lists_them():
     world = await stack()
     await elsewhere(world, ROOT, "base", {"tier": "Production", "valuesFrom": [FILE]})

@@ -9,6 +9,7 @@ from lockflight.api.common import ENVIRONMENT_LABEL, Tier
 from lockflight.api.environment import Environment
 from lockflight.api.release import Release
 from lockflight.policy.changes.lost_values import Layers, Names
+from lockflight.policy.environments.rollback import follows_history
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.companions import is_open
 from lockflight.policy.terms.lost_values import LostValues
@@ -42,7 +43,8 @@ def layers_of(
             for each in (productions if release.spec.based_on else ())
             if each.metadata.name != effective.name and not each.spec.retired
         ]
-    plans = [each.status.plan for each in promotions if each is not None and each.status.plan is not None]
+    # The plan of a rollback names Helm's history instead of the sources.
+    plans = [each.status.plan for each in promotions if each and each.status.plan and not follows_history(each)]
     return Layers(
         release=release,
         environment=environment,
