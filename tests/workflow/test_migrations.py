@@ -234,6 +234,23 @@ async def test_a_fix_need_not_have_values_that_the_migration_has_dropped(fake):
     assert await fake.phase(fix) == "Succeeded"
 
 
+async def test_a_fix_waits_if_it_drops_values_that_the_migration_has_brought(fake):
+    await fake.environment("production", PRODUCTION)
+    await deploy(fake, "1.0.0")
+    await deploy(fake, "1.1.0", fails=True, irreversible=["app"], values={"app": {"newTable": "entries"}})
+    fix = await deploy(fake, "1.1.1", **hotfix_of(MIGRATION))
+    assert await fake.gate(fix, "Binding") == reasons.VALUES_DROPPED
+    assert f"drops values that {MIGRATION} gives component app (newTable)" in await fake.succeeded_message(fix)
+
+
+async def test_a_failed_config_release_is_no_later_code_than_its_base(fake):
+    await fake.environment("production", PRODUCTION)
+    await deploy(fake, "1.0.0", irreversible=["app"])
+    await deploy(fake, "1.0.0+cfg.1", fails=True, irreversible=["app"], type="Config", basedOn={"name": OLD})
+    assert await failed(fake) == ["payments-1.0.0-cfg.1"]
+    assert await fake.phase(await deploy(fake, "1.0.1", **hotfix_of(OLD))) == "Succeeded"
+
+
 async def test_a_regular_release_and_another_attempt_both_end_the_failure(fake):
     await fails_in_production(fake)
     await fake.promote(MIGRATION, "production", name="again")

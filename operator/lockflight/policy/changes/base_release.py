@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterable, Iterator
 from datetime import datetime
 
 from lockflight.api.release import Passage, Release
+from lockflight.policy.environments.migrations import base_older_than
 from lockflight.policy.snapshot import ApplicationReleases, Snapshot
 from lockflight.policy.terms.builds import bases_of
 from lockflight.policy.terms.helm_history import running_revisions
@@ -32,7 +33,11 @@ def wrong_base(s: Snapshot) -> str | None:
     # A fix that has failed as well may be tried again.
     if any(each.release in (name, release.metadata.name) for each in failed.values()):
         return None
-    if failed and len(failed) == len(places) and all(_is_lower(base, each.version) for each in failed.values()):
+    if (
+        failed
+        and len(failed) == len(places)
+        and all(base_older_than(each.version, base, {}) for each in failed.values())
+    ):
         return describe_return(release, base, failed[places[0]].release, places[0])
     was_lost = (release.spec.application, release.spec.version) in s.lost_fixes
     if s.effective is not None and is_production:
@@ -51,10 +56,6 @@ def wrong_base(s: Snapshot) -> str | None:
     if not (is_in_place or was_lost) and not any(_runs_in_production(s, each) for each in (base, release)):
         return f"spec.basedOn is {name}, but production does not run it: base the hotfix on what runs there"
     return None
-
-
-def _is_lower(release: Release, version: str) -> bool:
-    return version_order(release.spec.version) < version_order(version)
 
 
 def describe_return(release: Release, base: Release, migration: str, environment: str) -> str:

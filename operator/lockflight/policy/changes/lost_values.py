@@ -58,7 +58,7 @@ class Layers:
     running: Sequence[Release] = ()
     """What runs of its service, in any cluster."""
     running_sources: Collection[str] | None = None
-    """The sources of the values with which that was deployed; None if its promotion is gone."""
+    """The sources of the values with which that was deployed; None if no promotion says that."""
     releases: Mapping[str, Release] = field(default_factory=dict)
     """Those of its application, by name."""
     other_productions: Sequence[EffectiveEnvironment] = ()
@@ -364,9 +364,13 @@ def _loss_name(what: str, release: Release) -> str:
 
 
 def _of_fix(layers: Layers) -> Iterator[LostValues]:
-    place = _Place(layers.effective, layers.sources)
+    """The fix of a failed migration meets the data of that release, so it needs the values of that one."""
+    place, spec = _Place(layers.effective, layers.sources), layers.release.spec
+    failed = layers.environment.failed_migration(spec.application)
+    base = spec.based_on.name if spec.based_on else ""
+    migration = layers.releases.get(base) if failed is not None and failed.release == base else None
     for old in _replaced_by_fix(layers):
-        yield from _dropped(layers, old, place)
+        yield from _dropped(layers, migration or old, place)
         yield from _without_effect(layers, old, place)
 
 
