@@ -14,8 +14,9 @@ from lockflight.insight.upgrade import _replanned_rollbacks
 from lockflight.ports.helm import HelmJob, Rendered, RenderError
 from tests.fakes.helm import rendering
 from tests.workflow.test_deployers import ARGO_CD, ToolWorld
+from tests.workflow.test_lost_values import EMERGENCIES, say
 from tests.workflow.test_waves import regions
-from tests.workflow.world import PRODUCTION, FakeWorld
+from tests.workflow.world import PRODUCTION, SMOKE, FakeWorld
 
 FROM_SECRET = {"valuesFrom": [{"kind": "Secret", "name": "db"}]}
 SECRET = ("Secret", "payments", "db", "values.yaml")
@@ -215,6 +216,23 @@ async def test_a_rollback_that_has_failed_can_be_repeated(rotated: FakeWorld) ->
     assert await rotated.phase("failed") == "Failed"
     assert KEPT in await roll_back(rotated)
     assert live(rotated) == ("1.0.0", "current-one", 2)
+
+
+async def test_if_it_fails_its_checks_a_second_order_leads_to_the_earlier_secret_values(fake: FakeWorld) -> None:
+    fake.helm._render = with_login
+    await fake.environment("production", {**PRODUCTION, **EMERGENCIES, **FROM_SECRET, "exit": SMOKE})
+    await two_releases(fake)
+    fake.helm.fail_test("payments-app")
+    await roll_back(fake)
+    order = f"emergency rollback payments --env production --to {OLD} --earlier-secrets --incident INC-1"
+    code, said = await say(fake, "jo", "emergency rollback --env production --incident INC-1 --earlier-secrets")
+    assert (code, order in said) == (1, True)
+
+    code, said = await say(fake, "jo", f"{order} --name inc")
+    assert code == 0, said
+    await fake.approve("inc", "erin", role="ecab")
+    await fake.advance(minutes=1)
+    assert live(fake) == ("1.0.0", "revoked-one", 2)
 
 
 @pytest.mark.parametrize("is_asked_for", [False, True], ids=["kept", "earlier"])

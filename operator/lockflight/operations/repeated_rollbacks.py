@@ -8,6 +8,7 @@ from datetime import UTC, datetime, tzinfo
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
+from lockflight.api.rollbacks import SecretsFate
 from lockflight.operations.builds import list_for_application
 from lockflight.operations.errors import CliError
 from lockflight.operations.promotions import check_existing_promotion
@@ -60,12 +61,22 @@ class EarlierOrder:
         """How to go further back, as an emergency if there is an ``incident``; None after an uninstall."""
         if self.promotion.spec.action is Action.REMOVE:
             return None
-        if self.further is None:
-            return "--to goes further back, but no earlier release was verified there"
-        environment, to = self.promotion.spec.environment_ref.name, self.further.metadata.name
-        again = f"rollback {self.application} --env {environment} --to {to}"
-        again = f"emergency {again} --incident {shlex.quote(incident)}" if incident else f"{again} --reason WHY"
-        return f"to go further back, run {app.command(again)}"
+        spec, plan = self.promotion.spec, self.promotion.status.plan
+
+        def command(to: str) -> str:
+            again = f"rollback {self.application} --env {spec.environment_ref.name} --to {to}"
+            return app.command(
+                f"emergency {again} --incident {shlex.quote(incident)}" if incident else f"{again} --reason WHY"
+            )
+
+        further = "--to goes further back, but no earlier release was verified there"
+        if self.further is not None:
+            further = f"to go further back, run {command(self.further.metadata.name)}"
+        way = plan.rollback if plan is not None and self.has_failed else None
+        if way is None or not way.rendered or way.secrets is not SecretsFate.KEPT:
+            return further
+        earlier = command(f"{spec.release_ref.name} --earlier-secrets")
+        return f"if it needs its earlier secret values, run {earlier}; {further}"
 
 
 def rolled_back_already(
