@@ -199,6 +199,19 @@ async def test_a_back_out_restores_the_revision(rotated: FakeWorld) -> None:
     assert (await rotated.phase(promotion), live(rotated)) == ("RolledBack", ("1.1.0", "current-one", 12))
 
 
+@pytest.mark.parametrize("password", ["third-one", "current-one"], ids=["rotated", "same"])
+async def test_it_names_a_password_that_a_failed_upgrade_may_have_applied(rotated: FakeWorld, password: str) -> None:
+    store(rotated, password)
+    await rotated.change("chg-3", await rotated.release("1.2.0"), "Manual")
+    await rotated.promote("payments-1.2.0", "production")
+    await rotated.settle()
+    rotated.helm.fail("payments-app")
+    await rotated.approve("chg-3")
+    await rotated.advance(minutes=1)
+    assert (RETURNS if password == "third-one" else KEPT) in await roll_back(rotated, "payments-1.1.0")
+    assert (await rotated.phase("back"), live(rotated)) == ("Succeeded", ("1.1.0", "current-one", 12))
+
+
 async def test_a_second_rollback_keeps_them_again(rotated: FakeWorld) -> None:
     store(rotated, "third-one")
     await deploy(rotated, await rotated.release("1.2.0"), "chg-3")

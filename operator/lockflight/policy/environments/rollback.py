@@ -19,7 +19,7 @@ from lockflight.policy.environments.way_back import deployments_under_change, wa
 from lockflight.policy.plans.definitions import goes_back
 from lockflight.policy.plans.difference import running_version
 from lockflight.policy.snapshot import Snapshot
-from lockflight.policy.terms.helm_history import is_complete, running_revision
+from lockflight.policy.terms.helm_history import is_complete, revisions_since_complete, running_revision
 from lockflight.policy.terms.plan import HelmStatus, Revision
 
 
@@ -132,6 +132,8 @@ class Return:
     """The last one that Lockflight had deployed when the rollback began."""
     is_done: bool = False
     """Whether the rollback has made ``target`` from the chart."""
+    failed: Revision | None = None
+    """What Lockflight has tried last, if that came after ``running``. Parts of it may be in place."""
 
 
 def returns_of(order: RollbackOrder, release: Release, helm_releases: Sequence[str]) -> tuple[Return, ...]:
@@ -152,8 +154,10 @@ def returns_of(order: RollbackOrder, release: Release, helm_releases: Sequence[s
         if latest is None and order.promotion is not None and order.promotion.status.phase is Phase.SUCCEEDED:
             # Somebody has uninstalled it since, and only the chart can repair that.
             return Return(name, None, None)
+        tried = [each for each in revisions_since_complete(before, name) if each.promotion_uid]
+        failed = tried[-1] if running is not None and tried and not is_complete(tried[-1]) else None
         # Helm may have dropped the revision to make room for its copy.
-        return Return(name, earlier.get(name) or now.get(name), running)
+        return Return(name, earlier.get(name) or now.get(name), running, failed=failed)
 
     return tuple(map(of, helm_releases))
 

@@ -176,8 +176,18 @@ class _Planner:
             stored = await self._read(way.target) if way.target is not None else None
             if isinstance(stored, PlanProblem):
                 return stored
-            components.append(await self._compare(part, way, stored))
+            components.append(await self._with_failed_upgrade(await self._compare(part, way, stored)))
         return components
+
+    async def _with_failed_upgrade(self, each: _Component) -> _Component:
+        """The revision is restored over the secret values that an upgrade may have applied, so they are named."""
+        if each.changed or each.stored is None or each.way.failed is None:
+            return each
+        if isinstance(failed := await self._read(each.way.failed), PlanProblem):
+            return each
+        tried, is_adopted = await self._values_of(failed, each.part, each.stored), self._release.spec.adopts is not None
+        changed = changed_secrets(each.earlier, tried.secret, each.stored.recorded.objects, is_adopted=is_adopted)
+        return replace(each, changed=changed, is_unknown=bool(changed))
 
     async def _read(self, revision: Revision) -> StoredRevision | PlanProblem:
         contents = self._order.contents.get((revision.helm_release, revision.revision), "")
