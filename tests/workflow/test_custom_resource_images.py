@@ -73,6 +73,14 @@ async def test_an_emergency_goes_on_and_says_so_but_the_next_release_waits(fake)
     assert (await ship(fake, "1.1.0", "HelmRollback"))["reason"] == "ImageNotTestedUpstream"
 
 
+async def test_an_image_from_a_secret_only_goes_on_in_an_emergency(fake):
+    fake.cluster.configs["Secret", "payments", "own", "values.yaml"] = f"connector: {OTHER}".encode()
+    await stack(fake, valuesFrom=[{"kind": "Secret", "name": "own"}], **EMERGENCIES)
+    assert "names an image from a Secret" in (await ship(fake, "1.0.0"))["message"]
+    assert OTHER not in (await ship(fake, "1.0.1", emergency=True))["message"]
+    assert await fake.running("production") == {"app": "1.0.1"}
+
+
 async def test_what_runs_stays_if_nothing_upstream_can_be_compared_with_it(fake):
     await stack(fake, {"connector": ""}, **EMERGENCIES)
     await ship(fake, "1.0.0", emergency=True)

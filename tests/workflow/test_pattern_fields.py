@@ -175,6 +175,14 @@ async def test_so_does_a_tag_that_has_moved(fake: FakeWorld, allowed: list[str],
     assert gate["outcome"] == "Passed" if fits else "image (tag stable has another digest)" in gate["message"]
 
 
+async def test_a_value_that_only_sounds_like_an_image_lets_no_moved_tag_in(fake: FakeWorld) -> None:
+    tag = "registry.example/app:stable"
+    fake.images.push(tag, "before")
+    shop = await Shop(fake).open(["/commitSha"], image=tag, commitSha="a")
+    fake.images.push(tag, "after")
+    assert "tag stable has another digest" in (await shop.standard("1.0.0", image=tag, commitSha="b"))["message"]
+
+
 @pytest.mark.parametrize("has_moved", [True, False])
 async def test_a_new_sidecar_lets_no_moved_tag_of_the_application_in(fake: FakeWorld, has_moved: bool) -> None:
     tag = "registry.example/app:stable"

@@ -375,8 +375,11 @@ def _tell(app: App, change: ChangeRequest, target: Environment) -> None:
     if status.waits_for:
         output.line(f"waiting for: {status.waits_for}")
     # An edit would void the approval, so what is missing comes first.
+    awaits_override = any(each.override and not each.override_requested for g in status.obstacles for each in g.freezes)
     for role in () if status.missing_statements else roles or ["ROLE"]:
-        output.line(f"approve: {approve_command(change, f'--role {role}')}")
+        # Asking for an override makes another version, which the command shows before it asks.
+        unbound = app.command(f"approve {change.metadata.name} --role {role}")
+        output.line(f"approve: {unbound if awaits_override else approve_command(change, f'--role {role}')}")
     if status.how_to_approve:
         output.line(f"or with kubectl: {status.how_to_approve}")
     if status.obstacles:

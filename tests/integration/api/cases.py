@@ -499,13 +499,23 @@ CASES = [
         )
     ),
     # Removals
-    _fixed(
+    *(
+        _fixed(
+            "Promotion",
+            name,
+            _PROMOTION,
+            instead={f"spec.{name}": DROP},
+            also={},
+            before={"spec.action": "Rollback", f"spec.{name}": True},
+        )
+        for name in ("currentValues", "earlierSecrets")
+    ),
+    Case(
         "Promotion",
-        "currentValues",
-        _PROMOTION,
-        instead={"spec.currentValues": DROP},
-        also={},
-        before={"spec.action": "Rollback", "spec.currentValues": True},
+        "spec",
+        "earlierSecrets is only allowed with action Rollback, and without currentValues",
+        {"spec.action": "Rollback", "spec.earlierSecrets": True},
+        {"spec.action": "Rollback", "spec.earlierSecrets": True, "spec.currentValues": True},
     ),
     _fixed(
         "Promotion",
@@ -618,7 +628,7 @@ CASES = [
     Case(
         "Environment",
         "spec.applications.*",
-        "an entry needs values, valuesFrom or hold",
+        "an entry needs values, valuesFrom or hold: for an empty one, write values: {}",
         {"spec.applications": {"payments": {"hold": {"reason": "triage"}}}},
         {"spec.applications": {"payments": {}}},
     ),

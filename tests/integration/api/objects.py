@@ -91,7 +91,8 @@ def full(kind: str) -> list[Json]:
                 "spec.unauthorized.application": "payments",
                 "spec.revertDrift.drift": "sha256:" + "a" * 64,
             }
-            return [*found, canceled, *(change(found[0], each) for each in (marked, HANDOVER, OLD_COPY))]
+            others = (marked, HANDOVER, OLD_COPY, {"spec.earlierSecrets": True})
+            return [*found, canceled, *(change(found[0], each) for each in others)]
         case "ChangeSystem":
             types = dict.fromkeys(("standard", "normal", "emergency"), "12")
             blackouts = {
@@ -119,8 +120,9 @@ def full(kind: str) -> list[Json]:
             return [*found, change(found[0], mapped), change(found[0], {"spec.type": "Jira", "spec.jira": jira})]
         case "Promotion":
             rollback = {"spec.action": "Rollback", "spec.currentValues": True}
+            secrets = {"spec.action": "Rollback", "spec.earlierSecrets": True}
             following = {"spec.follows": {"change": "chg-1", "raisedBy": ["jo"]}, "spec.confirmed": True}
-            return [*found, *(change(found[0], each) for each in (HANDOVER, OLD_COPY, rollback, following))]
+            return [*found, *(change(found[0], each) for each in (HANDOVER, OLD_COPY, rollback, secrets, following))]
         case "Cluster":
             more = change(found[0], {"spec.mode": "Pull", "spec.kubeconfigSecretRef": DROP})
         case "Delegation":
@@ -169,6 +171,7 @@ def full(kind: str) -> list[Json]:
             more = put(more, path("spec.source.committedAt"), "2026-12-01T09:00:00Z")
             more = put(more, path("spec.source.runUrl"), "https://ci.example/runs/7")
             more = put(more, path("spec.source.startedBy"), "sam")
+            more = put(more, path("spec.reversible"), False)
             adopted = next(each.obj for each in examples() if each.page == "docs/adopt.md")
             hotfix = next(each for each in found if each["spec"].get("type") == "Hotfix")
             return [

@@ -15,7 +15,15 @@ from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.settings import image_registries
 from lockflight.policy.environments.urgency import serves_emergency
 from lockflight.policy.plans.adoption import verified_or_adopted
-from lockflight.policy.plans.images import BY_DIGEST, digest_of, is_copy_of, parse_image, tag_of, without_tag
+from lockflight.policy.plans.images import (
+    BY_DIGEST,
+    FROM_SECRET,
+    digest_of,
+    is_copy_of,
+    parse_image,
+    tag_of,
+    without_tag,
+)
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.plan import Plan, PlanProblem
 from lockflight.policy.terms.steps import step
@@ -129,7 +137,8 @@ def _untested_other_images(inputs: GateInput, plan: Plan, now: datetime) -> Verd
     untested = [
         image
         for image in plan.other_images
-        if not _is_among(image, identities) and not any(is_copy_of(image, each, registries) for each in known)
+        if image == FROM_SECRET
+        or not (_is_among(image, identities) or any(is_copy_of(image, each, registries) for each in known))
     ]
     if not untested:
         return None

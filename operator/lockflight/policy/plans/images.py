@@ -1,7 +1,7 @@
 """Container images: the parts of their names, where rendered objects use them, and their replacement by digests."""
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from itertools import chain
@@ -28,6 +28,8 @@ CUSTOM_RESOURCES: Final[Mapping[str, tuple[str, ...]]] = {
 A field called ``image`` can also be the image of a virtual machine or a picture, so only known ones are replaced by
 digests. See ``other_images`` for the rest.
 """
+FROM_SECRET: Final = "an image from a Secret"  # noqa: S105
+"""Stands for the text of such an image, which nobody may read, and so cannot be compared."""
 _LONGEST_IMAGE: Final = 512
 _IMAGE_KEY: Final = re.compile(r"(?:^i|I)mage(?:Name)?$")
 
@@ -74,7 +76,7 @@ def images_of(obj: Mapping[str, Any]) -> Iterator[str]:
     return (image for _, image in image_fields(obj))
 
 
-def other_image_fields(obj: Mapping[str, Any]) -> Iterator[str]:
+def _other_image_fields(obj: Mapping[str, Any]) -> Iterator[str]:
     """The text of all other fields of a custom resource that are named like an image, such as ``dockerImage``."""
     group = str(obj.get("apiVersion", "")).rpartition("/")[0]
     if "." in group and not group.endswith(".k8s.io"):
@@ -83,8 +85,10 @@ def other_image_fields(obj: Mapping[str, Any]) -> Iterator[str]:
         yield from (text for path, text in _named_like_images(content, ()) if path not in known)
 
 
-def other_images(objects: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
-    """What unknown controllers probably run: the ``other_image_fields`` with a registry, a tag, or a digest.
+def other_images(
+    objects: Iterable[Mapping[str, Any]], is_secret: Callable[[str], object] = lambda _: False
+) -> tuple[str, ...]:
+    """What unknown controllers probably run: fields named like an image, with a registry, a tag, or a digest.
 
     They are never rewritten, so only their text can be compared with what has passed upstream.
     """
@@ -95,7 +99,8 @@ def other_images(objects: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
             return False
         return text.startswith(f"{name.registry}/") or bool(tag_of(text) or digest_of(text))
 
-    return tuple(sorted({text for obj in objects for text in other_image_fields(obj) if is_image(text)}))
+    texts = (FROM_SECRET if is_secret(text) else text for obj in objects for text in _other_image_fields(obj))
+    return tuple(sorted({text for text in texts if text == FROM_SECRET or is_image(text)}))
 
 
 def _named_like_images(value: Any, field_path: FieldPath) -> Iterator[tuple[FieldPath, str]]:

@@ -25,6 +25,8 @@ class ChartEffects:
     objects: tuple[ObjectChange, ...] = ()
     unknown: tuple[str, ...] = ()
     """For each component for which that is not known: why."""
+    resolved_images: frozenset[str] = frozenset()
+    """Those of the plan whose digest comes from the registry, and not from a chart or a value."""
 
 
 def chart_effects(running: Sequence[Footprint], plan: Plan) -> ChartEffects:
@@ -36,7 +38,7 @@ def chart_effects(running: Sequence[Footprint], plan: Plan) -> ChartEffects:
         elif old.with_new_values or not is_same_chart_version(old.chart_version, new[old.name].chart_version):
             cause = old.with_new_values or "it has not been rendered yet"
             unknown.append(f"chart {old.chart} {old.chart_version}, which {old.name} runs, is not available: {cause}")
-    return ChartEffects(tuple(objects), tuple(unknown))
+    return ChartEffects(tuple(objects), tuple(unknown), plan.resolved_images)
 
 
 def uncovered_fields(may_change: Sequence[str], changes: PlanDifference, charts: ChartEffects) -> Iterator[str]:
@@ -49,12 +51,10 @@ def uncovered_fields(may_change: Sequence[str], changes: PlanDifference, charts:
                 yield _describe(change, each, is_image=is_image)
     images = [(change, each) for change in changes.objects for each, is_image in _fields(change) if is_image]
     pointers = [pointer for _, pointer in changes.values]
-    # A value may name another digest for the same tag, but only for one image.
-    if len({repository_of(each.values.new) for _, each in images}) <= len(set(map(_image_owner, pointers)) - {None}):
-        return
     for change, each in images:
         old, new = (image.partition("@")[0] for image in (each.values.old, each.values.new))
-        if old == new and tag_of(new) and not _is_allowed_version((*may_change, *pointers), each):
+        has_moved = old == new and each.values.new in charts.resolved_images
+        if has_moved and not _is_allowed_version((*may_change, *pointers), each):
             yield f"{change.kind} {change.name} {each.path} (tag {tag_of(new)} has another digest)"
 
 

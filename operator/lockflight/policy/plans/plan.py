@@ -18,7 +18,7 @@ from lockflight.policy.plans.add_ons import (
 )
 from lockflight.policy.plans.canaries import planned_canaries, unfollowed_canaries
 from lockflight.policy.plans.cluster_scoped import NAMESPACES, ClusterScope, belongs_to_lockflight, cluster_scoped
-from lockflight.policy.plans.images import images_of, other_image_fields, other_images
+from lockflight.policy.plans.images import images_of, other_images
 from lockflight.policy.plans.same_text import without_times
 from lockflight.policy.plans.stand_ins import NO_STAND_INS, StandIns, exposed_secrets_digest, mask_stand_ins, scalars
 from lockflight.policy.terms.digests import canonical_digest
@@ -81,7 +81,7 @@ def component_plan(  # noqa: PLR0913
         values_digest=values_digest,
         manifest_digest=manifest,
         images=tuple(sorted({image for obj in objects for image in images_of(obj)})),
-        other_images=other_images(objects),
+        other_images=other_images(objects, stand_ins.within),
         values_from=tuple(values_from),
         reversible=reversible,
         unstable=unstable,
@@ -166,7 +166,7 @@ def secret_used_by_gates(objects: Sequence[Mapping[str, Any]], stand_ins: StandI
         ]
         if any(stand_ins.within(text) for text in identity):
             return f"kind, name or namespace of a {mask_stand_ins(str(obj.get('kind')), stand_ins)}"
-        if any(stand_ins.within(image) for image in (*images_of(obj), *other_image_fields(obj))):
+        if any(stand_ins.within(image) for image in images_of(obj)):
             return f"an image of {obj['kind']} {meta.get('name')}"
         if obj.get("kind") == "Secret" and any(stand_ins.within(text) for text in _helm_fields(obj)):
             return f"type or a label of Secret {meta.get('name')}"

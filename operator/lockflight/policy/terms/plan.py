@@ -299,6 +299,8 @@ class Plan:
     """The objects with data that the release uses; not part of the digest."""
     unresolved_images: Mapping[str, str] = field(default_factory=dict)
     """Images that are applied by their tag, because their digest could not be found out, and why."""
+    resolved_images: frozenset[str] = field(default=frozenset(), kw_only=True)
+    """Images that the charts name by tag, as they are applied: with the digest that the registry gave."""
     removes: tuple[RemovedHelmRelease, ...] = ()
     """For action Remove: the Helm releases to uninstall. All other fields are empty then."""
     digest_version: int = DIGEST_VERSION

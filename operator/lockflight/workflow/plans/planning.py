@@ -362,6 +362,7 @@ def _assemble(
             for each in plan.components
         ),
         unresolved_images=rendered.images.unresolved,
+        resolved_images=frozenset(rendered.images.references.values()),
     )
     components = zip(inputs.parts, parts, strict=True)
     return Planned(

@@ -347,9 +347,10 @@ class _Planner:
         rows = zip(rendered.plan.components, rendered.plan.parts, strict=True)
         component, footprint = next(row for row in rows if row[0].name == name)
         if each.stored is not None:
-            component = replace(
-                component, values_digest=canonical_digest([each.stored.identity, component.secret_paths])
-            )
+            digest = canonical_digest([each.stored.identity, component.secret_paths])
+            # Without any paths, a later plan knows that all of its values may be secret.
+            paths = () if each.earlier.doubtful else component.secret_paths
+            component = replace(component, values_digest=digest, secret_paths=paths)
         data = tuple(use for use in rendered.plan.data if use.component == name)
         return PlannedPart(component, footprint, rendered.approved[name], data)
 
