@@ -2735,7 +2735,7 @@ spec:
                           maxItems: 16
                           type: array
                         returning:
-                          description: 'The first secret values that come back: JSON pointers, or keys that a chart generated.'
+                          description: 'The first secret values that come back: JSON pointers, generated keys, or Secrets.'
                           items:
                             maxLength: 128
                             type: string
@@ -2754,6 +2754,9 @@ spec:
                           - DeployerChanged
                           - Unknown
                           type: string
+                        skipsHooks:
+                          description: True if the rollback hooks of a chart do not run, because that needs the Helm engine.
+                          type: boolean
                       type: object
                     soakWithoutUpstream:
                       description: The soak that the rules ask for, if nothing soaks because no environment comes before.
@@ -3789,7 +3792,7 @@ spec:
                           maxItems: 16
                           type: array
                         returning:
-                          description: 'The first secret values that come back: JSON pointers, or keys that a chart generated.'
+                          description: 'The first secret values that come back: JSON pointers, generated keys, or Secrets.'
                           items:
                             maxLength: 128
                             type: string
@@ -3808,6 +3811,9 @@ spec:
                           - DeployerChanged
                           - Unknown
                           type: string
+                        skipsHooks:
+                          description: True if the rollback hooks of a chart do not run, because that needs the Helm engine.
+                          type: boolean
                       type: object
                     trainEnd:
                       description: When the train's time ends, if that was the change's schedule.

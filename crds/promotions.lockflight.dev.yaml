@@ -2028,7 +2028,7 @@ spec:
                         maxItems: 16
                         type: array
                       returning:
-                        description: 'The first secret values that come back: JSON pointers, or keys that a chart generated.'
+                        description: 'The first secret values that come back: JSON pointers, generated keys, or Secrets.'
                         items:
                           maxLength: 128
                           type: string
@@ -2047,6 +2047,9 @@ spec:
                         - DeployerChanged
                         - Unknown
                         type: string
+                      skipsHooks:
+                        description: True if the rollback hooks of a chart do not run, because that needs the Helm engine.
+                        type: boolean
                     type: object
                   secretsDigest:
                     description: Keyed digest of the contents of Secrets. For information; approvals are not bound to

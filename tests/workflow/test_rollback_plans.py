@@ -11,9 +11,12 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.insight.upgrade import _replanned_rollbacks
+from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmJob, Rendered, RenderError
 from tests.fakes.helm import rendering
+from tests.workflow.faults import Killed, Strike
 from tests.workflow.test_deployers import ARGO_CD, ToolWorld
+from tests.workflow.test_hooks_with_tools import hook
 from tests.workflow.test_lost_values import EMERGENCIES, say
 from tests.workflow.test_waves import regions
 from tests.workflow.world import PRODUCTION, SMOKE, FakeWorld
@@ -42,6 +45,10 @@ def store(world: FakeWorld, password: str) -> None:
 def live(world: FakeWorld, component: str = "app", cluster: str = "") -> tuple[str, str, int]:
     values = world.helm.deployed(f"{cluster}{world.target('production')}", f"payments-{component}").values
     return values["greeting"], values.get("password"), values["replicaCount"]
+
+
+def last_job(world: FakeWorld) -> HelmJob:
+    return world.helm.deployed(world.target("production"), "payments-app").job
 
 
 async def deploy(world: FakeWorld, release: str, change: str, strategy: str = "HelmRollback") -> None:
@@ -261,6 +268,7 @@ async def test_an_interrupted_rollback_ends_the_way_that_it_began(production: Fa
     assert await production.phase("back") == "Succeeded", await production.succeeded_message("back")
     expected = ("1.0.0", "revoked-one" if is_asked_for else "current-one", 2)
     assert (live(production, "db"), live(production)) == (expected, expected)
+    assert last_job(production).as_rollback is not is_asked_for
 
 
 async def test_without_a_revision_it_takes_todays_values_but_not_todays_secret(rotated: FakeWorld) -> None:
@@ -270,7 +278,7 @@ async def test_without_a_revision_it_takes_todays_values_but_not_todays_secret(r
     await rotated.approve("chg-back")
     assert KEPT in await roll_back(rotated)
     assert live(rotated) == ("1.0.0", "current-one", 12)
-    assert rotated.helm.deployed(rotated.target("production"), "payments-app").job.keep_definitions
+    assert (last_job(rotated).keep_definitions, last_job(rotated).as_rollback) == (True, False)
 
 
 async def test_a_component_that_no_longer_runs_gets_the_secret_values_of_the_others(production: FakeWorld) -> None:
@@ -433,6 +441,86 @@ async def test_argo_cd_gets_the_earlier_chart_with_the_secret_values_that_run() 
     assert await world.artifact("back")
     recorded = await world.helm.recorded(world.target("production"), "payments-app", 3)
     assert (recorded.values["password"], recorded.values["replicaCount"]) == ("current-one", 2)
+
+
+def with_hooks(job: HelmJob) -> Rendered:
+    # The fake tool starts one pod.
+    objects = with_login(replace(job, values={**job.values, "replicaCount": 1})).objects
+    hooks = {"migrate": "pre-upgrade", "undo": "pre-rollback", "notify": "post-rollback"}
+    return Rendered((*objects, *(hook(name, event) for name, event in hooks.items())))
+
+
+async def rotated_with_argo_cd() -> ToolWorld:
+    world = ToolWorld()
+    world.helm._render = with_hooks
+    await world.environment("production", {**PRODUCTION, **FROM_SECRET, "deployer": ARGO_CD})
+    await two_releases(world)
+    world.tools.hooks.clear()
+    return world
+
+
+async def test_with_a_tool_only_rollback_hooks_run_and_none_again_after_a_crash() -> None:
+    world = await rotated_with_argo_cd()
+
+    async def strike() -> None:
+        world.faults.strike = Strike(len(world.faults.calls), "after")
+
+    world.faults.meanwhile["pre-rollback"] = strike
+    with pytest.raises(Killed):
+        await roll_back(world)
+    await world.restart()
+    assert KEPT in await world.succeeded_message("back")
+    assert world.tools.hooks == ["pre-rollback undo", "post-rollback notify"]
+
+
+async def test_if_the_registry_refuses_the_artifact_the_step_in_the_message_works() -> None:
+    world = await rotated_with_argo_cd()
+    world.tools.push_error = RefusedError("the registry is read-only")
+    assert "roll back with --earlier-secrets" in await roll_back(world, name="refused")
+    assert (await world.phase("refused"), world.tools.hooks) == ("RolledBack", [])
+    assert RETURNS in await roll_back(world, earlierSecrets=True)
+    assert await world.phase("back") == "Succeeded"
+
+
+@pytest.mark.parametrize("helm_program", [False, True], ids=["engine", "program"])
+async def test_helm_applies_the_chart_as_a_rollback_and_skipped_hooks_are_told(
+    production: FakeWorld, helm_program: bool
+) -> None:
+    production.helm._render = with_hooks
+    deps = production.process.deps
+    deps.options = replace(deps.options, helm_program=helm_program)
+    await two_releases(production)
+    assert not last_job(production).as_rollback
+    assert (await own_change(production))["rollback"].get("skipsHooks", False) is helm_program
+    await production.approve("chg-back")
+    assert ("skips rollback hooks" in await roll_back(production)) is helm_program
+    assert (await production.phase("back"), last_job(production).as_rollback) == ("Succeeded", True)
+
+
+@pytest.mark.parametrize(
+    ("later_name", "events", "is_used", "is_named"),
+    [
+        ("login", "pre-install,pre-upgrade", True, False),
+        ("renamed", "pre-install,pre-upgrade", True, True),
+        ("renamed", "pre-install,pre-upgrade", False, False),
+        ("renamed", "pre-install,pre-upgrade,pre-rollback", True, False),
+    ],
+)
+async def test_a_hook_secret_that_gives_the_workload_its_earlier_password_is_named(
+    production: FakeWorld, later_name: str, events: str, is_used: bool, is_named: bool
+) -> None:
+    def render(job: HelmJob) -> Rendered:
+        name = "login" if job.values["greeting"] == "1.0.0" else later_name
+        metadata = {"name": name, "annotations": {"helm.sh/hook": events}}
+        secret = {"apiVersion": "v1", "kind": "Secret", "metadata": metadata}
+        values = {**job.values, **({"envFrom": [{"secretRef": {"name": name}}]} if is_used else {})}
+        workload = rendering(replace(job, values=values)).objects
+        return Rendered((*workload, {**secret, "stringData": {"password": job.values["password"]}}))
+
+    production.helm._render = render
+    await two_releases(production)
+    said = await roll_back(production)
+    assert (KEPT in said, "only the earlier revision has: Secret/login" in said) == (True, is_named), said
 
 
 async def test_a_password_that_the_chart_has_generated_anew_stays(fake: FakeWorld) -> None:

@@ -74,7 +74,8 @@ func (s *session) waitOptions() []kube.WaitOption {
 	return []kube.WaitOption{kube.WithWaitContext(s.ctx), kube.WithStatusComputeWorkers(statusWorkers)}
 }
 
-// Upgrade does what `helm upgrade` does.
+// Upgrade does what `helm upgrade` does. With --as-rollback, which the helm program does not have, Helm only renders and
+// stores the revision. It is then finished as a rollback, with the hooks of a rollback. That installs nothing.
 func upgrade(s *session, args []string) (string, error) {
 	configuration := action.NewConfiguration()
 	client := action.NewUpgrade(configuration)
@@ -82,6 +83,7 @@ func upgrade(s *session, args []string) (string, error) {
 	files := valuesFlag(flags)
 	readImages := imagesFlags(flags)
 	kept := keepFlag(flags)
+	asRollback := flags.Bool("as-rollback", false, "")
 	flags.BoolVar(&client.Install, "install", false, "")
 	flags.BoolVar(&client.ResetValues, "reset-values", false, "")
 	flags.StringToStringVar(&client.Labels, "labels", nil, "")
@@ -123,12 +125,12 @@ func upgrade(s *session, args []string) (string, error) {
 		return kept.inUpgrade(configuration.KubeClient.(*kubeClient), rendered)
 	}
 	configuration.KubeClient.(*kubeClient).rendering, revisions.onlyRecorded = true, false
-	configuration.KubeClient.(*kubeClient).goesForward = true
+	configuration.KubeClient.(*kubeClient).goesForward, revisions.asRollback = !*asRollback, *asRollback
 	ctx, end := s.rendering(revisions)
 	defer end()
 	last, err := configuration.Releases.Last(flags.Arg(0))
 	uninstalled := err == nil && last.(*releasev1.Release).Info.Status == common.StatusUninstalled
-	if client.Install && (uninstalled || errors.Is(err, driver.ErrReleaseNotFound)) {
+	if client.Install && !*asRollback && (uninstalled || errors.Is(err, driver.ErrReleaseNotFound)) {
 		first := firstInstall(client, configuration, flags.Arg(0))
 		first.Replace = uninstalled
 		if hasCRDs(loaded) {
@@ -149,6 +151,9 @@ func upgrade(s *session, args []string) (string, error) {
 		}
 	}
 	result, err := client.RunWithContext(ctx, flags.Arg(0), loaded, given)
+	if errors.Is(err, errOnlyStored) {
+		return conclude(configuration, client.Timeout, client.Description, fmt.Sprintf("Rollback %q failed", flags.Arg(0)))
+	}
 	if err != nil {
 		return "", fmt.Errorf("UPGRADE FAILED: %w", err)
 	}

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -39,7 +41,12 @@ type history struct {
 	// Approve is asked before an upgrade creates its revision: nothing is applied earlier.
 	approve func(*releasev1.Release) error
 	gone    goneKinds
+	// AsRollback makes Create store the revision of an upgrade as a pending rollback, and return errOnlyStored.
+	asRollback bool
 }
+
+// ErrOnlyStored ends Helm's upgrade before it has run a hook or applied an object.
+var errOnlyStored = errors.New("the revision is stored, and not applied yet")
 
 func newHistory(ctx context.Context, secrets corev1.SecretInterface, name, seen string) *history {
 	careful := &carefulSecrets{SecretInterface: secrets, action: ctx}
@@ -145,6 +152,10 @@ func (h *history) Create(key string, revision release.Releaser) error {
 	h.own = revision.(*releasev1.Release)
 	h.progress.writeTo(h.own)
 	h.created.Store(true)
+	if h.asRollback {
+		h.own.Info.Status = common.StatusPendingRollback
+		return cmp.Or(h.Secrets.Create(key, revision), errOnlyStored)
+	}
 	return h.Secrets.Create(key, revision)
 }
 

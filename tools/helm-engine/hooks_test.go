@@ -42,6 +42,34 @@ func TestAHookIsJudgedByItsOwnRun(t *testing.T) {
 	})
 }
 
+func TestAnUpgradeAsARollbackRunsTheHooksOfARollback(t *testing.T) {
+	content := objects{
+		object("Job/migrate", hookFor("pre-upgrade,post-upgrade")), object("Job/undo", hookFor("pre-rollback")),
+		object("Service/web"), object("Job/notify", hookFor("post-rollback")),
+	}
+	type example struct {
+		result, failure  string
+		applied, deleted names
+		status           common.Status
+	}
+	inWorlds(t, map[string]example{
+		"a success": {jobComplete, "", names{"Job/undo", "Service/web", "Job/notify"}, names{"Service/new"}, common.StatusDeployed},
+		"a failure": {jobFailed, "pre-rollback hooks failed", names{"Job/undo"}, nil, common.StatusFailed},
+	}, func(w *world, each example) {
+		must(w.upgrade(objects{object("Service/new")}))
+		w.requests, w.results["Job/undo"] = nil, each.result
+
+		_, err := w.upgrade(content, "--as-rollback")
+
+		w.failsWith(err, each.failure)
+		w.equal("applied", w.sent("APPLY"), each.applied)
+		w.equal("deleted", w.deleted(), each.deleted)
+		last := must(w.storage().Last(releaseName)).(*releasev1.Release)
+		w.equal("status", last.Info.Status, each.status)
+		w.equal("stored upgrade hooks", len(hooksFor(last, releasev1.HookPreUpgrade)), 1)
+	})
+}
+
 func TestWhichHooksGoWhenTheirActionEnds(t *testing.T) {
 	type example struct {
 		name, policy, result string

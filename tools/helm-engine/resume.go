@@ -22,21 +22,28 @@ func resume(s *session, args []string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	own, client := revisions.own, configuration.KubeClient.(*kubeClient)
-	objects, err := objectsOf(own)
+	objects, err := objectsOf(revisions.own)
 	if err != nil {
 		return "", err
 	}
 	if err := s.approve(objects); err != nil {
 		return "", err
 	}
+	return conclude(configuration, *timeout, *description, "Resuming failed")
+}
+
+// Conclude finishes the pending revision of this action, and records it with the description of its success or failure.
+func conclude(configuration *action.Configuration, timeout time.Duration, success, failure string) (string, error) {
+	client := configuration.KubeClient.(*kubeClient)
+	own := client.history.own
 	hooks := hooksInOrder(own)
-	if err = client.finish(configuration, *timeout); err == nil {
-		own.SetStatus(common.StatusDeployed, *description)
+	err := client.finish(configuration, timeout)
+	if err == nil {
+		own.SetStatus(common.StatusDeployed, success)
 	} else {
-		own.SetStatus(common.StatusFailed, fmt.Sprintf("Resuming failed: %s", err))
+		own.SetStatus(common.StatusFailed, fmt.Sprintf("%s: %s", failure, err))
 	}
-	output := describeRevision(own) + describeKept(configuration) + revisions.progress.describe(hooks)
+	output := describeRevision(own) + describeKept(configuration) + client.history.progress.describe(hooks)
 	return output, errors.Join(err, configuration.Releases.Update(own))
 }
 

@@ -277,11 +277,17 @@ class HelmCli:
                 with charts.disk(folder.parent):
                     post_renderer.write_plan(plan, images, job.approved, job.namespace, job.revision)
                 definitions = await self._apply_definitions(job, folder / "chart.tgz")
+                status = HelmStatus.PENDING_INSTALL if job.revision == 1 else HelmStatus.PENDING_UPGRADE
+                mode, actions = "--install", ["install", "upgrade"]
+                if job.as_rollback and self._commands.has_engine:
+                    mode, actions, status = "--as-rollback", ["rollback"], HelmStatus.PENDING_ROLLBACK
+                elif job.as_rollback:
+                    mode, actions = "--no-hooks", []
                 argv = [
                     "upgrade",
                     job.helm_release,
                     str(folder / "chart.tgz"),
-                    "--install",
+                    mode,
                     # Otherwise Helm would reuse the previous revision's values where the new ones are empty.
                     "--reset-values",
                     *("--values", str(folder / "values.json")),
@@ -294,8 +300,7 @@ class HelmCli:
                     "--hide-notes",
                     *self._applying(job.timeout),
                 ]
-                approval, limits = _Approval(job), _Limits.of(job.timeout, job.approved.planned, "install", "upgrade")
-                status = HelmStatus.PENDING_INSTALL if job.revision == 1 else HelmStatus.PENDING_UPGRADE
+                approval, limits = _Approval(job), _Limits.of(job.timeout, job.approved.planned, *actions)
                 result = await self._run_revision_action(
                     job.namespace,
                     job.helm_release,

@@ -54,8 +54,11 @@ class RollbackWay(Schema):
     )
     returning: Annotated[
         tuple[Annotated[str, Field(max_length=MAX_POINTER)], ...], Field(max_length=MAX_NAMED_VALUES)
-    ] = Field((), description="The first secret values that come back: JSON pointers, or keys that a chart generated.")
+    ] = Field((), description="The first secret values that come back: JSON pointers, generated keys, or Secrets.")
     count: int | None = Field(None, description="How many come back.")
+    skips_hooks: bool | None = Field(
+        None, description="True if the rollback hooks of a chart do not run, because that needs the Helm engine."
+    )
 
     @property
     def drops_secrets(self) -> bool:
@@ -70,7 +73,8 @@ class RollbackWay(Schema):
             return ""
         if self.secrets is SecretsFate.KEPT:
             others = f", and brings back those that only the earlier revision has: {names}" if names else ""
-            return f"keeps the secret values that run now{others}"
+            hooks = ", so it skips rollback hooks, which need the Helm engine for that" if self.skips_hooks else ""
+            return f"keeps the secret values that run now{hooks}{others}"
         which = (
             "any earlier secret values among" if self.secrets is SecretsFate.UNKNOWN else "the earlier secret values of"
         )

@@ -85,6 +85,8 @@ class HelmJob:
     options: ApplyOptions = DEFAULT_OPTIONS
     keep_definitions: bool = False
     """Whether existing objects of the chart's folder crds stay as they are. Older CRDs could make data unreadable."""
+    as_rollback: bool = field(default=False, kw_only=True)
+    """Whether it stands in for restoring a revision, and runs the hooks of a rollback. The helm program runs none."""
     by_tool: bool = False
     """Whether it is rendered for Argo CD or Flux. The hooks of Argo CD then count as those of Helm."""
     installed: Sequence[Mapping[str, Any]] | None = None

@@ -2,9 +2,11 @@
 
 import asyncio
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
+from lockflight.adapters.api_client import KubeClient
 from lockflight.policy.terms.plan import HelmStatus
 from lockflight.ports.helm import ApplyOptions, HelmOutcome
 from tests.apiserver import connected
@@ -18,6 +20,7 @@ from tests.integration.adapters.test_helm_everyday import (
     config_map,
     job,
 )
+from tests.real import make_helm
 
 __all__ = ["app", "chart"]
 
@@ -139,6 +142,35 @@ async def test_a_rollback_is_resumed_too(app: App) -> None:
     result = await app.helm.rollback(app.namespace, "shop-app", 1, app.job.timeout, options=ApplyOptions(resumes=3))
     assert (result.outcome, result.revision, jobs(app)) == (HelmOutcome.SUCCEEDED, 3, undo), result.message
     assert (bool(app.get("configmap", "old")), app.get("configmap", "settings")) == (True, {})
+
+
+async def test_a_chart_that_is_applied_as_a_rollback_runs_only_rollback_hooks(
+    app: App, client: KubeClient, tmp_path: Path
+) -> None:
+    await app.deploy(config_map("new"))
+    hooks = (hook("migrate", "pre-upgrade,post-upgrade"), hook("notify", "post-rollback"))
+    objects = (config_map(), *hooks, hook("undo", "pre-rollback", pod=NEVER_READY))
+    pod, undo = await interrupt(app, app.attempt(*objects, revision=2, as_rollback=True)), jobs(app)
+    assert (set(undo), app.get("configmap", "settings")) == ({"undo"}, {})
+
+    await let_finish(app, pod)
+    await app.deploy(*objects, revision=2, as_rollback=True, options=ApplyOptions(resumes=2))
+    assert (jobs(app), app.get("configmap", "new")) == ({**undo, "notify": jobs(app)["notify"]}, {})
+    recorded = await app.helm.recorded(app.namespace, "shop-app", 2)
+    assert [each["metadata"]["name"] for each in recorded.idle_hooks] == ["migrate"]
+
+    before = jobs(app)
+    await app.deploy(config_map("uninterrupted"), *hooks, revision=3, as_rollback=True)
+    assert (set(jobs(app)), jobs(app) == before, app.get("configmap", "settings")) == (set(before), False, {})
+
+    before, by_program = jobs(app), replace(app, helm=make_helm(app.cluster, client, tmp_path))
+    await by_program.deploy(config_map(), *hooks, revision=4, as_rollback=True)
+    assert (jobs(app), bool(app.get("configmap", "settings"))) == (before, True)
+
+    await app.roll_back(3)
+    assert (set(jobs(app)), jobs(app) == before) == (set(before), False)
+    assert await statuses(app) == [*[HelmStatus.SUPERSEDED] * 4, HelmStatus.DEPLOYED]
+    assert (await app.helm.uninstall(app.namespace, "shop-app", app.job.timeout)).outcome is HelmOutcome.SUCCEEDED
 
 
 async def test_the_end_of_the_engine_repeats_no_hook(app: App) -> None:

@@ -2970,7 +2970,7 @@ spec:
                           type: array
                         returning:
                           description: 'The first secret values that come back: JSON
-                            pointers, or keys that a chart generated.'
+                            pointers, generated keys, or Secrets.'
                           items:
                             maxLength: 128
                             type: string
@@ -2990,6 +2990,10 @@ spec:
                           - DeployerChanged
                           - Unknown
                           type: string
+                        skipsHooks:
+                          description: True if the rollback hooks of a chart do not
+                            run, because that needs the Helm engine.
+                          type: boolean
                       type: object
                     soakWithoutUpstream:
                       description: The soak that the rules ask for, if nothing soaks
@@ -4095,7 +4099,7 @@ spec:
                           type: array
                         returning:
                           description: 'The first secret values that come back: JSON
-                            pointers, or keys that a chart generated.'
+                            pointers, generated keys, or Secrets.'
                           items:
                             maxLength: 128
                             type: string
@@ -4115,6 +4119,10 @@ spec:
                           - DeployerChanged
                           - Unknown
                           type: string
+                        skipsHooks:
+                          description: True if the rollback hooks of a chart do not
+                            run, because that needs the Helm engine.
+                          type: boolean
                       type: object
                     trainEnd:
                       description: When the train's time ends, if that was the change's

@@ -2196,7 +2196,7 @@ spec:
                         type: array
                       returning:
                         description: 'The first secret values that come back: JSON
-                          pointers, or keys that a chart generated.'
+                          pointers, generated keys, or Secrets.'
                         items:
                           maxLength: 128
                           type: string
@@ -2216,6 +2216,10 @@ spec:
                         - DeployerChanged
                         - Unknown
                         type: string
+                      skipsHooks:
+                        description: True if the rollback hooks of a chart do not
+                          run, because that needs the Helm engine.
+                        type: boolean
                     type: object
                   secretsDigest:
                     description: Keyed digest of the contents of Secrets. For information;

@@ -19,6 +19,11 @@ def hook_events(obj: Manifest) -> tuple[str, ...]:
     return tuple(filter(None, (event.strip().lower() for event in str(events).split(","))))
 
 
+def runs_in_rollback(obj: Manifest) -> bool:
+    """Whether it is a hook that a rollback runs."""
+    return not {"pre-rollback", "post-rollback"}.isdisjoint(hook_events(obj))
+
+
 def runs_a_test(obj: Manifest) -> bool:
     """Whether ``helm test`` runs the object and awaits its result. Other kinds of objects it only creates."""
     return obj.get("kind") in ("Pod", "Job") and not {"test", "test-success"}.isdisjoint(hook_events(obj))

@@ -4,6 +4,7 @@ Helm stores all values of a revision merged. So each promotion records which pat
 because even a key may be confidential. What a Secret holds today says nothing about what runs.
 """
 
+import json
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -14,7 +15,9 @@ from lockflight.api.release import WITHHELD
 from lockflight.api.rollbacks import PATH_DIGEST_LENGTH, RollbackWay, SecretsFate
 from lockflight.policy.plans.approved_objects import Objects
 from lockflight.policy.plans.generated import Keys, secrets_in, values_of
+from lockflight.policy.plans.hooks import is_hook, name_of, runs_in_rollback
 from lockflight.policy.plans.release_values import ValuePath, by_path
+from lockflight.policy.plans.removals import is_lasting_hook
 from lockflight.policy.plans.values_file import merge_values
 from lockflight.policy.terms.digests import canonical_digest
 
@@ -98,6 +101,20 @@ def changed_generated(earlier: Objects, running: Objects, generated: Keys, targe
         for name, keys in generated.items()
         for key in keys & then.get(name, {}).keys() & now.get(name, {}).keys()
         if then[name][key] != now[name][key]
+    )
+
+
+def outdated_hook_secrets(earlier: Objects, running: Objects, target: str) -> list[str]:
+    """The hook Secrets that other objects of the earlier revision name, and that still hold its values.
+
+    A rollback does not apply them. One that the running revision has, too, holds the values that run.
+    """
+    users = json.dumps([obj.get("spec") for obj in earlier if not is_hook(obj)], default=str)
+    current = secrets_in(running, target)
+    return sorted(
+        name
+        for name, obj in secrets_in(earlier, target).items()
+        if is_lasting_hook(obj) and not runs_in_rollback(obj) and name not in current and f'"{name_of(obj)}"' in users
     )
 
 

@@ -26,6 +26,7 @@ from lockflight.policy.environments.rollback import (
 from lockflight.policy.plans.adoption import withholds_secrets
 from lockflight.policy.plans.approved_objects import Objects
 from lockflight.policy.plans.cluster_scoped import defined_apis
+from lockflight.policy.plans.hooks import runs_in_rollback
 from lockflight.policy.plans.images import images_of
 from lockflight.policy.plans.immutable import kind_and_name
 from lockflight.policy.plans.release_values import by_path
@@ -35,6 +36,7 @@ from lockflight.policy.plans.secret_values import (
     changed_generated,
     changed_secrets,
     nested,
+    outdated_hook_secrets,
     path_digest,
     pointer_of,
     rollback_way,
@@ -312,7 +314,7 @@ class _Planner:
             planning.plan_of_parts(release, self._environment, self._effective, self._target, parts),
             unresolved_images=rendered.plan.unresolved_images,
             secrets_digest=self._secrets_digest(components, cause) or rendered.plan.secrets_digest,
-            rollback=_way(names, components, cause),
+            rollback=self._way(names, components, kept, cause),
         )
         earlier = {each.part.name: each.earlier for each in components if each.stored is not None}
         hidden = {name: nested({**each.doubtful, **each.secret}) for name, each in earlier.items()}
@@ -328,11 +330,41 @@ class _Planner:
                 for name, each in earlier.items()
                 if is_withheld or each.doubtful or (each.secret and name not in kept)
             },
+            keeping_secrets=frozenset(kept),
             immutable_checks={},
             removal_checks={},
             field_checks={},
         )
         return await self._with_former_digest(await self._checked(planned, components, keeping), components)
+
+    def _way(
+        self,
+        rendered: Iterable[str],
+        components: Sequence[_Component],
+        kept: Collection[str],
+        cause: SecretsFate | None,
+    ) -> RollbackWay:
+        """A secret value that does not run at all comes back in any case, because the earlier chart may need it."""
+        changed = [name for each in components for name in each.changed] if cause is not None else []
+        gone = sorted(
+            pointer_of(path)
+            for each in components
+            for path in each.earlier.secret
+            if each.way.running is not None and path not in each.secrets
+        )
+        has_secrets = gone or any(each.secrets or each.changed for each in components)
+        # Components that are done have left ``kept``.
+        began_as = self._began_as or RollbackWay()
+        running = [obj for each in self._running.values() for obj in each.recorded.objects]
+        has_hooks = False
+        for each in components:
+            objects, is_kept = each.stored.recorded.objects if each.stored else (), each.part.name in kept
+            outdated = outdated_hook_secrets(objects, running, self._target) if is_kept or each.way.is_done else ()
+            gone += (name for name in outdated if is_kept or name in began_as.returning)
+            has_hooks |= is_kept and any(map(runs_in_rollback, objects))
+        way = rollback_way(rendered, cause or (SecretsFate.KEPT if has_secrets else None), [*changed, *gone])
+        skips_hooks = began_as.skips_hooks or (has_hooks and self._deps.options.helm_program)
+        return way.with_fields(skips_hooks=True) if skips_hooks else way
 
     async def _part(self, each: _Component, rendered: Planned, cause: SecretsFate | None) -> PlannedPart:
         name = each.part.name
@@ -433,19 +465,6 @@ class _Planner:
                 return planned
             former = today.plan
         return replace(planned, plan=replace(planned.plan, digest=former.digest, digest_version=former.digest_version))
-
-
-def _way(rendered: Iterable[str], components: Sequence[_Component], cause: SecretsFate | None) -> RollbackWay:
-    """A secret value that does not run at all comes back in any case, because the earlier chart may need it."""
-    changed = [name for each in components for name in each.changed] if cause is not None else []
-    gone = sorted(
-        pointer_of(path)
-        for each in components
-        for path in each.earlier.secret
-        if each.way.running is not None and path not in each.secrets
-    )
-    has_secrets = gone or any(each.secrets or each.changed for each in components)
-    return rollback_way(rendered, cause or (SecretsFate.KEPT if has_secrets else None), [*changed, *gone])
 
 
 def _with_way(planned: Planned | PlanProblem, way: RollbackWay | None) -> Planned | PlanProblem:

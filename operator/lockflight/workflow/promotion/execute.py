@@ -526,7 +526,8 @@ async def _upgrade_job(run: PlannedRun, component: PlannedComponent, revision: i
     job = helm_job(planned, component, release, promotion, run.timeout, revision=revision, approved=approved)
     may_delete = tuple(sorted(allowed_deletions(release, promotion.spec.action)))
     options = replace(apply_options(run.effective), may_delete=may_delete)
-    return replace(job, options=options, keep_definitions=promotion.spec.action is Action.ROLLBACK)
+    job = replace(job, options=options, keep_definitions=promotion.spec.action is Action.ROLLBACK)
+    return replace(job, as_rollback=component.name in planned.keeping_secrets)
 
 
 async def _run_deployer(
@@ -540,7 +541,8 @@ async def _run_deployer(
     started_at = clock.now()
     awaited = Awaited(run.namespace, name, "rollback")
     if isinstance(action, HelmJob):
-        refs = awaited_refs(action.approved.planned, "upgrade", run.namespace, action.approved.planned_again)
+        hooks_of = "rollback" if action.as_rollback else "upgrade"
+        refs = awaited_refs(action.approved.planned, hooks_of, run.namespace, action.approved.planned_again)
         awaited = Awaited(run.namespace, name, refs=refs)
     run.running.helm_release = (run.namespace, name)
     try:

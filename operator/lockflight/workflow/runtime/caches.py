@@ -75,6 +75,8 @@ class Planned:
     images: PlannedImages = field(default_factory=PlannedImages)
     disguised: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     """By component of a rollback whose objects may contain real secret values: its values with stand-ins for those."""
+    keeping_secrets: frozenset[str] = field(default=frozenset(), kw_only=True)
+    """The components of a rollback that get their chart only because their revision has other secret values."""
     immutable_checks: dict[str, ImmutableCheck] = field(default_factory=dict, compare=False)
     """By component: the last check, kept for as long as the plan."""
     former_digests: dict[int, str | None] = field(default_factory=dict, compare=False)
