@@ -86,6 +86,7 @@ NEVER_ALONE = {
         Binding="FixChangesNothing SecretsOverlap ValuesDropped ValuesForManifests ValuesForUnknownApplication "
         "ValuesForUnknownEnvironment ValuesFromInBaseline"
     ),
+    "No change brings new values to several environments.": _of(Order="ValuesNotUpstream"),
     "No target moves.": _of(Binding="TargetMoved"),
     "Nobody damages an audit record.": _of(Evidence="RecordUnreadable", RollbackPlan="RecordUnreadable"),
     "No action makes this mistake.": _of(

@@ -317,6 +317,24 @@ async def test_without_those_keys_it_does_not_wait_and_says_what_may_come_back(r
     assert not shows_a_password(rotated)
 
 
+async def test_a_value_that_has_left_the_secret_stays_hidden_in_later_plans(production: FakeWorld) -> None:
+    def chart(job: HelmJob) -> Rendered:
+        data = {"token": job.values.get("token", "none")}
+        settings = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "token"}, "data": data}
+        return Rendered((*with_login(job).objects, settings))
+
+    production.helm._render = chart
+    production.cluster.configs[SECRET] = b"{password: revoked-one, token: former-one}"
+    await deploy(production, await production.release("1.0.0"), "chg-1", "Uninstall")
+    store(production, "current-one")
+    await deploy(production, await production.release("1.1.0"), "chg-2")
+    await production.delete("Promotion", "chg-1")
+    assert KEPT in await roll_back(production)
+    await deploy(production, await production.release("1.2.0"), "chg-3")
+    assert "data.token" in fields(await own_change(production))
+    assert not shows_a_password(production)
+
+
 async def test_values_that_were_edited_in_helms_storage_are_not_deployed(rotated: FakeWorld) -> None:
     rotated.helm.forge(rotated.target("production"), "payments-app", 1, replicaCount=99)
     await rotated.restart()

@@ -41,6 +41,8 @@ _COVERED_VERSIONS = re.compile(r"(, \d[\w.+-]*)+( and \d+ more)?(?= \(\S+ \S+ wa
 """What a service brings along when it returns. Builds that were pruned while it was in production are not listed."""
 _ENDED_HOLD = re.compile(r"^\| History \| Was on hold, and was resumed .*\n", re.MULTILINE)
 """A record Archived names no hold that has ended, so a change that is raised later does not tell of it."""
+_WHOLE_DIGEST = re.compile(r"^\| sha256:\w+ \| sha256:\w+ \|\n", re.MULTILINE)
+"""A rollback only shares its plan's digest with the deployment that it restores as long as that promotion exists."""
 _FURTHER_VERSIONS = re.compile(r"(, \d[\w.+-]*)+( and \d+ more)?(?= \(since )")
 _CAVEAT = "| those of pruned builds that a rollback took back are only in the archive |"
 """Only a world with retention says this of work items. That none is really missing is compared in the statuses."""
@@ -101,7 +103,7 @@ class Twin:
 
     async def read_reports(self, lines: Iterable[str], folder: Path, run: Callable[[str], Awaitable[str]]) -> None:
         for line in lines:
-            output = _ENDED_HOLD.sub("", await run(f"{line} --archive {folder}"))
+            output = _WHOLE_DIGEST.sub("", _ENDED_HOLD.sub("", await run(f"{line} --archive {folder}")))
             self.reports[line] = _COVERED_VERSIONS.sub("", _OF_ONE_WORLD.sub("", output.replace(str(folder), "")))
 
     def reports_about_pruned(self, stack: str, start: str, end: str) -> list[str]:
