@@ -54,7 +54,6 @@ ONLY_ADVICE = (
     "workflow/notifications/channel.py",
     "workflow/notifications/requests.py",
     "workflow/promotion/failure_log.py",
-    "workflow/runtime/former_fields.py",
     "workflow/runtime/internal_errors.py",
     "operations/agenda.py",
     "operations/dead_ends.py",

@@ -86,7 +86,7 @@ async def test_what_is_kept_of_edits_is_bounded_and_shows_where_a_long_text_diff
     said = await account(company)
     assert len(status(company)["history"]["revisions"]) == 16
     assert 'Version 18." to …' in said
-    assert "after the approval of carl, cora; which fields is not recorded" in said
+    assert "after the approval of carl, cora; the fields are not recorded" in said
 
 
 async def test_nothing_is_kept_without_an_approval_and_no_spec_once_the_change_has_ended(company: Company) -> None:

@@ -17,7 +17,6 @@ from lockflight.admission.writers import ROOT_TOKEN
 from lockflight.api import legacy
 from lockflight.api.common import CANARY, CREATOR_ANNOTATION, EDITORS_ANNOTATION, GROUP, INDEPENDENCE_LABEL
 from lockflight.api.evidence import MOST_WORDS
-from lockflight.api.former_arguments import with_former_order
 from lockflight.api.governance import LONGEST as LONGEST_OF_RULES
 from lockflight.api.scans import MAX_SCAN_REPORTS
 from lockflight.policy.terms.placeholders import PLACEHOLDERS, UNREPLACED
@@ -41,7 +40,6 @@ for a full list of decisions by people in 1,000 groups, if these are named by ID
 NOT_FOR_RELEASE_MANAGERS = "a release manager cannot review an emergency or a change by hand: ask the CAB"
 
 
-@with_former_order("digest_key", ["digest_is_final"], lambda rest: not isinstance(rest[0], str))
 @dataclass(frozen=True, slots=True)
 class PeopleList:
     """A list in status that people write, and the permission that an entry requires."""

@@ -1,7 +1,7 @@
 """The input of every gate: an immutable snapshot of the promotion and of the cluster objects that affect it."""
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import cached_property, wraps
@@ -14,7 +14,6 @@ from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.configuration import ReturningValues
 from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment, EnvironmentSpec
-from lockflight.api.former_arguments import with_former_order
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.migrations import FailedMigration
 from lockflight.api.promotion import Action, Phase, Promotion, WaveStatus
@@ -260,24 +259,12 @@ class Signing:
     """What this process has not yet looked up for this promotion."""
 
 
-def _lacks_immutable(rest: Sequence[Any]) -> bool:
-    """Whether the positional arguments after ``data_labels`` begin with ``running_releases``.
-
-    If all of them are empty tuples, both orders mean the same.
-    """
-    first, second, third = (*rest, (), ())[:3]
-    has_releases_first = any(isinstance(each, Release) for each in first)
-    has_waves_second = any(isinstance(each, WaveStatus) for each in second)
-    return has_releases_first or has_waves_second or isinstance(third, str)
-
-
 class _WithAnswers:
     """A place for what ``once_per_snapshot`` keeps. It is no field, so no copy of a snapshot gets it."""
 
     __slots__ = ("_answers",)
 
 
-@with_former_order("data_labels", ["running_releases", "waves", "running", "other_clusters"], _lacks_immutable)
 @dataclass(frozen=True, slots=True)
 class Snapshot(_WithAnswers):
     """Everything a gate may look at. None or an empty tuple means that there is no such object."""

@@ -365,6 +365,7 @@ def test_diff_shows_the_plan_that_is_approved() -> None:
         "  what: payments-2.4.0 to production\n"
         "  reason: Refund limits\n"
         "! plan changed: after the approval of bob\n"
+        "! edited or held: after the approval of bob; the fields are not recorded\n"
         "+ evidence: unit-tests Passed\n"
         "+ in uat: passed; its tests and sign-offs are not known here: its promotion was not found\n"
         "  risk: not assessed yet\n"

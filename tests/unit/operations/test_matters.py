@@ -237,6 +237,7 @@ def test_only_changes_and_promotions_have_a_release():
 
 
 ALL = "Approved Rejected Withdrawn Deferred"
+ANY_NO = "Rejected Withdrawn Deferred"
 NO_WAY_BACK = [{"field": "spec.rollbackPlan", "message": "Helm cannot undo it"}]
 
 
@@ -246,8 +247,8 @@ NO_WAY_BACK = [{"field": "spec.rollbackPlan", "message": "Helm cannot undo it"}]
         "a planned change": (change(), APPROVALS, ALL),
         "an ended change takes a no": (change(phase="Closed"), APPROVALS, "Rejected Withdrawn"),
         "a canceled emergency is still ratified": (to_ratify("Canceled"), APPROVALS, ALL),
-        "a change without a plan": (change(planDigest=None), APPROVALS, ""),
-        "a change whose edit is not planned": (change(observedGeneration=2), APPROVALS, ""),
+        "a change without a plan": (change(planDigest=None), APPROVALS, ANY_NO),
+        "a change whose edit is not planned": (change(observedGeneration=2), APPROVALS, ANY_NO),
         "an approval that could never be used": (
             change(missingStatements=NO_WAY_BACK),
             APPROVALS,
@@ -262,7 +263,7 @@ NO_WAY_BACK = [{"field": "spec.rollbackPlan", "message": "Helm cannot undo it"}]
         "a promotion without a plan": (promotion("2.0.0"), SIGN_OFFS, ""),
         "a rule": (rule(), APPROVALS, ALL),
         "a rejected rule": (rule(approvals=[entry(decision="Rejected")]), APPROVALS, "Rejected Withdrawn Deferred"),
-        "a rule whose edit is not processed": (rule(observedGeneration=2), APPROVALS, ""),
+        "a rule whose edit is not processed": (rule(observedGeneration=2), APPROVALS, ANY_NO),
     },
 )
 def test_which_choices_are_open(subject, field, open_choices):

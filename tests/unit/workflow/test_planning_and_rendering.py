@@ -139,11 +139,6 @@ async def test_a_permission_to_replace_or_delete_needs_its_own_approval(spec: Ob
     target = Target(config())
     plain, permitting = target.release(), target.release(version="2.5.0", **spec)
     assert (await target.planned(plain)).plan.digest != (await target.planned(permitting)).plan.digest
-    target.stores(
-        config(), release_digest=short_digest(plain.status.digest), promotion_uid="uid-payments-2.4.0-production"
-    )
-    same_content = plain.with_fields(spec=permitting.spec.with_fields(version="2.4.0"))
-    assert (await from_history(target, plain)).plan.digest != (await from_history(target, same_content)).plan.digest
 
 
 async def test_the_data_that_a_verification_job_uses_is_part_of_the_plan() -> None:

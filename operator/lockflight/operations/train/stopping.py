@@ -118,7 +118,8 @@ def _drop(member: Member, is_reviewer: Callable[[str], bool]) -> Item:
             current = get(app, ChangeRequest, shown.metadata.name)
             if is_open(current):
                 left = {current.spec.release, *(current.spec.together or group)} - names
-                edit_change(app, shown, {"together": sorted(left)})
+                # Only an approval that the person has not seen stops this edit, since it keeps that other edit.
+                edit_change(app, shown.with_fields(spec=current.spec), {"together": sorted(left)})
         return "dropped; it is offered for the next train"
 
     edited_kinds = ((PROMOTION, promotions), (CHANGE_REQUEST, changes or others))

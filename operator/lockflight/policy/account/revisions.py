@@ -25,7 +25,7 @@ def revision_statements(change: ChangeRequest, zone: tzinfo | None) -> Iterator[
     known_since = min((each.former_generation or 0 for each in edits), default=change.metadata.generation)
     if before := [each for each in approvals if (each.generation or known_since) < known_since]:
         editor = f", last by {change.metadata.last_editor}" if change.metadata.last_editor and not edits else ""
-        yield unusual(Part.WAY, "Edited or held", f"{_after(before)}{editor}; which fields is not recorded")
+        yield unusual(Part.WAY, "Edited or held", f"{_after(before)}{editor}; the fields are not recorded")
     for edit in edits:
         after = _after(each for each in approvals if (each.generation or 0) < edit.generation)
         who = f"by {edit.by} {after}" if edit.by else f"{after}; by whom is not recorded"

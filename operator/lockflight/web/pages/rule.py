@@ -66,7 +66,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         upstream=upstream,
         moves=moves,
         rejection=rejection,
-        is_closed=why_closed(matter, REJECTED) is not None,
+        is_closed=rejection is None and why_closed(matter, APPROVED) is not None,
         needs=roles_asked(rule.status) if rule.status.how_to_approve and not rejection else (),
         panel=panel,
         own=matter.own_decision(visit.person.name),

@@ -24,7 +24,6 @@ from lockflight.ports.tool_settings import NoToolSettings, ToolSettings
 from lockflight.ports.tools import HelmSteps, NoTools, Tools
 from lockflight.workflow.runtime.caches import PlanCache, RevisionCache
 from lockflight.workflow.runtime.context import Options, ReadContext
-from lockflight.workflow.runtime.former_fields import with_former_fields
 from lockflight.workflow.runtime.lookups import Lookups
 from lockflight.workflow.runtime.shared_reads import SharedReads
 from lockflight.workflow.runtime.slots import LONG_SECONDS, ChangeWriters, DeploymentSlots
@@ -103,7 +102,6 @@ class ToolAction:
     waits_for: str = ""
 
 
-@with_former_fields
 @dataclass(slots=True)
 class Deps:
     """Everything that a reconcile function may use.

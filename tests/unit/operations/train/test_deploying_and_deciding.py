@@ -243,25 +243,25 @@ def test_an_item_links_to_its_change_or_else_to_its_pipeline():
 
 def returning(pointer=None):
     """A rollback would bring back the earlier value there."""
-    values = [{"release": OLD, "pointers": [pointer], "count": 1, "fromSecrets": 1}] if pointer else []
+    values = [{"release": OLD, "pointers": [pointer], "count": 1}] if pointer else []
     return live(edited(environment(), returning_values=values))
 
 
 def test_a_rollback_warns_of_values_that_return():
-    item = returning("/password").item("rollback")
-    assert (item.topics, "/password" in item.warnings[0]) == ((), True)
+    item = returning("/pool").item("rollback")
+    assert (item.topics, "/pool" in item.warnings[0]) == ((), True)
 
 
 @cases(
     ("shown", "outcome"),
     {
-        "the same warning": ("/password", Outcome.DONE),
-        "a warning of other values": ("/token", Outcome.REFUSED),
+        "the same warning": ("/pool", Outcome.DONE),
+        "a warning of other values": ("/size", Outcome.REFUSED),
         "no warning": (None, Outcome.REFUSED),
     },
 )
 def test_a_rollback_has_to_be_confirmed_again_unless_its_warning_was_shown(shown, outcome):
-    confirmed, scene = returning(shown).item("rollback"), returning("/password")
+    confirmed, scene = returning(shown).item("rollback"), returning("/pool")
     current = Listing(views=(), items=scene.items("rollback"))
     (result,) = carry_out(current, {confirmed.key: confirmed.fingerprint}, {"reason": "Broken"})
     assert (result.outcome, bool(scene.written)) == (outcome, outcome is Outcome.DONE)

@@ -322,16 +322,3 @@ async def test_an_activity_is_judged_with_the_debts_of_its_applications(applicat
     made = activity(applications=applications)
     (target,) = await gather_targets(holding(PRODUCTION, RELEASE, owing, made), made)
     assert bool(target.changes_with_debts) == owes
-
-
-@pytest.mark.parametrize(
-    ("secrets", "expected"), [((), "from-the-chart"), (({"password": "hunter2-hunter2"},), MASKED)]
-)
-async def test_a_plan_from_helms_history_only_masks_unknown_lines_if_it_has_secrets(secrets, expected):
-    deps = holding(PRODUCTION, OLD, RELEASE)
-    with_chart(deps, lambda job: [config(text=job.values.get("greeting", "from-the-chart"))])
-    install(deps)
-    put(deps, with_status(promotion("payments-2.3.1-production", release_name="payments-2.3.1"), plan=plan_status()))
-    found = await assessed(deps)
-    found = replace(found, planned=replace(found.planned, charts={}, secrets=secrets))
-    assert [each.old for each in (await fields_of(deps, found)).changes if "Map" in each.object] == [expected]

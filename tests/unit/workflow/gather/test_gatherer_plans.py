@@ -69,7 +69,7 @@ async def test_only_a_deployment_changes_a_definition(promotion: Any, is_changed
     stack.put(b.environment(target={"clusterResources": ["customresourcedefinitions.apiextensions.k8s.io"]}))
     stack.cluster.labeled = {(TARGET, ref_of(DEFINITION)): {DIGEST_LABEL: "live"}}
     (running,) = (await stack.cached()).running_footprints
-    assert (running.objects["CustomResourceDefinition/a.example"] == "live") == is_changed
+    assert (running.objects["CustomResourceDefinition/a.example"].digest == "live") == is_changed
 
 
 @cases("started, is_kept", {"it has begun": (b.NOW, True), "it waits": (None, False)})
