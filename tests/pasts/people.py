@@ -139,7 +139,10 @@ class ByCommand(People):
             await self.run(f"rollback {application} --env production")
 
     async def raise_rollback(self, release):
-        await self.run(f"rollback {self.service.application} --env production --reason Broken --assessment Small")
+        line = f"rollback {self.service.application} --env production --reason Broken --assessment Small"
+        # After a rollback, only a named release is a way further back.
+        if "unchanged" in await self.run(line):
+            await self.run(f"{line} --to {release}")
 
     async def raise_removal(self, release):
         await self.run(f"remove {self.service.application} --env production --reason Retired --assessment Unused")

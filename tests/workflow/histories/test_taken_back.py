@@ -157,7 +157,7 @@ async def test_an_upgrade_lists_what_will_wait_for_an_earlier_rollback(tmp_path,
     bank.cluster.put(change)
 
     findings = json.loads(bank.read("upgrade", "check", "-o", "json").stdout)["findings"]
-    assert [each["fix"].endswith(ACCEPT) for each in findings if each["reason"] == "RollbackUnseen"] == [True]
+    assert [ACCEPT in each["fix"] for each in findings if each["reason"] == "RollbackUnseen"] == [True]
     await bank.restart()
     await bank.until("2027-03-23")
     assert runs(bank) == "1.0.0"

@@ -31,11 +31,15 @@ def merge_patch(old: Mapping[str, Any], new: Mapping[str, Any]) -> dict[str, Any
         before, after = old.get(key), new.get(key)
         if before == after or (before is None and after == []):
             continue
-        # A merge patch would keep members that went away inside an object: null names them.
-        if isinstance(before, dict) and isinstance(after, dict):
-            after = {**dict.fromkeys(before.keys() - after.keys()), **after}
-        patch[key] = after
+        patch[key] = _replacing(before, after)
     return patch
+
+
+def _replacing(before: Any, after: Any) -> Any:
+    """A merge patch would keep the members that went away inside an object, at any depth: null names them."""
+    if not (isinstance(before, dict) and isinstance(after, dict)):
+        return after
+    return dict.fromkeys(before) | {name: _replacing(before.get(name), value) for name, value in after.items()}
 
 
 async def write_status(deps: Deps, obj: T, status: object, *, guarded: bool = False) -> T:
