@@ -202,7 +202,7 @@ async def test_a_train_moves_once_that_is_approved_and_keeps_its_cut_off(fleet):
     assert "would overtake" in await fleet.run("petra", "train move --to 2027-04-20T09:00 --reason x", exit_code=1)
     assert "is not a date" in await fleet.run("petra", "train move --to soon --reason x", exit_code=2)
     move = "train move --to 2027-03-02T09:00 --reason 'Audit week'"
-    assert "rule approve releasecalendar/releases" in await fleet.run("petra", move)
+    assert "rule approve lfcal/releases --generation 2" in await fleet.run("petra", move)
     assert "1 done before" in await fleet.run("petra", move)
     waiting = await fleet.run("petra", "process check")
     assert "until then, the approved versions of these rules apply" in waiting
