@@ -84,6 +84,8 @@ class Stack:
 
     created: ClassVar["list[Stack]"] = []
     """All stacks that were created."""
+    page_has_version = True
+    """A standard change only covers new charts whose pages are the same."""
 
     def __post_init__(self) -> None:
         self.created.append(self)
@@ -166,6 +168,9 @@ class Stack:
         (folder / "Chart.yaml").write_text(yaml.safe_dump(meta))
         values = yaml.safe_load((folder / "values.yaml").read_text()) | {"image": image, "test": {"fail": fails}}
         (folder / "values.yaml").write_text(yaml.safe_dump(values))
+        if not self.page_has_version:
+            template = folder / "templates" / "app.yaml"
+            template.write_text(template.read_text().replace(" {{ .Chart.Version }}", ""))
         if edit is not None:
             edit(folder)
         self.helm("package", str(folder), "-d", str(self.folder))

@@ -38,6 +38,7 @@ def _standard(stack: Stack, version: str, **values: object) -> str:
 
 def test_a_standard_change_needs_no_approval_unless_it_exceeds_its_pattern(stack: Stack) -> None:
     stack.install(ENVIRONMENTS)
+    stack.page_has_version = False
     first = stack.release("1.0.0")
     stack.wait_for_phase(f"{first}-integration", "Succeeded")
     stack.change("chg-1", first)
@@ -46,7 +47,6 @@ def test_a_standard_change_needs_no_approval_unless_it_exceeds_its_pattern(stack
     pattern = {
         "applications": [stack.name],
         "environments": ["production"],
-        # The page in the ConfigMap says the version.
         "kinds": ["Deployment", "ConfigMap"],
     }
     spec = {"title": "Patch upgrade", "pattern": pattern, "securityImpact": "none", "validUntil": "2099-12-31"}

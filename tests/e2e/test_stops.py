@@ -58,6 +58,8 @@ def test_a_postponement_a_misspelled_freeze_and_a_condition_each_stop_the_releas
     company.run("alice", f"-n shop approve {change} --role cab --condition 'Only after the backup' --yes")
     take(company, correction)
     stopped_only_by(company, "ConditionUnmet")
-    assert follow(company, "lfrel", RELEASE)[0] == "Confirm"
+    # The release's steps follow those of its promotion a moment later.
+    eventually(lambda: stack.status("lfrel", RELEASE)["nextSteps"][0]["action"] == "Confirm", "the next step")
+    follow(company, "lfrel", RELEASE)
     assert stack.status("lfenv", "production")["running"] == RELEASE
     assert stack.status("lfchg", change)["outcome"] == "Successful"

@@ -114,6 +114,7 @@ def test_a_release_after_the_cut_off_takes_the_next_train(
     left, train = eventually(
         lambda: [row["name"] for row in stack.status("lfcal", "nine-days").get("trains", [])][:2], "its trains"
     )
+    stack.page_has_version = False
     first = stack.release("1.0.0")
     stack.wait_for_phase(f"{first}-integration", "Succeeded")
     stack.change("chg-1", first, schedule=schedule(leaves, leaves + hours(48)))

@@ -85,6 +85,7 @@ def _standard(site: Installation) -> None:
     catalog = {spelled(site, "catalog"): [{"role": "cab", "count": 1}]}
     control = {"standard": catalog, "normal": {"approvals": [{"role": "cab", "count": 2}]}}
     stack = _install(site, "standard", [INTEGRATION, _production(changeControl=control)])
+    stack.page_has_version = False
     to_production(stack, stack.release("1.0.0"), "alice", "bob")
     pattern = {"applications": ["standard"], "environments": ["production"], "kinds": ["Deployment", "ConfigMap"]}
     spec = {"title": "Patch", "pattern": pattern, "validUntil": "2099-12-31"}

@@ -88,7 +88,7 @@ class History:
         """What runs: the fields of each object."""
         self.running, self.earlier = None, None
         """The release that runs; and the one before it, with what ran then."""
-        self.passwords, self.fixes = [], []
+        self.passwords = []
 
     async def begin(self):
         await self._rotate()
@@ -106,7 +106,6 @@ class History:
 
     async def emergency(self):
         await self.upgrade(emergency=True)
-        self.fixes.append(self.running)
 
     async def new_values_and_back(self):
         """Undoing a change of values restores the revision, with its password."""
@@ -166,7 +165,7 @@ class History:
         values = {"greeting": version, "settings": settings, "exposed": self.random.random() < 0.5}
         chart = {"oci": f"oci://{self.cluster.registry}/charts/shown", "version": self.random.choice(CHART_VERSIONS)}
         component = {"name": "app", "chart": chart, "values": values | self.habits | more}
-        return await self.world.release(version, components=[component], includes=self.fixes)
+        return await self.world.release(version, components=[component])
 
     async def _edit_values(self):
         values = {"replicas": self.random.randint(1, 4), "settings": {"pool": next(self.numbers)}}
@@ -203,7 +202,10 @@ class History:
         name = await self.world.promote(release, "production", name=f"promotion-{next(self.numbers)}", **spec)
         read = change and await self._until("ChangeRequest", change, lambda status: "planDigest" in status)
         if change:
-            await self.world.approve(change, planDigest=read["planDigest"])
+            # Random values may undo those of an emergency.
+            losses = [each["fix"] for each in read.get("undoes", ()) if each.get("roles")]
+            accepting = {"acceptsLossOf": losses} if losses else {}
+            await self.world.approve(change, planDigest=read["planDigest"], **accepting)
         status = await self._until("Promotion", name, lambda status: "finishedAt" in status)
         assert status["phase"] == ends, status["conditions"]
         assert not [each for each in self.passwords if each in json.dumps([read, status])]
