@@ -119,11 +119,16 @@ async def setting(company: Company, number: int, base: str, **values: object) ->
 async def test_a_setting_can_be_changed_back_without_the_board(company):
     first = await setting(company, 1, "payments-1.0.0", replicaCount=5)
     await company.until("2027-02-02", 11)
-    second = await setting(company, 2, first)
+    spec = {"type": "Config", "basedOn": {"name": first}}
+    silent = await company.release("1.0.0+cfg.2", name="payments-cfg-2", **spec)
+    await company.run("jo", f"change new --release {silent} --env production --standard small-config")
+    said = await company.run("jo", f"why {silent}")
+    assert re.search(rf"drops values that {first} gives .{{0,40}}replicaCount", said), said
+    assert "sets them to null" in said
+    await company.run("jo", f"change cancel {silent}-production --reason Incomplete")
+    await setting(company, 3, first, replicaCount=1)
     await company.until("2027-02-04", 11)
-    said = await company.run("jo", f"why {second}-production")
-    assert first in said
-    assert re.search(r"\bset\w* .{0,40}replicaCount", said), said
+    assert await company.running("production") == {"app": "1.0.0_cfg.3"}
 
 
 async def emergency(company: Company) -> str:

@@ -45,6 +45,9 @@ class Surroundings(Protocol):
     def running(self, environment: str, application: str) -> Sequence[TargetStatus]:
         """What runs of an application there, the latest deployment first. Clusters may differ."""
 
+    def release(self, name: str) -> Release | None:
+        """That of any application."""
+
     def releases(self, application: str) -> Mapping[str, Release]:
         """By name."""
 
@@ -346,16 +349,16 @@ class _Target:
         only_values = self._only_values and not order.release.spec.adopts
         if not (to is None or only_values or version_order(to.spec.version) < version_order(running.version)):
             return
-        names = service_of(self.environment, order.application).all_names
-        listed = (each for application in names for each in self.around.releases(application).values())
-        releases = {r.metadata.name: r for r in listed if order.application in service_of(self.environment, r).names}
         at = now + timedelta(seconds=1)
         taken_back = TakenBack(release=running.release, version=running.version, at=at, only_values=only_values or None)
         for change in self.around.open_changes():
-            release = releases.get(change.spec.release or "")
+            release = self.around.release(change.spec.release or "")
+            # A release under a new name knows of the old one before the environment does.
+            if release is None or order.application not in service_of(self.environment, release).names:
+                continue
             is_used = any(each.environment == name and each.finished for each in change.status.used_by)
             is_here = not {name, f"{self.around.stack}/{name}"}.isdisjoint(change.spec.environments)
-            if release is not None and is_here and not is_used and is_stopped_by(taken_back, release, change):
+            if is_here and not is_used and is_stopped_by(taken_back, release, change):
                 message = (
                     f"after this rollback, {release.metadata.name} waits until one approver accepts its change "
                     f"{change.metadata.name} anew, so that {taken_back.subject} does not come back unseen"

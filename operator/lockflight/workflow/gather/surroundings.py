@@ -42,6 +42,10 @@ class StoredSurroundings:
         own = (each for each in rows if each.application == application)
         return sorted(own, key=lambda each: each.deployed_at, reverse=True)
 
+    def release(self, name: str) -> Release | None:
+        """That of any application."""
+        return self.context.store.get(Release, self.stack, name)
+
     def releases(self, application: str) -> Mapping[str, Release]:
         """By name."""
         # They explain what promotions have done, and those are tracked.
