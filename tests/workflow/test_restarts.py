@@ -11,6 +11,7 @@ import pytest
 from lockflight.api.kinds import BY_NAME
 from lockflight.ports.helm import HelmJob, Rendered
 from lockflight.workflow.runtime.keys import Key
+from tests.waiting import MAX_WAIT
 from tests.workflow.world import INTEGRATION, PRODUCTION, SMOKE, FakeWorld
 
 AUTOMATIC = {"tier": "Integration"}
@@ -166,8 +167,16 @@ async def test_promotions_that_start_together_share_what_they_have_in_common(fak
     for number in range(len(promotions)):
         await fake.approve(f"chg-{number}")
     await fake.watch()
-    async with _counted(fake) as requests:
-        await asyncio.gather(*(fake.process.process_key(Key("Promotion", fake.stack, each)) for each in promotions))
+    # What they share afterward depends on whether their Helm actions end together.
+    releases = [f"app-{number}-app" for number in range(len(promotions))]
+    may_end = [fake.helm.hang(each) for each in releases]
+    async with _counted(fake) as requests, asyncio.timeout(MAX_WAIT):
+        work = asyncio.gather(*(fake.process.process_key(Key("Promotion", fake.stack, each)) for each in promotions))
+        while not all(map(fake.helm.hanging, releases)):  # noqa: ASYNC110 - it yields, nothing is waited for
+            await asyncio.sleep(0)
+    for each in may_end:
+        each.set()
+    await work
     assert {await fake.phase(promotion) for promotion in promotions} == {"Succeeded"}
     assert {what: requests[what] for what in COST_OF_A_GROUP} == COST_OF_A_GROUP
 
@@ -296,13 +305,12 @@ COST_AFTER_AN_APPROVAL = Counter(
 )
 COST_OF_A_GROUP = Counter(
     {
-        # Once before they start, and for those whose Helm actions end together.
-        "list Environment": 6,
-        "list FreezeWindow": 6,
-        "list ClusterRoleBinding": 2,
-        "list all policies": 2,
-        # Both times, three for the approver of all four, and one for each deployer.
-        "review SubjectAccessReview": 14,
+        "list Environment": 2,
+        "list FreezeWindow": 2,
+        "list ClusterRoleBinding": 1,
+        "list all policies": 1,
+        # Three for the approver of all four, and one for each deployer.
+        "review SubjectAccessReview": 7,
     }
 )
 COST_OF_A_COMPONENT = Counter(
