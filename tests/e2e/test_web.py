@@ -12,7 +12,7 @@ import socket
 import subprocess
 import sys
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
@@ -194,7 +194,9 @@ def test_a_developer_follows_a_release_in_lockflight_ui(cluster: ClusterLike, st
     release = stack.release("1.0.0")
     change = stack.change(f"{stack.name}-chg", release)
     command = [sys.executable, "-m", "lockflight.cli.main", "-n", stack.name, "ui", "--no-browser"]
-    with subprocess.Popen(command, env=cluster.env_for("jo"), stdout=subprocess.PIPE, text=True) as process:
+    started = subprocess.Popen(command, env=cluster.env_for("jo"), stdout=subprocess.PIPE, text=True)
+    with started as process, ExitStack() as cleanup:
+        cleanup.callback(process.terminate)
         assert process.stdout is not None
         found = re.search(r"http://\S+", process.stdout.readline())
         assert found, "lockflight ui printed no address"
@@ -211,7 +213,6 @@ def test_a_developer_follows_a_release_in_lockflight_ui(cluster: ClusterLike, st
         jo.get_by_text("You cannot decide: you are the creator of the change.").wait_for()
         jo.goto(f"{base}/calendar?month=2040-01")
         jo.get_by_text("Data center moves").first.wait_for()
-        process.terminate()
 
 
 @contextmanager

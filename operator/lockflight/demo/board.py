@@ -33,12 +33,15 @@ PATTERN = {
         "applications": [STACK],
         "environments": ["production"],
         "versionBump": "Patch",
+        "mayChange": ["/message"],
         "kinds": ["Deployment", "ConfigMap"],
     },
     "maxUses": 20,
     "securityImpact": "none",
     "validUntil": "2099-12-31",
 }
+_NEW_TEXT = ("--set", "message=Welcome")
+"""All that the pattern allows. A new chart would also change the version on the page."""
 
 
 def tell(n: Narrator, work: Path) -> None:
@@ -94,7 +97,7 @@ def _first(s: Steps) -> None:
         "cards 1.0.0 is in production, with a normal change approved by the CAB.",
     )
     s.install(_values())
-    for version in ("1.0.0", "1.0.1", "1.0.2", "1.0.3", "1.0.4", "1.1.0", "1.2.0"):
+    for version in ("1.0.0", "1.0.3", "1.0.4", "1.1.0", "1.2.0"):
         s.push(version)
     release = s.release("1.0.0")
     s.passed(f"{release}-integration", "Succeeded")
@@ -113,7 +116,7 @@ def _standard(s: Steps) -> None:
     s.planned("lfstd", "patch-upgrade")
     for person in ("alice", "bob"):
         s.approve(person, "lfstd", "patch-upgrade")
-    release = s.release("1.0.1")
+    release = s.release("1.0.1", *_NEW_TEXT, chart_of="1.0.0")
     s.passed(f"{release}-integration", "Succeeded")
     s.through_uat(release)
     _change(s, "std-1", release, "--standard", "patch-upgrade")
@@ -128,7 +131,7 @@ def _beyond(s: Steps) -> None:
     )
     values = s.work / "more.yaml"
     values.write_text(yaml.safe_dump({"replicas": 3}))
-    release = s.release("1.0.2", "--values", str(values))
+    release = s.release("1.0.2", *_NEW_TEXT, "--values", str(values), chart_of="1.0.0")
     s.passed(f"{release}-integration", "Succeeded")
     s.through_uat(release)
     _change(s, "std-2", release, "--standard", "patch-upgrade")

@@ -208,12 +208,13 @@ class Steps:
         self.digests[version] = push(self.n.cluster, self.work, version, application=self.stack, fails=fails)
         return self.digests[version]
 
-    def release(self, version: str, *options: str, evidence: Sequence[str] = EVIDENCE) -> str:
-        """Create a release with the pushed chart, as CI does. Returns its name."""
+    def release(self, version: str, *options: str, evidence: Sequence[str] = EVIDENCE, chart_of: str = "") -> str:
+        """Create a release with its pushed chart, or that of another version, as CI does. Returns its name."""
         chart = f"oci://{self.n.cluster.registry}/charts/{self.stack}"
         results = [argument for kind in evidence for argument in ("--evidence", f"{kind}=Passed")]
         named = ("--application", self.stack, "--version", version)
-        bytes_ = ("--chart", chart, "--digest", self.digests[version])
+        bytes_: tuple[str, ...] = ("--chart", chart, "--digest", self.digests[chart_of or version])
+        bytes_ += ("--chart-version", chart_of) if chart_of else ()
         source = ("--branch", "main", "--tag", f"v{version}")
         self.lockflight("robot-ci", "release", "create", *named, *bytes_, *source, *results, *options)
         return f"{self.stack}-{version}"
