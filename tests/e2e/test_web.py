@@ -207,7 +207,7 @@ def test_a_developer_follows_a_release_in_lockflight_ui(cluster: ClusterLike, st
         stack.promote(release, "uat")
         jo.get_by_role("link", name="Needs business sign-off").wait_for()
         jo.get_by_role("link", name=f"{stack.name} in uat").click()
-        jo.get_by_role("region", name="uat").get_by_text("Verified").wait_for()
+        jo.get_by_role("region", name="uat").get_by_text("Deployed").first.wait_for()
         jo.get_by_role("row", name=re.compile(r"production Not promoted yet Earliest .*CAB")).wait_for()
         jo.goto(f"{base}/changes/{stack.name}/{change}")
         jo.get_by_text("You cannot decide: you are the creator of the change.").wait_for()
