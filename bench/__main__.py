@@ -11,12 +11,13 @@ from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from bench import admission, analyses, commands, commits, deployers, fleet, gates, incident, large, pages, writes
+from bench import admission, analyses, commands, commits, fleet, incident, large, writes
 from bench.processes import MemoryMeter
-from bench.promotions import Measured, at_once, one_by_one, promote
+from bench.promotions import Measured, Promoted, at_once, one_by_one, promote
 from bench.startup import OBJECTS, start_with_many
 from bench.table import Row, Table
 from bench.world import STACK, World, name, plans, propose, world
+lazy from bench import age, deployers, gates, pages, trains  # Another commit may lack them: see commits.INNER_PARTS.
 
 PARTS = (
     "gates",
@@ -73,7 +74,7 @@ def _measure(chosen: argparse.Namespace) -> Table:
     if "pages" in chosen.only:
         table.add(pages.measure())
     if "trains" in chosen.only:
-        table.add(_trains())
+        table.add(trains.measure())
     if "deployers" in chosen.only and chosen.rounds:
         table.add(deployers.measure(chosen.rounds))
     if "age" in chosen.only:
@@ -81,17 +82,7 @@ def _measure(chosen: argparse.Namespace) -> Table:
     return table
 
 
-def _trains() -> Iterable[Row]:
-    # Imported here for the same reason as age.
-    from bench import trains
-
-    return trains.measure()
-
-
 def _age(chosen: argparse.Namespace) -> Iterable[Row]:
-    # Imported here, because it needs code that the commits for --against may lack.
-    from bench import age
-
     kept = age.KEPT if chosen.builds is None else chosen.builds
     retained = age.RETAINED if chosen.retained_builds is None else chosen.retained_builds
     return age.measure(kept, retained, chosen.state, pods=chosen.pods)
@@ -157,8 +148,8 @@ def _rows(w: World, applications: Sequence[str], chosen: argparse.Namespace) -> 
 def _burst(w: World, what: str, applications: Sequence[str], version: str, chosen: argparse.Namespace) -> Iterator[Row]:
     with MemoryMeter(w.operator) as meter:
         if chosen.no_plain_helm:
-            seconds, _, _ = promote(w, applications, version)
-            rows = [(what, f"{seconds:.2f} s", "", "", "")]
+            ours = promote(w, applications, version)
+            rows = [(what, f"{ours.seconds:.2f} s", "", "", ""), *_operator_rows([ours])]
         else:
             rows = _pairs(what, [at_once(w, applications, version)])
     yield from rows
@@ -167,8 +158,8 @@ def _burst(w: World, what: str, applications: Sequence[str], version: str, chose
 
 def _pairs(what: str, found: Sequence[Measured], goal: str = "0.8") -> list[Row]:
     middle = statistics.median
-    ours, plain = middle(m.ours for m in found), middle(m.plain for m in found)
-    cpu, plain_cpu = middle(m.ours_cpu for m in found), middle(m.plain_cpu for m in found)
+    ours, plain = middle(m.ours.seconds for m in found), middle(m.plain for m in found)
+    cpu, plain_cpu = middle(m.ours.cpu for m in found), middle(m.plain_cpu for m in found)
     return [
         (what, f"{ours:.2f} s", f"{plain:.2f} s", f"{middle(m.ratio for m in found):.2f}", goal),
         (
@@ -178,7 +169,16 @@ def _pairs(what: str, found: Sequence[Measured], goal: str = "0.8") -> list[Row]
             f"{middle(m.cpu_ratio for m in found):.2f}",
             "",
         ),
+        *_operator_rows([m.ours for m in found]),
     ]
+
+
+def _operator_rows(found: Sequence[Promoted]) -> Iterator[Row]:
+    for what, seconds in (
+        ("for each, from the approval on", [each.operator_cpu for each in found]),
+        ("before the approval", [each.operator_cpu_before for each in found]),
+    ):
+        yield f"  operator's CPU time {what}", f"{1000 * statistics.median(seconds):.0f} ms", "", "", ""
 
 
 def _gates() -> None:

@@ -1,7 +1,8 @@
 """Compares this checkout with other commits: their runs take turns, and each figure is the median of its runs.
 
 Every commit runs with its own code, charts, and Helm engine. The measuring code, the libraries, and the control plane
-are those of this checkout. For example: ``make bench ARGS='--only promotions --against 998f29ad'``.
+are those of this checkout, except for INNER_PARTS. For example:
+``make bench ARGS='--only promotions --against b569aa34'``.
 """
 
 import json
@@ -16,10 +17,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from bench.table import Row, Table, medians
+from bench.table import Row, Table, medians, side_by_side
 from lockflight.devcluster.state import default_tools
 
 _ROOT = Path(__file__).resolve().parent.parent
+INNER_PARTS = ("age", "deployers.py", "gates.py", "pages.py", "trains.py")
+"""These call inner code, which moves, so each commit runs its own. The others only use what the latest release has."""
 
 
 @dataclass
@@ -53,15 +56,21 @@ def compare(commits: Sequence[str], runs: int, arguments: Sequence[str]) -> None
             for version in (each for each in versions if each.runs):
                 print(f"\n{version.name}: medians of {len(version.runs)} of {runs} runs")
                 Table(medians(version.runs)).print_all()
+        for version in versions[1:]:
+            print(f"\nthis checkout, compared with {version.name}")
+            Table(side_by_side(medians(versions[0].runs), medians(version.runs))).print_all(other=version.name[:11])
 
 
 def _prepare(commit: str, checkout: Path) -> _Version:
-    command = ["git", "archive", "--end-of-options", commit, ":!bench"]
+    command = ["git", "archive", "--end-of-options", commit]
     archive = subprocess.run(command, cwd=_ROOT, capture_output=True, check=False)
     if archive.returncode:
         sys.exit(f"{commit} is not a commit of this clone: correct it, or run git fetch --unshallow")
-    shutil.copytree(_ROOT / "bench", checkout / "bench")
+    checkout.mkdir()
     subprocess.run(["tar", "-x", "-f", "-", "-C", checkout], input=archive.stdout, check=True)
+    shutil.copytree(
+        _ROOT / "bench", checkout / "bench", ignore=shutil.ignore_patterns(*INNER_PARTS), dirs_exist_ok=True
+    )
     tools = checkout / ".tools" / "bin"
     # The stamps say whether the commit needs another engine, which then replaces the link.
     shutil.copytree(default_tools() / ".stamps", tools / ".stamps")

@@ -55,7 +55,7 @@ def _rows(w: World, tool: Tool, rounds: int) -> Iterator[Row]:
     # Round 0 installs. The others replace the pod.
     for number in range(rounds + 1):
         version = f"1.0.{number}"
-        pairs.append((promote(w, [_APPLICATION], version)[0], alone.sync(version)))
+        pairs.append((promote(w, [_APPLICATION], version).seconds, alone.sync(version)))
         print(f"  {number}/{rounds}  {pairs[-1][0]:.3f} s, {tool.type.product} alone {pairs[-1][1]:.3f} s", flush=True)
     ours, plain = (statistics.median(side) for side in zip(*pairs[1:], strict=True))
     yield _row(f"approval to ready objects with {tool.type.product}, median", ours, plain)

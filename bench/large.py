@@ -23,7 +23,7 @@ def measure(count: int = COUNT, settle_seconds: int = SETTLE_SECONDS, *, upgrade
     with world(applications, chart=_CHART, cluster_resources=_CLUSTER_RESOURCES) as w:
         for action, version in (("installed", "1.0.0"), ("upgraded", "1.0.1"))[: 2 if upgrades else 1]:
             with MemoryMeter(w.operator) as meter:
-                seconds, _, _ = promote(w, applications, version)
+                seconds = promote(w, applications, version).seconds
             yield (f"{count} large charts {action} at once", f"{seconds:.1f} s", "", "", "")
             yield meter.peak_row("600 MiB")
         with MemoryMeter(w.operator) as meter:

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from bench.audit import AuditLog, wait_until_quiet
-from bench.processes import cpu_by_program, cpu_seconds
+from bench.processes import cpu_by_program, cpu_of, cpu_seconds
 from bench.profile import profiling
 from bench.world import ENVIRONMENT, World, approve, name, plans, propose
 
@@ -23,35 +23,49 @@ FLAGS = ("--install", "--disable-openapi-validation", "--history-max", "10", "--
 
 
 @dataclass(frozen=True)
+class Promoted:
+    """What some promotions took, from their approval on."""
+
+    seconds: float
+    """Until the last one was applied."""
+    cpu: float
+    """The seconds of all processes."""
+    operator_cpu: float
+    """The operator's seconds for each promotion, without those of its Helm engines."""
+    operator_cpu_before: float
+    """The same from the creation of the objects until the approval, so that moving work there gains nothing."""
+    requests: Counter[str]
+
+
+@dataclass(frozen=True)
 class Measured:
     """Seconds on the clock and of CPU, with Lockflight and with plain Helm."""
 
-    ours: float
+    ours: Promoted
     plain: float
-    ours_cpu: float
     plain_cpu: float
 
     @property
     def ratio(self) -> float:
         """On the clock."""
-        return self.ours / self.plain
+        return self.ours.seconds / self.plain
 
     @property
     def cpu_ratio(self) -> float:
         """Of the CPU time of all processes."""
-        return self.ours_cpu / self.plain_cpu
+        return self.ours.cpu / self.plain_cpu
 
 
 def one_by_one(w: World, application: str, rounds: int) -> list[Measured]:
     """Promote to Production ``rounds`` times, each time followed by an upgrade with plain Helm."""
-    found, counts = [], []
+    found = []
     for number in range(1, rounds + 1):
         version = f"1.0.{number}"
-        ours, ours_cpu, requested = promote(w, [application], version)
+        ours = promote(w, [application], version)
         plain, plain_cpu = _upgrade(w, [application], version)
-        found.append(Measured(ours, plain, ours_cpu, plain_cpu))
-        counts.append(requested)
-        print(f"  {number}/{rounds}  {ours:.3f} s, plain Helm {plain:.3f} s", flush=True)
+        found.append(Measured(ours, plain, plain_cpu))
+        print(f"  {number}/{rounds}  {ours.seconds:.3f} s, plain Helm {plain:.3f} s", flush=True)
+    counts = [each.ours.requests for each in found]
     kinds = {key for count in counts for key in count}
     _print_requests("one at a time", {what: statistics.median(count[what] for count in counts) for what in kinds})
     return found
@@ -59,19 +73,17 @@ def one_by_one(w: World, application: str, rounds: int) -> list[Measured]:
 
 def at_once(w: World, applications: Sequence[str], version: str) -> Measured:
     """Approve a promotion of every application at the same time, then upgrade all of them with plain Helm."""
-    ours, ours_cpu, _ = promote(w, applications, version)
+    ours = promote(w, applications, version)
     count = len(applications)
-    print(f"  {count} at once: {ours:.1f} s", flush=True)
+    print(f"  {count} at once: {ours.seconds:.1f} s", flush=True)
     plain, plain_cpu = _upgrade(w, applications, version)
     print(f"  {count} at once: plain Helm {plain:.1f} s", flush=True)
-    return Measured(ours, plain, ours_cpu, plain_cpu)
+    return Measured(ours, plain, plain_cpu)
 
 
-def promote(w: World, applications: Sequence[str], version: str) -> tuple[float, float, Counter[str]]:
-    """Promote a version of each application.
-
-    Returns the seconds until the last one was applied, those of CPU, and the operator's requests.
-    """
+def promote(w: World, applications: Sequence[str], version: str) -> Promoted:
+    """Promote a version of each application."""
+    at_first = cpu_of(w.operator.process.pid)
     propose(w, applications, version)
     names = [name(a, version) for a in applications]
     seen = plans(w, names)
@@ -90,7 +102,13 @@ def promote(w: World, applications: Sequence[str], version: str) -> tuple[float,
         shares = (f"{program} {1000 * seconds / len(names):.0f}" for program, seconds in (+used).most_common())
         print(f"  ms of CPU per promotion: {', '.join(shares)}", flush=True)
         _print_requests(f"{len(names)} at once", {what: number / len(names) for what, number in requested.items()})
-    return log.seconds_until_deployed([f"{a}-app" for a in applications]), sum(used.values()), requested
+    return Promoted(
+        seconds=log.seconds_until_deployed([f"{a}-app" for a in applications]),
+        cpu=sum(used.values()),
+        operator_cpu=used["operator"] / len(names),
+        operator_cpu_before=(before["operator"] - at_first) / len(names),
+        requests=requested,
+    )
 
 
 def _print_requests(title: str, each: Mapping[str, float]) -> None:

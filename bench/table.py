@@ -24,10 +24,10 @@ class Table:
             self._rows.append(row)
             _print(row)
 
-    def print_all(self) -> None:
+    def print_all(self, other: str = "without") -> None:
         """Print all rows together, under their heading."""
         print()
-        for row in (("", "Lockflight", "without", "ratio", "goal"), *self._rows):
+        for row in (("", "Lockflight", other, "ratio", "goal"), *self._rows):
             _print(row)
 
     def write(self, file: Path) -> None:
@@ -39,15 +39,31 @@ def medians(runs: Iterable[Sequence[Row]]) -> Iterator[Row]:
     """The rows of several runs as one. Below a ratio are its lowest and its highest value."""
     repeated = defaultdict[tuple[str, int], list[Row]](list)
     for rows in runs:
-        seen = Counter[str]()
-        for row in rows:
-            seen[row[0]] += 1
-            repeated[row[0], seen[row[0]]].append(row)
+        for key, row in _keyed(rows).items():
+            repeated[key].append(row)
     for (what, _), rows in repeated.items():
         _, ours, other, ratios, goals = zip(*rows, strict=True)
         yield what, _median(ours), _median(other), _median(ratios), goals[0]
         if len(ratios) > 1 and all(map(_NUMBER.fullmatch, ratios)):
             yield f"    ratios from {min(ratios, key=_value)} to {max(ratios, key=_value)}", "", "", "", ""
+
+
+def side_by_side(ours: Iterable[Row], others: Iterable[Row]) -> Iterator[Row]:
+    """Lockflight's figures in two versions. Of a cell with several numbers, the first is compared."""
+    theirs = _keyed(others)
+    for key, (what, cell, *_) in _keyed(ours).items():
+        mine, other = _NUMBER.search(cell), _NUMBER.search(theirs[key][1]) if key in theirs else None
+        if mine and other and _value(other[0]):
+            yield what, cell, other[0], f"{_value(mine[0]) / _value(other[0]):.2f}", ""
+
+
+def _keyed(rows: Iterable[Row]) -> dict[tuple[str, int], Row]:
+    """By what was measured, and by how many rows before have said the same."""
+    seen, keyed = Counter[str](), {}
+    for row in rows:
+        keyed[row[0], seen[row[0]]] = row
+        seen[row[0]] += 1
+    return keyed
 
 
 def _median(cells: Sequence[str]) -> str:
