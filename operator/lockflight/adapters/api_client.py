@@ -67,7 +67,7 @@ class SchemaMismatchError(UnreachableError):
 class InvalidError(RefusedError):
     """The API server found the object invalid."""
 
-    def __init__(self, message: str, fields: tuple[str, ...]) -> None:
+    def __init__(self, message: str, fields: Mapping[str, str]) -> None:
         super().__init__(message)
         self.fields = fields
 
@@ -486,7 +486,7 @@ def _error(failure: Failure, status: int, request: str) -> PortError:
         case Meaning.CONFLICT:
             return ConflictError(message)
         case Meaning.INVALID:
-            return InvalidError(message, failure.invalid_fields)
+            return InvalidError(message, dict(failure.invalid_fields))
         case Meaning.FORBIDDEN:
             return NotPermittedError(message)
         case Meaning.REFUSED:

@@ -119,5 +119,5 @@ def _path(resource: ApiResource, namespace: str, obj: Mapping[str, Any]) -> str:
 
 def _refused_fields(error: RefusedError) -> tuple[str, ...]:
     """The fields that a refusal names; a single empty one if it only says that something is immutable."""
-    fields = error.fields if isinstance(error, InvalidError) else ()
+    fields = tuple(error.fields) if isinstance(error, InvalidError) else ()
     return fields or (("",) if _IMMUTABLE.search(str(error)) else ())

@@ -230,9 +230,9 @@ def shown(texts: Iterable[str], limit: int) -> tuple[str, ...]:
     return rows if len(rows) <= limit else (*rows[: limit - 1], f"and {len(rows) - limit + 1} more")
 
 
-def too_many(what: str, count: int, limit: int, advice: str) -> str:
+def too_many(count: int, limit: int, advice: str) -> str:
     """The refusal of a list that cannot be kept whole."""
-    return f"{what}: there are {count:,}, but at most {limit:,} are allowed: {advice}"
+    return f"there are {count:,}, but at most {limit:,} are allowed: {advice}"
 
 
 def _aware(value: object) -> object:

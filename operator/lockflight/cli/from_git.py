@@ -141,7 +141,8 @@ def read_scope(
             titles.setdefault(key, (title or key)[:MAX_TITLE])
     if len(titles) > MAX_SCOPE:
         advice = "count only those after a later commit with --scope-since COMMIT, or none with --scope-since HEAD"
-        raise CliError(too_many("the work items in the commits", len(titles), MAX_SCOPE, advice))
+        msg = f"the work items in the commits: {too_many(len(titles), MAX_SCOPE, advice)}"
+        raise CliError(msg)
     return tuple(titles.items())
 
 
@@ -282,7 +283,8 @@ def _authors(checkout: Checkout, history: _History, given: Sequence[str], remark
     )
     advice = f"whoever was left out could approve their own work, so {earlier}; or instead of --from-git, {WITHOUT_GIT}"
     which = f"the authors since {start.name}" if start is not None else "the authors in this clone"
-    raise CliError(too_many(which, len(authors), MAX_AUTHORS, advice))
+    msg = f"{which}: {too_many(len(authors), MAX_AUTHORS, advice)}"
+    raise CliError(msg)
 
 
 def _folded(names: Iterable[str]) -> set[str]:

@@ -92,8 +92,8 @@ def possible_draft(app: Session, release: Release, target: Environment, standard
 def rollback_plan(strategy: str, steps: Sequence[str]) -> dict[str, Any]:
     """A plan for a change's spec. Raises InputError."""
     if strategy in BY_PEOPLE and not steps:
-        msg = "rollbackPlan.steps: people carry this out, so describe at least one step"
-        raise InputError(msg, field="rollbackPlan.steps")
+        msg = "people carry this out, so describe at least one step"
+        raise InputError.at(msg, field="rollbackPlan.steps")
     return {"strategy": str(strategy), "steps": list(steps)}
 
 
@@ -177,8 +177,8 @@ def edit_change(app: Session, shown: ChangeRequest, statements: Mapping[str, Any
     if not patch:
         return manifest, False
     if (end := (patch.get("schedule") or {}).get("end")) and datetime.fromisoformat(end) <= app.now():
-        msg = "schedule.end: this has passed, so the change would expire at once"
-        raise InputError(msg, field="schedule.end")
+        msg = "this has passed, so the change would expire at once"
+        raise InputError.at(msg, field="schedule.end")
     if both := sorted(patch.keys() & _difference(shown.spec.dump(), change.spec.dump()).keys()):
         msg = f"somebody has edited {', '.join(both)} of change {change.metadata.name} a moment ago: look at it again"
         raise CliError(msg)
@@ -204,8 +204,7 @@ def answer_deferrals(app: Session, name: str, text: str) -> tuple[Manifest, bool
     if (refusal := why_not_answerable(change)) is not None:
         raise CliError(refusal)
     if problem := placeholder_error(text) if text else "it must not be empty":
-        msg = f"comment: {problem}"
-        raise InputError(msg, field="comment")
+        raise InputError.at(problem, field="comment")
     _require_no_own_approval(app, change, "answer")
     deferrals = standing_deferrals(change)
     if all(any(answer.comment == text for answer in deferral.answers) for deferral in deferrals):

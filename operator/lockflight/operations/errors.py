@@ -25,10 +25,15 @@ class CliError(click.ClickException):
 class InputError(click.UsageError):
     """A value cannot be used."""
 
-    def __init__(self, message: str, *, field: str = "") -> None:
-        """``field`` is its path in the spec, such as risk.assessment."""
+    def __init__(self, message: str, *, field: str = "", problem: str = "") -> None:
+        """``field`` is its path in the spec, such as risk.assessment. A form shows ``problem`` beside that field."""
         super().__init__(message)
-        self.field = field
+        self.field, self.problem = field, problem or message
+
+    @classmethod
+    def at(cls, problem: str, *, field: str) -> InputError:
+        """The error whose message begins with its field."""
+        return cls(f"{field}: {problem}" if field else problem, field=field, problem=problem)
 
 
 class NotFoundError(CliError):

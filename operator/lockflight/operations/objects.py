@@ -202,27 +202,26 @@ def _valid[T: AnyObject](
 
 def first_problem(problem: Any) -> str:
     """The first error of a pydantic ValidationError, as ``field: what is wrong``."""
+    return invalid(problem).message
+
+
+def invalid(problem: ValidationError) -> InputError:
+    """The first error in what a person has given."""
     error = problem.errors()[0]
     field = ".".join(str(part) for part in error["loc"])
     if error["type"] == "string_pattern_mismatch" and field.endswith("version"):
-        return f"{field}: {error['input']!r} is not a semantic version, such as 1.4.0"
+        return InputError.at(f"{error['input']!r} is not a semantic version, such as 1.4.0", field=field)
     if error["type"] == "too_long" and isinstance(error["input"], Sized):
         instead = _IF_TOO_MANY.get(field.rpartition(".")[2], "give fewer")
-        return too_many(field, len(error["input"]), error["ctx"]["max_length"], instead)
+        return InputError.at(too_many(len(error["input"]), error["ctx"]["max_length"], instead), field=field)
     is_mismatch = error["type"] == "string_pattern_mismatch"
-    if is_mismatch and (advice := pattern_advice(error["ctx"]["pattern"], error["input"])):
-        return f"{field}: {advice}"
-    return f"{field}: {error['msg']}" if field else str(error["msg"])
+    advice = pattern_advice(error["ctx"]["pattern"], error["input"]) if is_mismatch else None
+    return InputError.at(advice or error["msg"], field=field)
 
 
 def pattern_advice(pattern: str, value: str) -> str | None:
     """What to write instead of a value that does not match a regular expression; None if there are no words for it."""
     return next((text.format(repr(value)) for start, text in _ADVICE.items() if pattern.startswith(start)), None)
-
-
-def invalid(problem: ValidationError) -> InputError:
-    """The first error in what a person has given."""
-    return InputError(first_problem(problem), field=".".join(str(part) for part in problem.errors()[0]["loc"]))
 
 
 def signed_entry(app: Session, generation: int, **fields: object) -> dict[str, Any]:

@@ -45,8 +45,8 @@ def check_freeze(app: Session, spec: FreezeWindowSpec, *, advice: str) -> None:
         environments, selector = _environments_of_stack(app), spec.environments or Selector()
         tiers = {each.spec.tier for each in environments}
         if tiers and selector.tiers and not selector.names and tiers.isdisjoint(selector.tiers):
-            msg = f"tiers: no environment is in tier {' or '.join(selector.tiers)}, only in {listed(sorted(tiers))}"
-            raise InputError(msg, field="tiers")
+            msg = f"no environment is in tier {' or '.join(selector.tiers)}, only in {listed(sorted(tiers))}"
+            raise InputError.at(msg, field="tiers")
         # First without applications, for those who may not read releases.
         known = names_in(freeze.with_fields(spec=spec.with_fields(applications=())), environments, ())
         _refuse(mistakes_in(spec.with_fields(applications=()), known), known, advice)
@@ -131,8 +131,8 @@ def _environments_of_stack(app: Session) -> Sequence[Environment]:
     with suppress(ForbiddenError):
         stacks = {each.metadata.namespace for each in list_all(app, Environment, None)} - {app.root}
     choices = f"one of {listed(sorted(stacks), _MAX_LISTED)}" if stacks else "the namespace of a stack"
-    msg = f"stack: {app.namespace} has no environments, so it is no stack: choose {choices}, or {app.root} for all"
-    raise InputError(msg, field="stack")
+    msg = f"{app.namespace} has no environments, so it is no stack: choose {choices}, or {app.root} for all"
+    raise InputError.at(msg, field="stack")
 
 
 def readable_namespaces(app: Session, environments: Iterable[Environment]) -> dict[str, Sequence[str]]:
@@ -181,5 +181,4 @@ def _refuse(mistakes: Sequence[Mistake], known: Collection[KnownName], advice: s
         field, names = _FIELDS[mistake.kind], sorted({each.name for each in known if each.kind is mistake.kind})
         choices = "" if mistake.nearest else f" (known: {listed(names, _MAX_LISTED) or 'none'})"
         otherwise = f"; {advice.format(name=mistake.name)}" if advice and not mistake.is_contradiction else ""
-        msg = f"{field}: {mistake}{choices}{otherwise}"
-        raise InputError(msg, field=field)
+        raise InputError.at(f"{mistake}{choices}{otherwise}", field=field)

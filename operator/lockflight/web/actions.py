@@ -55,7 +55,7 @@ async def action_form(
     try:
         action = await PageSession(visit, stack, is_dry_run=True).run(prepare)
     except (RefusedError, InputError) as error:
-        return Form(title=title, back=back, refusal=plain(RefusedError(str(error))))
+        return Form(title=title, back=back, refusal=plain(error))
     if (run := action.run) is None:
         return action.form
 
@@ -72,11 +72,10 @@ async def action_form(
 
 def _field_error(error: InputError, action: Action) -> Exception:
     paths = {**{field.name: field.name for field in action.form.fields}, **(action.paths or {})}
-    message = plain(RefusedError(error.message))
     for path, name in paths.items():
         if f"{error.field}.".startswith(f"{path}."):
-            return FieldError(name, message.partition(": ")[2] or message)
-    return RefusedError(message)
+            return FieldError(name, error.problem)
+    return RefusedError(error.message)
 
 
 def placeholders(fields: Sequence[Field]) -> Values:

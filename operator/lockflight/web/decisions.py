@@ -310,7 +310,7 @@ async def record(visit: Visit, kind: Kind, field: str, show: Callable[..., Await
     raise web.HTTPSeeOther(visit.request.rel_url.with_query(done=decision.decision))
 
 
-def plain(problem: RefusedError) -> str:
+def plain(problem: RefusedError | InputError) -> str:
     """The API server's message without what only administrators understand."""
     text = " ".join(str(problem).split())
     for prefix in ("denied request: ", "is invalid: "):

@@ -147,8 +147,8 @@ class PersonApi:
         except api_client.AlreadyExistsError as error:
             raise AlreadyExistsError(str(error)) from error
         except InvalidError as error:
-            field = next((path.removeprefix("spec.") for path in error.fields), "")
-            raise InputError(str(error), field=field) from error
+            path, problem = next(iter(error.fields.items()), ("", ""))
+            raise InputError(str(error), field=path.removeprefix("spec."), problem=problem) from error
         except ConflictError as error:
             raise CliError(str(error)) from error
         except RefusedError as error:

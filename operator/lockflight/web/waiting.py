@@ -44,7 +44,6 @@ class Task:
     name: str
     title: str
     since: datetime | None
-    is_ratification: bool = False
     rule: Rule | None = None
     step: NextStep | None = None
     page: tuple[str, ...] = ()
@@ -52,10 +51,10 @@ class Task:
 
     @property
     def what(self) -> str:
-        """The verb that comes before the title, such as Approve."""
-        if self.step is not None:
-            return _split(self.step)[0].capitalize()
-        return "Ratify" if self.is_ratification else {APPROVE: "Approve", SIGN_OFF: "Sign off"}[self.asked.verb]
+        """The verb that comes before the title, such as Approve. Without a title, it is the whole step."""
+        if self.step is None:
+            return "Approve"
+        return self.step.action.value if self.title else self.step.what[:1].upper() + self.step.what[1:]
 
     @property
     def is_later(self) -> bool:
@@ -66,9 +65,8 @@ class Task:
         """The page to act on."""
         if self.rule is not None:
             return rule_link(visit, self.rule)
-        page = self.page or ("changes" if self.asked.verb == APPROVE else "sign-off", self.namespace, self.name)
         is_on_release = self.step is not None and self.step.object.kind == RELEASE.name
-        return visit.link(*page, release=self.name if is_on_release else None)
+        return visit.link(*self.page, release=self.name if is_on_release else None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,14 +116,14 @@ def tasks(objects: ReadableObjects, namespaces: Iterable[str], now: datetime | N
 
 
 def _task(objects: ReadableObjects, step: NextStep) -> Task:
-    namespace, name, title, since = step.object.namespace, step.object.name, _split(step)[1], None
+    namespace, name, title, since = step.object.namespace, step.object.name, "", None
     if step.object.kind == CHANGE_REQUEST.name and (change := objects.get(ChangeRequest, namespace, name)):
         title = f"{change.spec.title}: {subject(change)}" if step.action in _ON_THE_WHOLE_CHANGE else title
         since = change.metadata.creation_timestamp
     elif step.object.kind == PROMOTION.name and (promotion := objects.get(Promotion, namespace, name)):
         since = promotion.status.verified_at
     page = _page_of(objects, step)
-    return Task(request_of(step), namespace, name, title, since, step.action is StepAction.RATIFY, step=step, page=page)
+    return Task(request_of(step), namespace, name, title, since, step=step, page=page)
 
 
 def _page_of(objects: ReadableObjects, step: NextStep) -> tuple[str, ...]:
@@ -138,13 +136,6 @@ def _page_of(objects: ReadableObjects, step: NextStep) -> tuple[str, ...]:
         release = objects.get(Release, namespace, name)
         return ("pipelines", namespace, release.spec.application) if release else ("releases", namespace, name)
     return "rules", namespace, BY_NAME[kind].plural, name
-
-
-def _split(step: NextStep) -> tuple[str, str]:
-    """What to do, as its verb and the rest."""
-    length = 2 if step.action is StepAction.SIGN_OFF else 1
-    words = step.what.split()
-    return " ".join(words[:length]), " ".join(words[length:])
 
 
 async def _rules_to_approve(visit: Visit, objects: ReadableObjects, namespaces: Iterable[str]) -> list[Task]:

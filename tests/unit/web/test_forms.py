@@ -354,6 +354,15 @@ async def test_a_freeze_for_later_is_declared_only_after_its_preview(api: KubeAp
     assert (namespace, spec["start"], spec["timeZone"]) == (ROOT, "2026-12-03T00:00:00", "Europe/Berlin")
 
 
+async def test_a_field_shows_all_that_is_wrong_with_it_and_not_its_path(opened: Open) -> None:
+    browser = await opened("jo")
+    page = await show(browser, "/freeze?stack=payments&futureNames=wallet")
+    assert "wallet: the freeze has no such name" in page.text
+    page = await show(browser, "/freeze?stack=payments&environments=prod")
+    assert "yet to come, also enter it" in page.text
+    assert "environments: there" not in page.text.replace("these environments", "")
+
+
 async def test_whoever_cannot_lift_a_freeze_is_told_before_declaring_it(api: KubeApi, opened: Open) -> None:
     api.people["rita-token"] = FakeUser("rita", rights=READ | {"create freezewindows"})
     assert "You cannot lift it yourself" in (await show(await opened("rita"), "/freeze?stack=payments")).text

@@ -104,10 +104,10 @@ def is_to_decide(change: ChangeRequest, day: date, zone: ZoneInfo) -> bool:
     return is_open and (schedule is None or schedule.end.astimezone(zone).date() >= day)
 
 
-def agenda_facts(change: ChangeRequest, zone: ZoneInfo) -> Iterator[tuple[str, str]]:
+def agenda_facts(change: ChangeRequest, zone: ZoneInfo, *, with_plan: bool = True) -> Iterator[tuple[str, str]]:
     """Everything that the CAB needs to decide on a change, as names and texts."""
     account = account_of(change, zone)
-    details = (each for each in account.details if each.part is not Part.PEOPLE)
+    details = (d for d in account.details if d.part is not Part.PEOPLE and (with_plan or d.part is not Part.PLAN))
     yield from ((each.label, each.whole) for each in by_label((*account.summary, *details)))
     yield "Approvals", change.status.approvals_summary or "none required"
     if change.status.waits_for:

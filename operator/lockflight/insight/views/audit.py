@@ -61,10 +61,17 @@ class Scope:
 class Assurance:
     """Whether a list of changes is complete, in the words that the page, its downloads, and the commands share."""
 
-    headline: str
+    verdict: str
     explanation: str
     problems: tuple[Finding, ...] = ()
     """The faults that were found. What could not be compared is no fault."""
+    until: str = ""
+    """The time with which the verdict ends."""
+
+    @property
+    def headline(self) -> str:
+        """The whole verdict."""
+        return f"{self.verdict} {self.until}".strip()
 
 
 @dataclass(frozen=True, slots=True)
@@ -355,9 +362,10 @@ def assurance(checked_period: Period, begin: datetime, end: datetime, zone: tzin
     local, last = up_to.astimezone(zone), (end - timedelta(seconds=1)).astimezone(zone)
     year = f" {local.year}" if begin.astimezone(zone).year != last.year else ""
     return Assurance(
-        f"Verified up to {local:%a} {local.day} {local:%b}{year}, {local:%H:%M %Z}",
+        "Verified up to",
         f"Complete{' until then' if findings else ''}: {proof} What comes later is listed, but not verified yet: "
         "Lockflight compares it with Helm's storage an hour after a deployment, and every day.",
+        until=f"{local:%a} {local.day} {local:%b}{year}, {local:%H:%M %Z}",
     )
 
 

@@ -66,7 +66,8 @@ class Failure:
     """The API server's own words, or what came instead of them. Empty if the answer has an unknown form."""
     is_page: bool = False
     names_object: bool = False
-    invalid_fields: tuple[str, ...] = ()
+    invalid_fields: tuple[tuple[str, str], ...] = ()
+    """Each with what is wrong with it."""
     retry_after: float | None = None
     continue_token: str = ""
     """With which an expired list could go on."""
@@ -130,10 +131,10 @@ def _stated_meaning(status: int, answer: Mapping[str, Any]) -> Meaning | None:
     return {404: Meaning.NOT_FOUND, 422: Meaning.INVALID}.get(status)
 
 
-def _invalid_fields(causes: object) -> tuple[str, ...]:
-    fields = [_mapping(cause).get("field") for cause in causes] if isinstance(causes, list) else []
+def _invalid_fields(causes: object) -> tuple[tuple[str, str], ...]:
+    named = [each for each in map(_mapping, causes) if each.get("field")] if isinstance(causes, list) else []
     # A rule about a whole custom resource has the field <nil>.
-    return tuple(dict.fromkeys(str(field).replace("<nil>", "") for field in fields if field))
+    return tuple((str(each["field"]).replace("<nil>", ""), str(each.get("message") or "")) for each in named)
 
 
 def _mapping(value: object) -> Mapping[str, Any]:

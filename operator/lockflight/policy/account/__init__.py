@@ -14,9 +14,9 @@ from lockflight.api.standardchange import StandardChange
 from lockflight.policy.account.content import content_statements
 from lockflight.policy.account.outcome import fate_statements, outcome_statements
 from lockflight.policy.account.request import (
-    describe_risk,
     people_statements,
     request_statements,
+    risk_caveat,
     risk_statements,
     time_statements,
     way_back_statement,
@@ -50,7 +50,9 @@ def account_of(  # noqa: PLR0913
     story = story_of(change, stack)
     all_stages = stages_of(change, [release] if release and promotions is not None else [], promotions or ())
     stages = tuple(each for each in all_stages if stack in (None, each.stack))
-    risk, source = describe_risk(change, story), release.spec.source if release else None
+    level = change.status.risk.effective.value if change.status.risk else "not assessed yet"
+    caveat = risk_caveat(change, story)
+    risk, source = f"{level}, {caveat}" if caveat else level, release.spec.source if release else None
     by_author = bool(release and source and is_among(release.metadata.creator or "", source.authors, persons))
     statements = [
         *outcome_statements(change, stages, zone, stack),
@@ -65,4 +67,4 @@ def account_of(  # noqa: PLR0913
     if change.spec.unauthorized is None:
         statements += risk_statements(change, risk, pattern, stack)
         statements += (way_back_statement(change, zone), *time_statements(change, zone))
-    return Account(change, tuple(statements), story, stages, risk)
+    return Account(change, tuple(statements), story, stages, risk, caveat)

@@ -207,14 +207,14 @@ def people_statements(change: ChangeRequest, zone: tzinfo | None) -> Iterator[St
 # Risk
 
 
-def describe_risk(change: ChangeRequest, story: Story) -> str:
-    """The level, with what a reader would expect to raise it.
+def risk_caveat(change: ChangeRequest, story: Story) -> str:
+    """What a reader would expect to raise the level, such as "but it skipped uat"; empty for most changes.
 
     The points only measure what changes. They stay as they are, because a higher level would void approvals.
     """
     status = change.status
-    if status.risk is None:
-        return "not assessed yet"
+    if status.risk is None or status.risk.effective is RiskLevel.HIGH:
+        return ""
     caveats = []
     if skipped := dict.fromkeys(each.upstream for each in status.debts if each.gate == Bypass.ORDER and each.upstream):
         caveats.append(f"skipped {', '.join(reversed(skipped))}")
@@ -226,8 +226,7 @@ def describe_risk(change: ChangeRequest, story: Story) -> str:
     events = (concern.event for concern in story.concerns if concern.event.environment in targets)
     if contained := dict.fromkeys(each.release for each in events if each.predecessor and each.type in _TAKEN_BACK):
         caveats.append(f"contains the rolled-back {', '.join(map(str, contained))}")
-    level = status.risk.effective.value
-    return f"{level}, but it {', and '.join(caveats)}" if caveats and level != RiskLevel.HIGH else level
+    return f"but it {', and '.join(caveats)}" if caveats else ""
 
 
 def risk_reasons(change: ChangeRequest) -> list[str]:

@@ -81,6 +81,7 @@ class Account:
     stages: tuple[StageResult, ...]
     risk: str
     """The level, with what its points do not express, such as "Low, but it skips uat"."""
+    risk_caveat: str
 
     def of(self, *parts: Part) -> list[Statement]:
         """The statements of these parts, in the order of the parts."""

@@ -28,6 +28,7 @@ from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.ratifications import decision_words
+from lockflight.policy.scans.summary import scan_rows
 from lockflight.policy.terms.debts import open_debts
 from lockflight.policy.terms.rights import APPROVE
 from lockflight.ports.errors import PortError, RefusedError
@@ -234,6 +235,7 @@ async def decide(visit: Visit) -> web.Response:
             unticked=_unticked(visit),
             view=view,
             brief=brief,
+            scan_rows=scan_rows,
             rows=rows,
             # What has to be discussed, and what nobody has ticked in the version that the page shows.
             left_out=[each for each, change in rows if each in left_out or (is_approval and each.is_outdated(change))],

@@ -138,7 +138,7 @@ def _checked_spec(app: PageSession, visit: Visit, values: Values, reason: str) -
     try:
         check_freeze(app, spec, advice="if it is yet to come, also enter it under “Names that are yet to come”")
     except InputError as error:
-        raise FieldError(error.field, error.message.partition(": ")[2]) from error
+        raise FieldError(error.field, error.problem) from error
     return spec
 
 
@@ -169,7 +169,7 @@ def _spec(visit: Visit, values: Values, reason: str) -> FreezeWindowSpec:
             applications=names["applications"],
         )
     except InputError as error:
-        raise FieldError(error.field.partition(".")[0], error.message.partition(": ")[2]) from error
+        raise FieldError(error.field.partition(".")[0], error.problem) from error
 
 
 def _names(values: Values, field: str) -> list[str]:
