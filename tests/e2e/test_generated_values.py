@@ -119,7 +119,7 @@ def test_a_job_with_the_revision_in_its_name_is_a_new_one_and_another_number_is_
     by_revision, fixed = JOB.replace("NAME", "migrate-{{ .Release.Revision }}"), JOB.replace("NAME", "step-1")
     stack.wait_for_phase(_deploy(stack, "1.0.0", f"{by_revision}---{fixed}"), "Succeeded")
     waiting = _deploy(stack, "1.1.0", f"{by_revision}---{fixed}")
-    assert "migrate" not in stack.wait_for_gate(waiting, "Binding", reasons.IMMUTABLE_FIELD, words="step-1")
+    assert "migrate" not in stack.wait_for_gate(waiting, "Binding", "ImmutableField", words="step-1")
     stack.wait_for_phase(_deploy(stack, "1.2.0", by_revision), "Succeeded")
     assert _live(stack, "job", "migrate-2")
 

@@ -151,7 +151,7 @@ def test_a_claim_keeps_its_size_and_everything_else_goes_back(stack: Stack) -> N
     too_small = _release(stack, "1.1.1", *objects("1Gi", "second"))
     _approve(stack, too_small)
     waiting = stack.promote(too_small, "production")
-    stack.wait_for_gate(waiting, "Binding", reasons.IMMUTABLE_FIELD, words="(spec.resources.requests.storage)")
+    stack.wait_for_gate(waiting, "Binding", "ImmutableField", words="(spec.resources.requests.storage)")
     assert stack.gate(waiting, "Drift")["outcome"] == "Passed"
 
     later = _release(stack, "1.2.0", *objects("3Gi", "third", immutable=True))

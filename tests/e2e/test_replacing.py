@@ -5,7 +5,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from lockflight.api import reasons
 from tests.documents import ROOT
 from tests.e2e.stack import Stack
 from tests.waiting import eventually
@@ -87,7 +86,7 @@ def test_immutable_fields_are_found_replaced_with_approval_and_rolled_back(stack
     shown = " ".join(stack.lockflight("diff", change, person="alice").stdout.split())
     assert "Immutable fields change in StatefulSet db (spec.volumeClaimTemplates): the promotion will not" in shown
     waiting = stack.promote(unnamed, "production")
-    stack.wait_for_gate(waiting, "Binding", reasons.IMMUTABLE_FIELD, words="--replace StatefulSet/db")
+    stack.wait_for_gate(waiting, "Binding", "ImmutableField", words="--replace StatefulSet/db")
     assert "--replace StatefulSet/db" in " ".join(stack.lockflight("why", waiting, person="jo").stdout.split())
     assert len(stack.revisions(f"{stack.name}-production", f"{stack.name}-app")) == 1
 

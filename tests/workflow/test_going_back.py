@@ -5,7 +5,6 @@ from typing import Any
 
 import pytest
 
-from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditAction
 from lockflight.policy.live.facts import ref_of
 from lockflight.ports.errors import RefusedError
@@ -126,7 +125,7 @@ async def test_a_rollback_leaves_the_fields_that_a_crd_has_gained(fake: FakeWorl
 
 async def test_a_deployment_keeps_nothing(fake: FakeWorld) -> None:
     await _grown(fake)
-    assert await fake.gate(await _deploy(fake, "1.2.0"), "Binding") == reasons.IMMUTABLE_FIELD
+    assert await fake.gate(await _deploy(fake, "1.2.0"), "Binding") == "ImmutableField"
 
 
 async def test_a_tool_gets_the_kept_value_in_the_artifact_that_the_audit_trail_names() -> None:

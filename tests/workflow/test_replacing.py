@@ -4,7 +4,6 @@ from typing import Any
 
 import pytest
 
-from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditAction
 from lockflight.policy.live.manifest_comparison import as_helm_applies
 from lockflight.ports.errors import RefusedError, UnreachableError
@@ -54,7 +53,7 @@ async def test_an_ordinary_release_needs_no_dry_run(running: FakeWorld) -> None:
 async def test_without_the_permission_nothing_starts_and_the_fix_gets_through(running: FakeWorld) -> None:
     promotion = await _promote(running, "1.1.0", {"service": "other"})
     binding = next(g for g in (await running.status("Promotion", promotion))["gates"] if g["name"] == "Binding")
-    assert binding["reason"] == reasons.IMMUTABLE_FIELD
+    assert binding["reason"] == "ImmutableField"
     assert "StatefulSet db (spec.serviceName)" in binding["message"]
     assert binding["message"].endswith("--replace StatefulSet/db")
     assert (running.helm.calls, running.cluster.deleted) == ([("upgrade", "payments-app")], [])
@@ -126,7 +125,7 @@ async def _rename(fake: FakeWorld, version: str, values: dict[str, Any], **spec:
 
 
 async def test_an_object_that_moves_is_named_and_replaced_like_any_other(running: FakeWorld) -> None:
-    assert await running.gate(await _rename(running, "1.1.0", {}), "Binding") == reasons.IMMUTABLE_FIELD
+    assert await running.gate(await _rename(running, "1.1.0", {}), "Binding") == "ImmutableField"
     fixed = await _rename(running, "1.1.1", {}, replace=DB)
     assert (await running.phase(fixed), running.cluster.deleted[0]) == ("Succeeded", ORPHANED)
 

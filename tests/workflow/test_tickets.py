@@ -47,7 +47,7 @@ async def test_a_release_starts_only_after_a_reading_that_the_operator_asked_for
     connector = await waiting_for_ticket(fake)
     assert await fake.gate("p", "Ticket") == reasons.TICKET_MISSING
     await connector.open()
-    assert await fake.gate("p", "Ticket") == reasons.TICKET_NOT_APPROVED
+    assert await fake.gate("p", "Ticket") == "TicketNotApproved"
     await connector.read(**READY)
     assert "readingRequestedAt" not in connector.status["changeSystem"], "the approvals are still missing"
     await connector.relay()
@@ -81,12 +81,12 @@ async def test_what_the_ticket_says_closes_the_gate_until_it_is_corrected(fake: 
     fine = READY | {"onHold": False, "plannedStart": PAST, "plannedEnd": "2027-01-01T00:00:00Z"}
     for reading, reason in (
         ({"onHold": True}, reasons.TICKET_ON_HOLD),
-        ({"stage": "Canceled"}, reasons.TICKET_CANCELED),
-        ({"stage": "Unknown"}, reasons.TICKET_STATE_UNKNOWN),
-        ({"stage": "Done"}, reasons.TICKET_CLOSED),
-        ({"stage": "Open"}, reasons.TICKET_NOT_READY),
-        ({"approval": "Pending"}, reasons.TICKET_NOT_APPROVED),
-        ({"plannedEnd": "2026-12-01T09:00:00Z"}, reasons.TICKET_DATES_INVALID),
+        ({"stage": "Canceled"}, "TicketCanceled"),
+        ({"stage": "Unknown"}, "TicketStateUnknown"),
+        ({"stage": "Done"}, "TicketClosed"),
+        ({"stage": "Open"}, "TicketNotReady"),
+        ({"approval": "Pending"}, "TicketNotApproved"),
+        ({"plannedEnd": "2026-12-01T09:00:00Z"}, "TicketDatesInvalid"),
         ({"plannedStart": FUTURE}, reasons.TICKET_NOT_DUE),
     ):
         connector.note_answer()
@@ -104,7 +104,7 @@ async def test_what_the_ticket_says_closes_the_gate_until_it_is_corrected(fake: 
 async def test_a_scheduled_change_needs_dates_in_its_ticket(fake: FakeWorld) -> None:
     connector = await waiting_for_ticket(fake, schedule={"start": PAST, "end": FUTURE})
     await connector.approve()
-    assert await fake.gate("p", "Ticket") == reasons.TICKET_DATES_INVALID
+    assert await fake.gate("p", "Ticket") == "TicketDatesInvalid"
 
 
 @pytest.mark.parametrize(
@@ -374,7 +374,7 @@ async def test_lockflight_plan_agrees_about_the_ticket(fake: FakeWorld) -> None:
     connector = await waiting_for_ticket(fake)
     assert await told() == reasons.TICKET_MISSING
     await connector.open()
-    assert await told() == reasons.TICKET_NOT_APPROVED
+    assert await told() == "TicketNotApproved"
     await connector.read(**READY, plannedStart=FUTURE)
     assert await told() == reasons.TICKET_NOT_DUE
 

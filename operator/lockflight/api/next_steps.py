@@ -1,11 +1,13 @@
 """What has to happen next so that a release, a promotion, or a change goes on. It is advice: no gate reads it."""
 
+import re
 from enum import StrEnum
 from typing import Annotated, Final
 
 from pydantic import Field
 
 from lockflight.api.common import Meta, ObjectName, Schema, Time
+from lockflight.api.reasons import SHARED, Awaits, Reason
 
 MAX_STEPS: Final = 8
 MAX_BARRED: Final = 16
@@ -125,3 +127,28 @@ class NextStep(Schema):
 
 
 NextSteps = Annotated[tuple[NextStep, ...], Field(max_length=MAX_STEPS)]
+
+
+class Meaning(Schema):
+    """What a reason means for the board and the pages. Absent for the reasons that they know by name."""
+
+    words: Annotated[str, Field(max_length=64)] = Field(description="The problem in a few words.")
+    awaits: Awaits = Field(description="What the promotion waits for.")
+    detail: Annotated[str, Field(max_length=64)] | None = Field(
+        None, description="Other words, with places for the time, the evidence, or the approvals."
+    )
+
+    @classmethod
+    def to_store(cls, reason: str) -> Meaning | None:
+        """The meaning of a gate's own reason, because those who read a status do not import the gates."""
+        if not isinstance(reason, Reason) or reason in SHARED:
+            return None
+        return cls(words=reason.words, awaits=reason.awaits, detail=reason.detail)
+
+
+def meaning_of(reason: str, stored: Meaning | None = None) -> Reason:
+    """The reason with its meaning. One that another version has stored without a meaning is spelled out."""
+    if stored is not None:
+        return Reason(reason, stored.words, stored.awaits, stored.detail)
+    known = reason if isinstance(reason, Reason) else SHARED.get(reason)
+    return known or Reason(reason, re.sub(r"\B(?=[A-Z])", " ", reason).capitalize(), Awaits.PEOPLE)

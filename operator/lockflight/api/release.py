@@ -49,7 +49,7 @@ from lockflight.api.evidence import MOST_WORDS, Evidence, EvidenceWord
 from lockflight.api.failures import MAX_EARLIER_FAILURES, EvidenceFailure
 from lockflight.api.health import Interruptions
 from lockflight.api.neighbors import Neighbors
-from lockflight.api.next_steps import NEXT_STEPS, NextSteps
+from lockflight.api.next_steps import NEXT_STEPS, Meaning, NextSteps
 from lockflight.api.rejections import SignOffRejections
 from lockflight.api.removals import MAX_DELETE_DATA, DataObjectName
 from lockflight.api.replacing import MAX_REPLACED, NEVER_REPLACED, KindAndName
@@ -698,6 +698,7 @@ class Refusal(Schema):
     environment: ObjectName = Field(description="Environment that refused the release.")
     gate: Annotated[str, Field(max_length=32)] = Field(description="Gate that refused it.")
     reason: Annotated[str, Field(max_length=64)] = Field(description="The gate's reason, such as NotTagged.")
+    meaning: Meaning | None = None
     message: Annotated[str, Field(max_length=1024)] = Field(description="The problem, as the gate reported it.")
     at: Time = Field(description="When the promotion was due.")
 

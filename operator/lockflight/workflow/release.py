@@ -13,6 +13,7 @@ from lockflight.api.auditrecord import AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import API_VERSION, Reason, Tier, condition, find, merge, shortened
 from lockflight.api.environment import Environment
+from lockflight.api.next_steps import Meaning
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import (
     MAX_REFUSALS,
@@ -510,7 +511,8 @@ def _with_refusals(
         found = content_refusal(release, environments[name], effective_environments[name], now)
         if found is not None and name in not_entered:
             reason, message = found.verdict.reason, found.verdict.with_command[:_MAX_REFUSAL_MESSAGE]
-            refusals.append(Refusal(environment=name, gate=found.gate, reason=reason, message=message, at=now))
+            refusal = Refusal(environment=name, gate=found.gate, reason=reason, message=message, at=now)
+            refusals.append(refusal.with_fields(meaning=Meaning.to_store(reason)))
     # One that does not fit gets its promotion, which is rejected.
     return release.status.with_fields(refusals=tuple(refusals[:MAX_REFUSALS]) or None)
 

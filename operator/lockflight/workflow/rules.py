@@ -498,6 +498,7 @@ async def reconcile_delegation(deps: Deps, delegation: Delegation) -> datetime |
     now, generation, spec = deps.clock.now(), delegation.metadata.generation, delegation.spec
     creator = delegation.metadata.creator
     phase = _delegation_phase(delegation, now)
+    reason: str
     if not is_certainly(creator or "", spec.from_, deps.options.persons):
         ready, reason = False, reasons.CREATOR_UNKNOWN
         message = f"spec.from is {spec.from_}, but it was created by {creator or 'an unknown user'}: it has no effect"

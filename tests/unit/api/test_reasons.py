@@ -1,7 +1,8 @@
-"""Reasons of gates, conditions and events are constants of api/reasons.py: people search for them there."""
+"""Reasons of gates, conditions and events are constants, of api/reasons.py or of the one gate that gives them."""
 
 import ast
 import re
+from collections import Counter
 from collections.abc import Iterator
 
 import pytest
@@ -9,12 +10,14 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.promotion import Phase
 from tests.documents import ROOT
+from tests.gates import OWN_REASONS
 
 SOURCES = ROOT / "operator" / "lockflight"
 EXEMPT = {"admission", "demo"}
 """Admission policies respond with reasons of the API server, such as Forbidden."""
 CAMEL_CASE = re.compile(r"[A-Z][a-z]+([A-Z][a-z]*)*")
 DEFINED = {name: value for name, value in vars(reasons).items() if name.isupper() and isinstance(value, str)}
+DEFINED |= dict(OWN_REASONS)
 AMBIGUOUS = {"NotApplicable", *Phase}
 """Also a result of evidence, and the phases of promotions."""
 UNMISTAKABLE = {value for value in DEFINED.values() if re.search("[a-z][A-Z]", value)} - AMBIGUOUS
@@ -70,16 +73,23 @@ def literal_reasons() -> Iterator[str]:
     positions = reason_positions(trees)
     for path, tree in trees.items():
         suspects = {id(part) for value in reason_expressions(tree, positions) for part in ast.walk(value)}
+        calls = (node for node in tree if isinstance(node, ast.Call) and getattr(node.func, "id", "") == "Reason")
+        declared = {id(call.args[0]) for call in calls if path.startswith("policy/gates/")}
         for node in tree:
-            if not isinstance(node, ast.Constant) or not isinstance(node.value, str):
+            if id(node) in declared or not isinstance(node, ast.Constant) or not isinstance(node.value, str):
                 continue
             is_reason = id(node) in suspects and CAMEL_CASE.fullmatch(node.value)
             if is_reason or (node.value in UNMISTAKABLE and not path.startswith(("api/", "formats/spellings.py"))):
                 yield f"{path}:{node.lineno}: {node.value}"
 
 
-def test_reasons_are_written_only_in_the_reasons_module() -> None:
-    assert sorted(literal_reasons()) == [], "define it in operator/lockflight/api/reasons.py and use the constant"
+def test_reasons_are_written_only_where_they_are_declared() -> None:
+    assert sorted(literal_reasons()) == [], "declare it in api/reasons.py or its gate's file, and use the constant"
+
+
+def test_each_reason_is_declared_once() -> None:
+    names = [*(name for name in vars(reasons) if name.isupper()), *(name for name, _ in OWN_REASONS)]
+    assert [name for name, count in Counter(names).items() if count > 1] == []
 
 
 @pytest.mark.parametrize("name", DEFINED)

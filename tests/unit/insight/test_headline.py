@@ -9,8 +9,9 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Promotion
-from lockflight.insight.views.headline import BY_REASON, Headline, Tone, headline
+from lockflight.insight.views.headline import Headline, Tone, headline
 from tests.documents import ROOT
+from tests.gates import OWN_REASONS
 from tests.unit.web.bank import NOW, at, change, promotion
 
 BERLIN = ZoneInfo("Europe/Berlin")
@@ -27,14 +28,15 @@ def said(phase: str, *changes: dict[str, Any], **status: Any) -> Headline:
 
 def test_every_reason_of_a_closed_gate_has_a_short_text() -> None:
     # test_gate_pages.py holds that these pages have every reason that the gates give.
-    pages = "".join(page.read_text(encoding="utf-8") for page in (ROOT / "docs" / "gates").glob("*.md"))
+    pages = "".join(page.read_text().partition("## Reasons")[2] for page in (ROOT / "docs" / "gates").glob("*.md"))
     rows = re.findall(r"^\| `(\w+)` \| (?!Passed |NotApplicable )", pages, re.MULTILINE)
-    documented = set(rows) & {value for name, value in vars(reasons).items() if name.isupper()}
-    assert len(documented) > 100
-    assert documented - BY_REASON.keys() == set()
-    assert [each.text for each in BY_REASON.values() if len(each.text) > 27] == []
+    declared = [*reasons.SHARED.values(), *(reason for _, reason in OWN_REASONS)]
+    assert len(set(rows)) > 100
+    assert set(rows) - set(declared) == set()
+    assert [each for each in declared if not 0 < len(each.words) <= 27] == []
 
 
+TOO_NEW = {"words": "Not ripe", "awaits": "Time", "detail": "Ripe {on} {time}"}
 APPROVALS = gate("ChangeControl", "ApprovalsMissing")
 TRAIN = gate("Cadence", "TrainNotDue", retryAt=at(29))
 FREEZE = gate("Freeze", "FreezeActive", retryAt="2027-01-05T23:00:00Z")
@@ -56,7 +58,10 @@ FREEZE = gate("Freeze", "FreezeActive", retryAt="2027-01-05T23:00:00Z")
         ([gate("Evidence", "EvidenceMissing")], "Needs evidence"),
         ([gate("Evidence", "EvidenceMissing", evidence=["unit-tests"])], "Needs unit-tests"),
         ([gate("Evidence", "EvidenceUnsigned", evidence=["sbom", "scan", "lint"])], "Needs signed sbom and 2 more"),
-        ([gate("Future", "OfANewerVersion")], "Gate Future closed"),
+        ([gate("Binding", "NamespaceMissing")], "Namespace missing"),
+        ([gate("Age", "TooNew", retryAt=at(29), meaning=TOO_NEW), TRAIN], "Ripe on Dec 30"),
+        ([gate("Age", "TooNew", meaning=TOO_NEW)], "Not ripe"),
+        ([gate("Age", "TooNew", meaning=TOO_NEW), APPROVALS], "Needs approval"),
     ],
 )
 def test_a_waiting_promotion_names_the_gate_that_matters_most(gates: list[dict[str, Any]], text: str) -> None:
@@ -93,6 +98,9 @@ WAVES = [{"cluster": name, "state": state, "planDigest": f"sha256:{'0' * 64}"}
         ("Waiting", {"conditions": ended("DeploymentQueued")}, "Queued"),
         ("RolledBack", {"verification": [{"name": "smoke", "state": "Failed"}]}, "Test failed, rolled back"),
         ("Rejected", {"conditions": ended("SignOffRejected")}, "Sign-off rejected"),
+        ("Rejected", {"conditions": ended("TooNew"), "gates": [gate("Age", "TooNew", meaning=TOO_NEW)]}, "Not ripe"),
+        ("Rejected", {"conditions": ended("VersionReused"), "gates": [gate("Version", "VersionReused")]},
+         "Version reused"),
         ("Expired", {}, "Expired"),
     ],
 )  # fmt: skip

@@ -271,7 +271,7 @@ LATE = owing(debt(REVIEW, due=-1), name="chg-76")
 
 def test_an_overdue_debt_closes_the_gate_for_other_changes() -> None:
     found = verdict(reasons.REVIEW_DEBT, world(changes_with_debts=(LATE,)))
-    assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.DEBT_OVERDUE)
+    assert (found.outcome, found.reason) == (Outcome.WAITING, "DebtOverdue")
     assert found.message.startswith("change chg-76 still owes Review (overdue since 2026-12-01 11:00Z)")
     assert "lockflight -n payments change review chg-76 --role cab" in found.with_command
 

@@ -93,7 +93,7 @@ def test_a_denial_rejects_and_missed_deadlines_expire(verdicts: dict[str, Verdic
     [
         ({"Soak": shut(reasons.SOAKING)}, Phase.WAITING, reasons.SOAKING),
         ({"Freeze": shut(reasons.FREEZE_ACTIVE)}, Phase.ON_HOLD, reasons.FREEZE_ACTIVE),
-        ({"Freeze": shut(reasons.FREEZE_INVALID)}, Phase.ON_HOLD, reasons.FREEZE_INVALID),
+        ({"Freeze": shut("FreezeInvalid")}, Phase.ON_HOLD, "FreezeInvalid"),
         ({"Hold": shut(reasons.RELEASE_HELD)}, Phase.ON_HOLD, reasons.RELEASE_HELD),
         (
             {"Order": shut(reasons.UPSTREAM_NOT_PASSED), "Freeze": shut(reasons.FREEZE_ACTIVE)},

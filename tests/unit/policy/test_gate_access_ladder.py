@@ -143,7 +143,7 @@ def holds(who: RbacSubject, what: AccessLevel, via: str = "RoleBinding x") -> Ho
 def test_access_above_the_limit_of_the_tier_closes_the_gate(tier: Tier, what: AccessLevel) -> None:
     found = judged(holds(JO, what), tier=tier.value)
     assert found.open == (what.rank <= HIGHEST_LEVEL[tier].rank)
-    assert found.open or (found.outcome, found.reason) == (Outcome.WAITING, reasons.ACCESS_ABOVE_CEILING)
+    assert found.open or (found.outcome, found.reason) == (Outcome.WAITING, "AccessAboveCeiling")
 
 
 def test_the_message_names_subject_level_and_binding() -> None:
@@ -157,7 +157,7 @@ def test_the_message_names_subject_level_and_binding() -> None:
 def test_access_above_upstream_closes_the_gate(before: tuple[Holding, ...], open_: bool) -> None:
     found = judged(holds(JO, VIEW), upstream=before)
     assert found.open is open_
-    assert open_ or found.reason == reasons.ACCESS_ABOVE_UPSTREAM
+    assert open_ or found.reason == "AccessAboveUpstream"
 
 
 OPERATIONS = {"access": [{"level": "Operate", "purpose": "Operations", "subjects": [{"kind": "Group", "name": "sre"}]}]}

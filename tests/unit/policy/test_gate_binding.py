@@ -23,11 +23,11 @@ def test_a_namespace_bound_to_the_environment_opens_the_gate() -> None:
 @pytest.mark.parametrize(
     ("labels", "reason", "said"),
     [
-        ({}, reasons.NAMESPACE_NOT_BOUND, "lacks the label lockflight.dev/stack=payments"),
-        ({STACK_LABEL: "ledger"}, reasons.NAMESPACE_BOUND_ELSEWHERE, "lockflight.dev/stack=ledger instead of payments"),
-        ({ENVIRONMENT_LABEL: "uat"}, reasons.NAMESPACE_BOUND_ELSEWHERE, "lockflight.dev/environment=uat"),
-        ({TIER_LABEL: "UAT"}, reasons.NAMESPACE_BOUND_ELSEWHERE, "lockflight.dev/tier=UAT instead of Production"),
-        ({TIER_LABEL: "Prod"}, reasons.NAMESPACE_BOUND_ELSEWHERE, "lockflight.dev/tier=Prod"),
+        ({}, "NamespaceNotBound", "lacks the label lockflight.dev/stack=payments"),
+        ({STACK_LABEL: "ledger"}, "NamespaceBoundElsewhere", "lockflight.dev/stack=ledger instead of payments"),
+        ({ENVIRONMENT_LABEL: "uat"}, "NamespaceBoundElsewhere", "lockflight.dev/environment=uat"),
+        ({TIER_LABEL: "UAT"}, "NamespaceBoundElsewhere", "lockflight.dev/tier=UAT instead of Production"),
+        ({TIER_LABEL: "Prod"}, "NamespaceBoundElsewhere", "lockflight.dev/tier=Prod"),
     ],
 )
 def test_a_namespace_bound_to_something_else_is_closed(labels: dict[str, str], reason: str, said: str) -> None:
@@ -51,9 +51,9 @@ def test_all_wrong_labels_are_named_at_once() -> None:
 @pytest.mark.parametrize(
     ("given", "reason"),
     [
-        ({"namespace": None}, reasons.NAMESPACE_MISSING),
-        ({"namespace": TargetNamespace("payments-uat", BOUND)}, reasons.NAMESPACE_MISSING),
-        ({"namespace": TargetNamespace("payments-production", BOUND, terminating=True)}, reasons.NAMESPACE_TERMINATING),
+        ({"namespace": None}, "NamespaceMissing"),
+        ({"namespace": TargetNamespace("payments-uat", BOUND)}, "NamespaceMissing"),
+        ({"namespace": TargetNamespace("payments-production", BOUND, terminating=True)}, "NamespaceTerminating"),
         ({"deployer_has_access": False}, reasons.DEPLOYER_LACKS_PERMISSIONS),
         ({"deployer_has_access": None}, reasons.CANNOT_EVALUATE),
         ({"plan": None}, reasons.PLAN_MISSING),
@@ -72,7 +72,7 @@ def test_a_full_environment_takes_no_further_application(others: int, runs: bool
     empty = world().environment
     full = empty.with_fields(status=type(empty.status).model_validate({"targets": rows}))
     found = verdict(reasons.BINDING, world(environment=full))
-    assert found.reason == (reasons.PASSED if is_open else reasons.TOO_MANY_TARGETS)
+    assert found.reason == (reasons.PASSED if is_open else "TooManyTargets")
 
 
 def test_a_misspelled_application_is_considered() -> None:
@@ -95,7 +95,7 @@ MADE_BY_HAND = revision(promotion_uid="", release_digest="", version="")
 )
 def test_a_foreign_helm_release_is_not_overwritten(revisions: tuple[Revision, ...], open_: bool) -> None:
     found = verdict(reasons.BINDING, world(revisions=revisions))
-    assert found.reason == (reasons.PASSED if open_ else reasons.UNMANAGED)
+    assert found.reason == (reasons.PASSED if open_ else "Unmanaged")
     assert open_ or "payments-app in payments-production was not installed by Lockflight" in found.message
 
 
@@ -145,6 +145,6 @@ def test_the_helm_program_deploys_no_plan_that_it_would_not_follow(
 
     s = replace(s, helm_program=True)
     found = verdict(reasons.BINDING, s)
-    assert found.reason == (reasons.HELM_ENGINE_REQUIRED if named else reasons.PASSED)
+    assert found.reason == ("HelmEngineRequired" if named else reasons.PASSED)
     assert (named or "") in found.message
     assert verdict(reasons.BINDING, replace(s, request=Request.of(promotion(action="Rollback")))).open

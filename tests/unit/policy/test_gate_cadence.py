@@ -167,7 +167,7 @@ def test_trains_do_not_apply_without_a_calendar() -> None:
 
 def test_a_missing_calendar_closes_the_gate() -> None:
     found = judge(replace(scene(), calendar=None), PRODUCTION)
-    assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.CALENDAR_MISSING)
+    assert (found.outcome, found.reason) == (Outcome.WAITING, "CalendarMissing")
     assert found.message == (
         "spec.calendarRef: ReleaseCalendar four-weekly does not exist in this stack or the operator's namespace: "
         "create it"

@@ -86,11 +86,11 @@ SUBMITTED = Submission(role="requester", by="sue@example", generation=1)
     [
         ({"type": "Standard"}, Outcome.DENIED, reasons.CHANGE_TYPE_NOT_ALLOWED),
         ({"type": "Emergency"}, Outcome.DENIED, reasons.CHANGE_TYPE_NOT_ALLOWED),
-        ({"release_name": "payments-2.3.1"}, Outcome.DENIED, reasons.CHANGE_FOR_ANOTHER_RELEASE),
-        ({"environments": ["uat"]}, Outcome.WAITING, reasons.CHANGE_FOR_OTHER_ENVIRONMENTS),
-        ({"cancel": {"reason": "no"}}, Outcome.DENIED, reasons.CHANGE_ENDED),
-        ({"phase": ChangePhase.CLOSED}, Outcome.DENIED, reasons.CHANGE_ENDED),
-        ({"phase": ChangePhase.CANCELED}, Outcome.DENIED, reasons.CHANGE_ENDED),
+        ({"release_name": "payments-2.3.1"}, Outcome.DENIED, "ChangeForAnotherRelease"),
+        ({"environments": ["uat"]}, Outcome.WAITING, "ChangeForOtherEnvironments"),
+        ({"cancel": {"reason": "no"}}, Outcome.DENIED, "ChangeEnded"),
+        ({"phase": ChangePhase.CLOSED}, Outcome.DENIED, "ChangeEnded"),
+        ({"phase": ChangePhase.CANCELED}, Outcome.DENIED, "ChangeEnded"),
         ({"phase": ChangePhase.REJECTED}, Outcome.DENIED, reasons.CHANGE_REJECTED),
         ({"phase": ChangePhase.EXPIRED}, Outcome.DENIED, reasons.APPROVAL_EXPIRED),
         ({"creator": None}, Outcome.WAITING, reasons.CREATOR_UNKNOWN),
@@ -290,7 +290,7 @@ def test_a_failed_promotion_can_be_repeated_within_the_allowed_attempts(attempts
     found = verdict(reasons.CHANGE_CONTROL, s)
     assert found.open is open_
     if not open_:
-        assert (found.outcome, found.reason) == (Outcome.DENIED, reasons.ATTEMPTS_EXHAUSTED)
+        assert (found.outcome, found.reason) == (Outcome.DENIED, "AttemptsExhausted")
 
 
 BROUGHT = "uid-payments-2.4.0-production"
@@ -318,7 +318,7 @@ def test_a_change_covers_its_own_rollback() -> None:
 def test_a_later_rollback_needs_its_own_change(given: dict[str, Any], why: str) -> None:
     full = {"phase": ChangePhase.REVIEW, "used_by": (use(BROUGHT, finished=True),), **given}
     found = verdict(reasons.CHANGE_CONTROL, back_out_world(changes=(change(**full),)))
-    assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.BACK_OUT_NOT_COVERED)
+    assert (found.outcome, found.reason) == (Outcome.WAITING, "BackOutNotCovered")
     assert why in found.message
 
 
@@ -337,7 +337,7 @@ def test_a_change_only_covers_a_rollback_to_the_previous_release() -> None:
         ),
     )
     found = verdict(reasons.CHANGE_CONTROL, s)
-    assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.BACK_OUT_NOT_COVERED)
+    assert (found.outcome, found.reason) == (Outcome.WAITING, "BackOutNotCovered")
     assert "the verified release that ran in production before it, which is not payments-2.2.0" in found.message
     assert not verdict(reasons.FREEZE, replace(s, freezes=(freeze(),))).open
 
@@ -375,7 +375,7 @@ def test_a_rollback_that_names_no_change_is_not_rejected_under_that_of_an_earlie
 def test_a_change_that_was_not_used_here_covers_no_rollback() -> None:
     unused = change(phase=ChangePhase.REVIEW, used_by=(use(BROUGHT, environment="uat"),))
     found = verdict(reasons.CHANGE_CONTROL, back_out_world(changes=(unused,)))
-    assert (found.outcome, found.reason) == (Outcome.DENIED, reasons.CHANGE_FOR_ANOTHER_RELEASE)
+    assert (found.outcome, found.reason) == (Outcome.DENIED, "ChangeForAnotherRelease")
 
 
 def test_a_rollback_does_not_extend_the_time_for_rollbacks() -> None:
@@ -385,7 +385,7 @@ def test_a_rollback_does_not_extend_the_time_for_rollbacks() -> None:
     found = verdict(
         reasons.CHANGE_CONTROL, back_out_world(changes=s.changes, other_promotions=(*s.other_promotions, earlier))
     )
-    assert found.reason == reasons.BACK_OUT_NOT_COVERED
+    assert found.reason == "BackOutNotCovered"
 
 
 def test_a_rollback_with_an_approved_change_of_its_own_passes() -> None:
@@ -397,7 +397,7 @@ def test_a_rollback_with_an_approved_change_of_its_own_passes() -> None:
 def test_a_change_that_is_being_deleted_permits_nothing() -> None:
     deleted = change().with_fields(metadata=change().metadata.with_fields(deletion_timestamp=NOW))
     found = verdict(reasons.CHANGE_CONTROL, world(changes=(deleted,)))
-    assert (found.outcome, found.reason) == (Outcome.DENIED, reasons.CHANGE_ENDED)
+    assert (found.outcome, found.reason) == (Outcome.DENIED, "ChangeEnded")
 
 
 def test_approvals_are_not_enough_while_the_risk_is_unknown() -> None:

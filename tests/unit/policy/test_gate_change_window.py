@@ -92,12 +92,12 @@ def test_a_schedule_without_an_open_window_must_be_moved() -> None:
 @pytest.mark.parametrize(
     ("kind", "windows", "schedule", "reason"),
     [
-        ("Normal", (), None, reasons.WINDOW_MISSING),
-        ("Normal", (MORNING,), None, reasons.WINDOW_MISSING),
+        ("Normal", (), None, "WindowMissing"),
+        ("Normal", (MORNING,), None, "WindowMissing"),
         ("Normal", (), SCHEDULE, reasons.PASSED),
         ("Normal", (EVENING,), None, reasons.WINDOW_CLOSED),
-        ("Standard", (), None, reasons.WINDOW_MISSING),
-        ("Standard", (), SCHEDULE, reasons.WINDOW_MISSING),
+        ("Standard", (), None, "WindowMissing"),
+        ("Standard", (), SCHEDULE, "WindowMissing"),
         ("Standard", (MORNING,), None, reasons.PASSED),
         (None, (MORNING,), None, reasons.NO_MATCHING_CHANGE),
     ],
@@ -119,7 +119,7 @@ def test_a_window_can_be_required_without_change_control() -> None:
 @pytest.mark.parametrize("spec", [{"timeZone": "Europe/Atlantis"}, {"sprint": {"start": "2026-02-30"}}])
 def test_an_invalid_calendar_closes_all_windows(spec: dict[str, Any]) -> None:
     found = verdict(reasons.CHANGE_WINDOW, asked("Standard", MORNING, **spec))
-    assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.WINDOW_INVALID)
+    assert (found.outcome, found.reason) == (Outcome.WAITING, "WindowInvalid")
 
 
 def test_an_invalid_window_names_its_field() -> None:
@@ -211,7 +211,7 @@ def test_an_unknown_country_closes_the_gate() -> None:
     wrong = closing(holidays={"country": "XX"})
     with pytest.raises(InvalidTime, match=r"spec\.holidays\.country"):
         critical_freezes(wrong, NOW)
-    assert verdict(reasons.FREEZE, world(calendar=wrong)).reason == reasons.FREEZE_INVALID
+    assert verdict(reasons.FREEZE, world(calendar=wrong)).reason == "FreezeInvalid"
 
 
 def test_a_schedule_is_shown_in_the_time_zone_of_the_calendar() -> None:

@@ -50,7 +50,7 @@ def test_waiting_for_sign_off_blocks_nothing(phase: Phase | None) -> None:
 def test_a_helm_lock_of_others_closes_the_gate() -> None:
     locked = revision(2, status=HelmStatus.PENDING_UPGRADE, promotion_uid="")
     found = verdict(reasons.CONCURRENCY, world(revisions=(revision(), locked)))
-    assert found.reason == reasons.HELM_LOCKED
+    assert found.reason == "HelmLocked"
     assert found.steps[0].command == "helm rollback payments-app --namespace payments-production"
     ours = revision(2, status=HelmStatus.PENDING_UPGRADE, promotion_uid="uid-payments-2.4.0-production")
     assert verdict(reasons.CONCURRENCY, world(revisions=(revision(), ours))).open

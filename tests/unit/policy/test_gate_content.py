@@ -137,7 +137,7 @@ def test_a_changed_chart_is_denied() -> None:
     )
     s = world(release=made.model_copy(update={"status": swapped}), plan=planned("app", "web"))
     found = verdict(reasons.ARTIFACTS, s)
-    assert (found.outcome, found.reason) == (Outcome.DENIED, reasons.CHART_NOT_PINNED)
+    assert (found.outcome, found.reason) == (Outcome.DENIED, "ChartNotPinned")
     assert "web" in found.message
 
 

@@ -31,7 +31,7 @@ def test_production_data_is_only_allowed_in_production_by_default(tier: Tier, gi
     found = verdict(reasons.DATA_POLICY, world(environment=where, release=brings(given)))
     open_ = given is not PRODUCTION or tier is Tier.PRODUCTION
     assert found.open == open_
-    assert found.reason == (reasons.PASSED if open_ else reasons.DATA_CLASS_NOT_ALLOWED)
+    assert found.reason == (reasons.PASSED if open_ else "DataClassNotAllowed")
 
 
 def test_the_message_names_the_declaration_and_the_allowed_classes() -> None:
@@ -108,7 +108,7 @@ def test_allowed_and_unlabeled_objects_pass(text: str | None) -> None:
 
 def test_a_forbidden_label_is_reported_with_object_and_reference() -> None:
     found = works_with({SECRET: "Production"})
-    assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.DATA_LABEL_NOT_ALLOWED)
+    assert (found.outcome, found.reason) == (Outcome.WAITING, "DataLabelNotAllowed")
     assert found.message.startswith(
         f"Secret ledger-dump ({VIA}) is labeled Production, but uat allows Synthetic, Anonymized:"
     )
@@ -117,17 +117,17 @@ def test_a_forbidden_label_is_reported_with_object_and_reference() -> None:
 
 @pytest.mark.parametrize("text", ["production", "Public", ""])
 def test_an_unknown_data_class_closes_the_gate(text: str) -> None:
-    assert works_with({SECRET: text}).reason == reasons.DATA_LABEL_UNKNOWN
-    assert works_with({}, brought=text).reason == reasons.DATA_LABEL_UNKNOWN
+    assert works_with({SECRET: text}).reason == "DataLabelUnknown"
+    assert works_with({}, brought=text).reason == "DataLabelUnknown"
 
 
 def test_a_chart_with_forbidden_data_closes_the_gate() -> None:
-    assert works_with({}, brought="Production").reason == reasons.DATA_LABEL_NOT_ALLOWED
+    assert works_with({}, brought="Production").reason == "DataLabelNotAllowed"
 
 
 def test_a_chart_cannot_change_the_class_of_existing_data() -> None:
     found = works_with({SECRET: "Production"}, brought="Synthetic")
-    assert found.reason == reasons.DATA_LABEL_CONTRADICTS
+    assert found.reason == "DataLabelContradicts"
     assert "is labeled Production in the target, but Synthetic in the chart" in found.message
 
 
@@ -135,17 +135,17 @@ def test_a_chart_cannot_change_the_class_of_existing_data() -> None:
 def test_a_label_that_contradicts_the_declaration_is_refused(name: str) -> None:
     declares = release(components=[component(data=[{"name": name, "class": "Synthetic"}])])
     found = works_with({SECRET: "Anonymized"}, release=declares)
-    assert found.reason == reasons.DATA_LABEL_CONTRADICTS
+    assert found.reason == "DataLabelContradicts"
     assert f"is labeled Anonymized, but component app declares data[{name}] as Synthetic" in found.message
     assert works_with({SECRET: "Synthetic"}, release=declares).outcome is Outcome.PASSED
 
 
 def test_data_cannot_exceed_the_label_of_its_namespace() -> None:
-    assert works_with({}, space="Production").reason == reasons.DATA_LABEL_NOT_ALLOWED
-    assert works_with({}, space="secret").reason == reasons.DATA_LABEL_UNKNOWN
+    assert works_with({}, space="Production").reason == "DataLabelNotAllowed"
+    assert works_with({}, space="secret").reason == "DataLabelUnknown"
     assert works_with({SECRET: "Synthetic"}, space="Anonymized").outcome is Outcome.PASSED
-    assert works_with({SECRET: "Anonymized"}, space="Synthetic").reason == reasons.DATA_LABEL_CONTRADICTS
-    assert works_with({}, space="Synthetic", release=brings(ANONYMIZED)).reason == reasons.DATA_LABEL_CONTRADICTS
+    assert works_with({SECRET: "Anonymized"}, space="Synthetic").reason == "DataLabelContradicts"
+    assert works_with({}, space="Synthetic", release=brings(ANONYMIZED)).reason == "DataLabelContradicts"
 
 
 @pytest.mark.parametrize(

@@ -98,7 +98,7 @@ def test_overlapping_freezes_are_all_named() -> None:
 )
 def test_an_invalid_freeze_blocks_selected_targets(spec: dict[str, Any]) -> None:
     found = verdict(reasons.FREEZE, world(freezes=(freeze(**spec),)))
-    assert (found.outcome, found.reason, found.retry_at) == (Outcome.WAITING, reasons.FREEZE_INVALID, None)
+    assert (found.outcome, found.reason, found.retry_at) == (Outcome.WAITING, "FreezeInvalid", None)
     assert "year-end" in found.message
     elsewhere = freeze(environments={"tiers": ["UAT"]}, **spec)
     assert verdict(reasons.FREEZE, world(freezes=(elsewhere,))).open
@@ -200,7 +200,7 @@ def test_consecutive_freezes_are_announced_with_their_common_end() -> None:
 )
 def test_an_invalid_recurrence_blocks_selected_targets(recurrence: dict[str, str]) -> None:
     found = verdict(reasons.FREEZE, world(freezes=(freeze(end=None, recurrence=recurrence),)))
-    assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.FREEZE_INVALID)
+    assert (found.outcome, found.reason) == (Outcome.WAITING, "FreezeInvalid")
     assert "spec.recurrence." in found.message
 
 

@@ -78,9 +78,9 @@ ALSO = {
 }
 """Modules and functions in which reasons of a gate are found besides its own."""
 CHOSEN_ELSEWHERE = {
-    reasons.SOAK: {(reasons.CRASHING_UPSTREAM, "Waiting")},
-    reasons.SOURCE: {(reasons.NOT_ON_BRANCH, "Waiting"), (reasons.TAG_NOT_CONFIRMED, "Waiting")},
-    reasons.EVIDENCE: {(reasons.HISTORY_DIVERGED, "Waiting"), (reasons.REVIEW_MISSING, "Waiting")},
+    reasons.SOAK: {("CrashingUpstream", "Waiting")},
+    reasons.SOURCE: {("NotOnBranch", "Waiting"), ("TagNotConfirmed", "Waiting")},
+    reasons.EVIDENCE: {("HistoryDiverged", "Waiting"), (reasons.REVIEW_MISSING, "Waiting")},
     reasons.BINDING: {(reason, "Waiting") for reason in reasons.LOST_VALUES},
     reasons.VERSION: {
         (reasons.FIX_NOT_INCLUDED, "Waiting"),
@@ -102,6 +102,7 @@ def page(gate: str) -> set[tuple[str, str]]:
 
 def said(code: ModuleType | Callable[..., object]) -> Iterator[tuple[str, str]]:
     """(reason, outcome) as the code says: constants given to passed(), waiting() and denied(), and final problems."""
+    names = vars(inspect.getmodule(code))
     for call in ast.walk(ast.parse(inspect.getsource(code))):
         if not isinstance(call, ast.Call) or not isinstance(call.func, ast.Name):
             continue
@@ -112,6 +113,8 @@ def said(code: ModuleType | Callable[..., object]) -> Iterator[tuple[str, str]]:
             for node in ast.walk(argument):
                 if isinstance(node, ast.Attribute) and isinstance(node.value, ast.Name) and node.value.id == "reasons":
                     yield getattr(reasons, node.attr), str(outcome)
+                elif isinstance(node, ast.Name) and isinstance(own := names.get(node.id), reasons.Reason):
+                    yield own, str(outcome)
 
 
 def given(gate: str) -> set[tuple[str, str]]:

@@ -64,7 +64,7 @@ def test_manual_strategies_need_steps() -> None:
     asked = change()
     bare = RollbackPlan.model_construct(strategy=Strategy.MANUAL, steps=(), until=None)
     asked = asked.model_copy(update={"spec": asked.spec.model_copy(update={"rollback_plan": bare})})
-    assert verdict(reasons.ROLLBACK_PLAN, world(changes=(asked,))).reason == reasons.STEPS_MISSING
+    assert verdict(reasons.ROLLBACK_PLAN, world(changes=(asked,))).reason == "StepsMissing"
 
 
 @pytest.mark.parametrize(

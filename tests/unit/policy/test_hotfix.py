@@ -252,7 +252,7 @@ def test_below_production_a_hotfix_replaces_a_higher_version() -> None:
     higher = (revision(version="2.4.0"),)
     assert verdict(reasons.VERSION, entering(revisions=higher)).open
     found = verdict(reasons.VERSION, entering(revisions=higher, route_changes=()))
-    assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.NOT_A_HOTFIX)
+    assert (found.outcome, found.reason) == (Outcome.WAITING, "NotAHotfix")
 
 
 @pytest.mark.parametrize(

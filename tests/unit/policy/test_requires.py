@@ -67,10 +67,10 @@ def beside_ledger(needs: bool = True, **given: Any) -> Snapshot:
 
 
 CLOSED: tuple[tuple[str, dict[str, Any]], ...] = (
-    (reasons.REQUIREMENT_MISSING, {"release": None}),
-    (reasons.REQUIREMENT_NOT_MET, {"release": ledger("1.1.0")}),
-    (reasons.REQUIREMENT_NOT_MET, {"release": ledger("2.0.0-rc.1")}),
-    (reasons.REQUIREMENT_NOT_VERIFIED, {"verified": False}),
+    ("RequirementMissing", {"release": None}),
+    ("RequirementNotMet", {"release": ledger("1.1.0")}),
+    ("RequirementNotMet", {"release": ledger("2.0.0-rc.1")}),
+    ("RequirementNotVerified", {"verified": False}),
     (reasons.REQUIREMENT_CHANGING, {"executing_promotion": "ledger-1.4.0-production"}),
     (reasons.CANNOT_EVALUATE, {"release": None, "problem": "Helm's storage cannot be read"}),
     (reasons.BREAKS_DEPENDENT, {"release": ledger(requires=[{"application": "payments", "version": "<2"}])}),

@@ -43,7 +43,7 @@ def judged(found: Signature | None, where: Any = SIGNED) -> Verdict:
 
 def test_evidence_that_could_not_be_checked_is_not_called_unsigned() -> None:
     said = judged(UntrustedSignature("needs the verifier", is_error=True))
-    assert (said.outcome, said.reason) == (Outcome.WAITING, reasons.EVIDENCE_UNVERIFIED)
+    assert (said.outcome, said.reason) == (Outcome.WAITING, "EvidenceUnverified")
     assert said.message == f"evidence {KIND} does not count yet: {KIND}: ci needs the verifier"
     assert said.retry_at is not None
 

@@ -2016,6 +2016,38 @@ spec:
                       description: Gate that refused it.
                       maxLength: 32
                       type: string
+                    meaning:
+                      description: What a reason means for the board and the pages.
+                        Absent for the reasons that they know by name.
+                      properties:
+                        awaits:
+                          description: What the promotion waits for.
+                          enum:
+                          - Connection
+                          - Hold
+                          - Freeze
+                          - Drift
+                          - Repair
+                          - People
+                          - Upstream
+                          - Approval
+                          - Time
+                          - OtherGate
+                          - Nothing
+                          type: string
+                        detail:
+                          description: Other words, with places for the time, the
+                            evidence, or the approvals.
+                          maxLength: 64
+                          type: string
+                        words:
+                          description: The problem in a few words.
+                          maxLength: 64
+                          type: string
+                      required:
+                      - words
+                      - awaits
+                      type: object
                     message:
                       description: The problem, as the gate reported it.
                       maxLength: 1024

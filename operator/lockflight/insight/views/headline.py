@@ -1,18 +1,20 @@
 """What a promotion is waiting for, or how it ended, in a few words. Made from reasons and data, never from messages."""
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+import re
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta, tzinfo
 from enum import StrEnum
 from typing import Final
 
-from lockflight.api import reasons
 from lockflight.api.analysis import AnalysisState
 from lockflight.api.canaries import CanaryState
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import RoleCount, find
-from lockflight.api.next_steps import StepAction
+from lockflight.api.next_steps import Meaning, StepAction, meaning_of
 from lockflight.api.promotion import Action, GateStatus, Outcome, Phase, Promotion, SignOff
+from lockflight.api.reasons import SHARED, SUCCEEDED, Awaits
+from lockflight.api.release import Refusal
 from lockflight.insight.views.next_steps import role_name
 from lockflight.policy.environments.fates import Fate, Fates, State
 from lockflight.policy.terms.verdicts import NamedVerdict
@@ -44,299 +46,26 @@ class Headline:
     tone: Tone
 
 
-_SHOWN_FIRST: Final = (reasons.BINDING, reasons.RULES, reasons.ORDER)
-_BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
-    Tone.UNREACHABLE: {
-        reasons.CLUSTER_NOT_READY: "Cluster unreachable",
-        reasons.REGISTRY_UNREACHABLE: "Registry unreachable",
-        reasons.CHANGE_SYSTEM_UNAVAILABLE: "Change system unavailable",
-    },
-    Tone.DRIFT: {reasons.DRIFT_DETECTED: "Blocked by drift", reasons.DRIFT_CHANGED: "Drift has changed"},
-    Tone.HELD: {
-        reasons.RELEASE_HELD: "Release on hold",
-        reasons.REPLACEMENT_REQUESTED: "Stopped by its late fix",
-        reasons.CHANGE_HELD: "Change on hold",
-        reasons.TRAIN_HELD: "Train on hold",
-        reasons.POSTPONEMENT_PENDING: "Train may be postponed",
-        reasons.DROPPED_FROM_TRAIN: "Dropped from its train",
-        reasons.TICKET_ON_HOLD: "Ticket on hold",
-        reasons.ENVIRONMENT_HELD: "Environment on hold",
-        reasons.APPLICATION_HELD: "Application on hold",
-        reasons.HOLD_UNPLACED: "A hold has a wrong name",
-    },
-    Tone.FROZEN: {reasons.FREEZE_ACTIVE: "Frozen until lifted", reasons.FREEZE_STARTS_TOO_SOON: "Freeze begins soon"},
-    Tone.TIME: {
-        reasons.PLAN_MISSING: "Being planned",
-        reasons.SECRETS_NOT_READ: "Not passed upstream",
-        reasons.UPSTREAM_NOT_PASSED: "Not passed upstream",
-        reasons.VALUES_NOT_UPSTREAM: "Values not passed upstream",
-        reasons.SOAKING: "Soaking",
-        reasons.SOAK_NOT_MEASURED: "Soak is not measured",
-        reasons.DEPENDENT_GOES_FIRST: "Waits for another rollback",
-        reasons.REQUIREMENT_CHANGING: "Dependency is deploying",
-        reasons.TRAIN_NOT_DUE: "Waits for its train",
-        reasons.TRAIN_MISSED: "Takes the next train",
-        reasons.LEAD_TIME_NOT_MET: "Waits for lead time",
-        reasons.WINDOW_CLOSED: "Change window closed",
-        reasons.WINDOW_TOO_SHORT: "Window too short",
-        reasons.SCHEDULE_NOT_STARTED: "Scheduled",
-        reasons.TARGET_BUSY: "Queued",
-        reasons.QUEUED_BEHIND_PROMOTION: "Queued",
-        reasons.INCIDENT_GOES_FIRST: "Waits for an incident",
-        reasons.TEST_IN_PROGRESS: "Waits for another test",
-        reasons.WOULD_DISPLACE: "Would displace a newer one",
-        reasons.DEPLOYMENT_QUEUED: "Queued",
-        reasons.PAUSE_BETWEEN_CLUSTERS: "Pause between clusters",
-        reasons.MEASURING: "Last measurements",
-        reasons.SELF_TEST_PENDING: "Operator is starting",
-        reasons.TICKET_MISSING: "Waits for its ticket",
-        reasons.TICKET_NOT_DUE: "Ticket is planned later",
-        reasons.TICKET_READING_DUE: "Ticket is being read",
-        reasons.SIGNATURES_NOT_READ: "Signatures are being read",
-        reasons.SOURCE_NOT_READ: "Waits for the Git server",
-        reasons.REVIEWS_NOT_READ: "Reviews are being read",
-    },
-    Tone.PEOPLE: {
-        reasons.RULE_APPROVALS_MISSING: "Rules need approval",
-        reasons.UPSTREAM_RESULT_WITHDRAWN: "Upstream result withdrawn",
-        reasons.NOT_RUNNING_UPSTREAM: "Not running upstream",
-        reasons.EVIDENCE_MISSING: "Needs evidence",
-        reasons.EVIDENCE_UNSIGNED: "Needs signed evidence",
-        reasons.EVIDENCE_UNVERIFIED: "Evidence not verified",
-        reasons.SIGNATURE_MISSING: "Needs a signature",
-        reasons.PROVENANCE_MISSING: "Needs provenance",
-        reasons.SBOM_MISSING: "Needs an SBOM",
-        reasons.NO_MATCHING_RULE: "No rule for an artifact",
-        reasons.SIGNER_NOT_TRUSTED: "Signer not trusted",
-        reasons.SCAN_MISSING: "Needs a scan",
-        reasons.SCAN_OUTDATED: "Needs a new scan",
-        reasons.REVIEW_MISSING: "Code not reviewed",
-        reasons.STARTING_COMMIT_MISSING: "Needs a starting commit",
-        reasons.HISTORY_DIVERGED: "History has diverged",
-        reasons.NOT_ON_BRANCH: "Commit not on its branch",
-        reasons.TAG_NOT_CONFIRMED: "Tag not confirmed",
-        reasons.NOT_A_HOTFIX: "Hotfix not confirmed",
-        reasons.ROUTE_NOT_PERMITTED: "Change not approved",
-        reasons.CANDIDATE_REPLACED: "Replaced",
-        reasons.REQUIREMENT_MISSING: "Dependency missing",
-        reasons.REQUIREMENT_NOT_MET: "Wrong dependency version",
-        reasons.REQUIREMENT_NOT_VERIFIED: "Dependency not verified",
-        reasons.COMPANION_NOT_READY: "Waits for its group",
-        reasons.COMPANION_GOES_FIRST: "Waits for its turn",
-        reasons.COMPANION_FAILED: "Failure in its group",
-        reasons.COMPANIONS_WITHOUT_ORDER: "Group lacks a dependency",
-        reasons.BREAKS_DEPENDENT: "Would break a dependent",
-        reasons.REQUIRED_BY_DEPENDENT: "Others still need it",
-        reasons.WINDOW_MISSING: "Needs a change window",
-        reasons.BACK_OUT_NOT_COVERED: "Rollback needs a change",
-        reasons.NO_MATCHING_CHANGE: "Needs a change",
-        reasons.CHANGE_MISSING: "Change not found",
-        reasons.AMBIGUOUS_CHANGE: "Several changes match",
-        reasons.CHANGE_FOR_OTHER_ENVIRONMENTS: "Not covered by its change",
-        reasons.SEVERITY_NOT_ALLOWED: "Severity too low",
-        reasons.INCIDENT_IN_FUTURE: "Incident time is wrong",
-        reasons.NOT_SUBMITTED: "Change not submitted",
-        reasons.PLAN_CHANGED: "Plan has changed",
-        reasons.APPROVALS_MISSING: "Needs approval",
-        reasons.HELM_ENGINE_REQUIRED: "Needs the Helm engine",
-        reasons.CONDITION_UNMET: "Condition not confirmed",
-        reasons.CHANGE_DEFERRED: "Question not answered",
-        reasons.OTHER_CHANGE_HELD: "Held in another change",
-        reasons.FIX_NOT_INCLUDED: "Would undo a fix",
-        reasons.ROLLBACK_UNSEEN: "Approve anew after rollback",
-        reasons.STANDARD_CHANGE_MISSING: "Standard change not found",
-        reasons.CATALOG_APPROVALS_MISSING: "Pattern needs approval",
-        reasons.CATALOG_REJECTED: "Pattern rejected",
-        reasons.STANDARD_CHANGE_EXPIRED: "Standard change expired",
-        reasons.STANDARD_CHANGE_SUSPENDED: "Standard change suspended",
-        reasons.PATTERN_EXCEEDED: "Needs a normal change",
-        reasons.NO_RUNNING_RELEASE: "Needs a normal change",
-        reasons.RUNNING_CHART_UNAVAILABLE: "Running chart unavailable",
-        reasons.ASSESSMENT_MISSING: "Needs a risk assessment",
-        reasons.SECURITY_IMPACT_MISSING: "Needs security impact",
-        reasons.NO_ROLLBACK_PLAN: "Needs a rollback plan",
-        reasons.STEPS_MISSING: "Needs rollback steps",
-        reasons.FIRST_DEPLOYMENT: "Rollback plan does not fit",
-        reasons.NOT_FIRST_DEPLOYMENT: "Rollback plan does not fit",
-        reasons.NOT_A_ROLLBACK: "Higher version, no rollback",
-        reasons.NO_ROLLBACK_TARGET: "Nothing to roll back to",
-        reasons.IRREVERSIBLE: "Cannot be rolled back",
-        reasons.DEBT_OVERDUE: "Follow-up overdue",
-        reasons.TICKET_NOT_APPROVED: "Ticket needs approval",
-        reasons.TICKET_NOT_READY: "Ticket is not ready",
-        reasons.TICKET_DATES_INVALID: "Ticket needs new dates",
-    },
-    Tone.BAD: {
-        reasons.CANNOT_EVALUATE: "Cannot be evaluated",
-        reasons.RELEASE_MISSING: "Release not found",
-        reasons.ENVIRONMENT_MISSING: "Environment not found",
-        reasons.CLUSTER_MISSING: "Cluster not found",
-        reasons.CLUSTER_NOT_LISTED: "Cluster no longer listed",
-        reasons.STEPS_IN_SEVERAL_CLUSTERS: "Step needs a single cluster",
-        reasons.NAMESPACE_MISSING: "Namespace not found",
-        reasons.NAMESPACE_TERMINATING: "Namespace is being deleted",
-        reasons.TOO_MANY_TARGETS: "Environment is full",
-        reasons.NAMESPACE_NOT_BOUND: "Namespace lacks labels",
-        reasons.NAMESPACE_BOUND_ELSEWHERE: "Namespace has wrong labels",
-        reasons.DEPLOYER_LACKS_PERMISSIONS: "Deployer lacks rights",
-        reasons.TOOL_NOT_INSTALLED: "Deployer is not installed",
-        reasons.TOOL_TOO_OLD: "Deployer is too old",
-        reasons.TOOL_UNREADABLE: "Deployer is unreadable",
-        reasons.TOOL_SUSPENDED: "Deployer is suspended",
-        reasons.TOOL_OBJECT_MISSING: "Deployer has no object",
-        reasons.TOOL_OBJECT_WITHOUT_CONSENT: "Deployer has not consented",
-        reasons.TOOL_OBJECT_INVALID: "Deployer is misconfigured",
-        reasons.TOOL_OBJECT_IGNORED: "Deployer ignores its object",
-        reasons.TOOL_MISCONFIGURED: "Deployer has wrong settings",
-        reasons.TOOL_BYPASSES_GATES: "Deployer can skip gates",
-        reasons.SYNC_WINDOW_CLOSED: "Sync window is closed",
-        reasons.DESTINATION_UNKNOWN: "Deployer lacks the cluster",
-        reasons.DESTINATION_UNREACHABLE: "Deployer cannot connect",
-        reasons.UNSUPPORTED_BY_TOOL: "Deployer cannot apply it",
-        reasons.UNMANAGED: "Unmanaged Helm release",
-        reasons.CANARY_UNSUPPORTED: "Canary cannot be followed",
-        reasons.ANALYSIS_SKIPPED: "Skips its canary's analysis",
-        reasons.DELETES_DATA: "Would delete data",
-        reasons.VALUES_FOR_UNKNOWN_ENVIRONMENT: "Values under a wrong name",
-        reasons.VALUES_FOR_UNKNOWN_APPLICATION: "Values under a wrong name",
-        reasons.VALUES_FOR_MANIFESTS: "Manifests take no values",
-        reasons.VALUES_FROM_IN_BASELINE: "valuesFrom is not inherited",
-        reasons.SECRETS_OVERLAP: "Shared Secrets overlap",
-        reasons.VALUES_DROPPED: "Would drop values",
-        reasons.FIX_CHANGES_NOTHING: "Would change nothing",
-        reasons.IMMUTABLE_FIELD: "Changes an immutable field",
-        reasons.CLAIMED_BY_OTHER_APPLICATION: "Helm release name taken",
-        reasons.NO_LONGER_MANAGED: "No longer managed here",
-        reasons.TARGET_MOVED: "Target has moved",
-        reasons.NOTHING_TO_REMOVE: "Nothing to remove",
-        reasons.RELEASE_NOT_DEPLOYED: "Another release runs here",
-        reasons.CLUSTER_SCOPED: "Has cluster-wide objects",
-        reasons.NAMESPACE_NOT_ALLOWED: "Uses another namespace",
-        reasons.GRANT_NOT_ALLOWED: "Grants rights to others",
-        reasons.WILDCARD_ROLE: "Has a wildcard role",
-        reasons.HELM_STORAGE_SECRET: "Has a forbidden Secret",
-        reasons.NOT_CANONICAL: "Invalid values or manifests",
-        reasons.DEPENDS_ON_SECRET: "Depends on a Secret",
-        reasons.RELEASE_NOT_READY: "Release not ready",
-        reasons.RELEASE_TAMPERED: "Release was tampered with",
-        reasons.CACHE_FULL: "Operator's disk is full",
-        reasons.CHART_NOT_FOUND: "Chart not found",
-        reasons.DIGEST_MISMATCH: "Chart digest differs",
-        reasons.CHART_TOO_LARGE: "Chart too large",
-        reasons.CHART_UNREADABLE: "Chart unreadable",
-        reasons.SCHEMA_REFERENCE: "Chart schema unusable",
-        reasons.REGISTRY_REFUSED: "Registry refuses access",
-        reasons.VALUES_MISSING: "Values not found",
-        reasons.VALUES_UNREADABLE: "Values unreadable",
-        reasons.VALUES_TOO_LARGE: "Values too large",
-        reasons.VALUES_NOT_CANONICAL: "Invalid values",
-        reasons.NO_OVERLAY: "No overlay for it",
-        reasons.ADOPTED_ELSEWHERE: "Adopted elsewhere",
-        reasons.ALREADY_MANAGED: "Too late to adopt",
-        reasons.ADOPTION_MISMATCH: "Not what runs",
-        reasons.SECRET_WITHHELD: "Lacks a secret value",
-        reasons.STARTING_POINT_LOST: "Starting point is gone",
-        reasons.RENDER_FAILED: "Chart does not render",
-        reasons.HELM_STORAGE_UNREADABLE: "Helm storage unreadable",
-        reasons.ENVIRONMENT_INVALID: "Environment is invalid",
-        reasons.QUERY_INVALID: "Query is invalid",
-        reasons.UNHEALTHY_UPSTREAM: "Unhealthy upstream",
-        reasons.CRASHING_UPSTREAM: "Keeps crashing upstream",
-        reasons.CRASHES_UNSEEN: "Crashes need a decision",
-        reasons.UNHEALTHY: "Unhealthy in a cluster",
-        reasons.METRICS_UNAVAILABLE: "Cluster was not watched",
-        reasons.RULES_REJECTED: "Rules rejected",
-        reasons.RETIRED: "Environment is retired",
-        reasons.UPSTREAM_MISSING: "Upstream not found",
-        reasons.UPSTREAM_IS_LOCAL: "Upstream is local",
-        reasons.UPSTREAM_RETIRED: "Upstream is retired",
-        reasons.UPSTREAM_SIGN_OFF_REJECTED: "Rejected upstream",
-        reasons.REJECTION_STANDS: "Sign-off rejected",
-        reasons.NEVER_VERIFIED_IN_ENVIRONMENT: "Never verified here",
-        reasons.BRANCH_NOT_ALLOWED: "Wrong branch",
-        reasons.BRANCH_ONLY_FOR_FIXES: "Not confirmed as a fix",
-        reasons.NOT_TAGGED: "Not tagged",
-        reasons.REPOSITORY_NOT_ALLOWED: "Wrong repository",
-        reasons.REVISION_MISSING: "Commit not named",
-        reasons.CHART_NOT_PINNED: "Chart not pinned",
-        reasons.IMAGE_NOT_PINNED: "Image not pinned",
-        reasons.IMAGE_NOT_RESOLVED: "Image not resolved",
-        reasons.IMAGE_NOT_TESTED_UPSTREAM: "Image not tested upstream",
-        reasons.ARTIFACT_NOT_PINNED: "Artifact not pinned",
-        reasons.SIGNATURES_UNREADABLE: "Cannot read signatures",
-        reasons.PROVENANCE_MISMATCH: "Built from another commit",
-        reasons.BASE_MISSING: "Base release not found",
-        reasons.CONTENT_DIFFERS_FROM_BASE: "Differs from its base",
-        reasons.EVIDENCE_FAILED: "Evidence failed",
-        reasons.FINDINGS_NOT_WAIVED: "Has vulnerabilities",
-        reasons.DOWNGRADE: "A newer version runs",
-        reasons.VERSION_REUSED: "Reuses a version",
-        reasons.BASE_NOT_RUNNING: "Hotfix has the wrong base",
-        reasons.HOTFIX_NOT_INCLUDED: "Lacks a hotfix",
-        reasons.RECORD_UNREADABLE: "Audit record is unreadable",
-        reasons.CALENDAR_MISSING: "Calendar not found",
-        reasons.CALENDAR_INVALID: "Calendar is invalid",
-        reasons.TRAIN_UNKNOWN: "Train not found",
-        reasons.MOVED_TRAIN_UNKNOWN: "Moved train not found",
-        reasons.FREEZE_INVALID: "Freeze is invalid",
-        reasons.FREEZE_UNPLACED: "Freeze has a wrong name",
-        reasons.WINDOW_INVALID: "Change window is invalid",
-        reasons.SCHEDULE_ENDED: "Schedule has ended",
-        reasons.CHANGE_FOR_ANOTHER_RELEASE: "Change for another release",
-        reasons.CHANGE_FOR_ANOTHER_ACTION: "Change for another action",
-        reasons.CHANGE_TYPE_NOT_ALLOWED: "Change type not allowed",
-        reasons.CHANGE_ENDED: "Change has ended",
-        reasons.CHANGE_REJECTED: "Change rejected",
-        reasons.CREATOR_UNKNOWN: "Change has no creator",
-        reasons.APPROVAL_EXPIRED: "Approval expired",
-        reasons.APPROVAL_USED: "Approval already used",
-        reasons.ATTEMPTS_EXHAUSTED: "No attempts left",
-        reasons.DATA_CLASS_NOT_ALLOWED: "Data not allowed here",
-        reasons.DATA_LABEL_NOT_ALLOWED: "Data not allowed here",
-        reasons.DATA_LABEL_CONTRADICTS: "Data labels disagree",
-        reasons.DATA_LABEL_UNKNOWN: "Unknown data label",
-        reasons.ACCESS_ABOVE_CEILING: "Too much access",
-        reasons.ACCESS_ABOVE_UPSTREAM: "More access than upstream",
-        reasons.OPERATIONS_MAY_RELEASE: "Duties not separated",
-        reasons.PROGRAM_NOT_DECLARED: "Unlisted program has access",
-        reasons.HELM_LOCKED: "Helm release is locked",
-        reasons.OVERTAKEN: "Overtaken",
-        reasons.POLICIES_NOT_ENFORCED: "Policies not enforced",
-        reasons.TICKET_UNREADABLE: "Ticket unreadable",
-        reasons.TICKET_STATE_UNKNOWN: "Ticket state unknown",
-        reasons.TICKET_ROLES_UNPROVABLE: "Ticket roles not set up",
-        reasons.TICKET_APPROVALS_UNCHECKED: "Ticket roles not set up",
-        reasons.TICKET_CANCELED: "Ticket canceled",
-        reasons.TICKET_CLOSED: "Ticket already closed",
-        reasons.TICKET_REJECTED: "Ticket rejected",
-        reasons.SIGN_OFF_REJECTED: "Sign-off rejected",
-    },
+_RANK_AND_TONE: Final = {
+    Awaits.CONNECTION: (1, Tone.UNREACHABLE),
+    Awaits.HOLD: (2, Tone.HELD),
+    Awaits.FREEZE: (2, Tone.FROZEN),
+    Awaits.DRIFT: (3, Tone.DRIFT),
+    Awaits.REPAIR: (3, Tone.BAD),
+    Awaits.NOTHING: (3, Tone.BAD),
+    Awaits.PEOPLE: (3, Tone.PEOPLE),
+    Awaits.UPSTREAM: (3, Tone.TIME),
+    # An edit of the change voids its approvals, so they come after everything else that people have to do.
+    Awaits.APPROVAL: (4, Tone.PEOPLE),
+    Awaits.TIME: (5, Tone.TIME),
+    Awaits.OTHER_GATE: (6, Tone.TIME),
 }
-
-BY_REASON: Final[Mapping[str, Headline]] = {
-    reason: Headline(text, tone) for tone, texts in _BY_TONE.items() for reason, text in texts.items()
-}
-"""Every reason for which a gate can be closed."""
-
 _BY_ACTION: Final = {
     StepAction.SUBMIT: Headline("Waits for its requester", Tone.PEOPLE),
     StepAction.EDIT_CHANGE: Headline("Change needs an edit", Tone.PEOPLE),
     StepAction.END: Headline("Cannot go on", Tone.BAD),
 }
 """The steps on a change that come before its approval."""
-_WITH_TIME: Final = {
-    reasons.FREEZE_ACTIVE: "Frozen until {time}",
-    reasons.FREEZE_STARTS_TOO_SOON: "Frozen until {time}",
-    reasons.SOAKING: "Soaks until {time}",
-    reasons.TRAIN_NOT_DUE: "Train {on} {time}",
-    reasons.TRAIN_MISSED: "Next train {on} {time}",
-    reasons.LEAD_TIME_NOT_MET: "Lead time until {time}",
-    reasons.WINDOW_CLOSED: "Window opens {time}",
-    reasons.SCHEDULE_NOT_STARTED: "Scheduled for {time}",
-    reasons.TICKET_NOT_DUE: "Planned for {time}",
-    reasons.PAUSE_BETWEEN_CLUSTERS: "Next cluster {on} {time}",
-}
-"""Reasons whose ``retryAt`` is when the gate opens."""
 _WATCHED: Final = {
     AnalysisState.RUNNING: Headline("Being watched", Tone.BUSY),
     AnalysisState.FAILED: Headline("Unhealthy", Tone.BAD),
@@ -344,8 +73,7 @@ _WATCHED: Final = {
 }
 """The states of a watch period that say more than "Passed"."""
 _TONE_OF_STATE: Final = {State.RUNS: Tone.GOOD, State.ROLLED_BACK: Tone.ROLLBACK, State.BACKED_OUT: Tone.BAD}
-_CONSEQUENCES: Final = (reasons.PLAN_MISSING, reasons.SECRETS_NOT_READ)
-"""Reasons whose cause is in another gate."""
+_PLACE: Final = re.compile(r"\{(\w+)\}")
 _MONTHS_WITHOUT_YEAR: Final = timedelta(days=300)
 
 
@@ -376,7 +104,7 @@ def headline(
     if gates := closed_gates(promotion):
         change = change_waited_for(promotion, changes)
         return _of_step_on_change(promotion, change) or gate_headline(gates[0], now, zone, change)
-    return BY_REASON.get(_reason(promotion), Headline("Waiting", Tone.TIME))
+    return reason_headline(_reason(promotion)) if _reason(promotion) in SHARED else Headline("Waiting", Tone.TIME)
 
 
 def _of_step_on_change(promotion: Promotion, change: ChangeRequest | None) -> Headline | None:
@@ -386,13 +114,19 @@ def _of_step_on_change(promotion: Promotion, change: ChangeRequest | None) -> He
         return None
     if first.action is StepAction.APPROVE and change.status.roles_asked:
         return Headline(needs(change.status.roles_asked, "approval"), Tone.PEOPLE)
-    return _BY_ACTION.get(first.action) if first.reason in (None, reasons.APPROVALS_MISSING) else None
+    is_for_approval = first.reason is None or meaning_of(first.reason).awaits is Awaits.APPROVAL
+    return _BY_ACTION.get(first.action) if is_for_approval else None
 
 
-def refusal_headline(reason: str, phase: Phase = Phase.REJECTED) -> Headline:
+def reason_headline(reason: str, stored: Meaning | None = None) -> Headline:
+    """The words of a reason, without its details."""
+    meaning = meaning_of(reason, stored)
+    return Headline(meaning.words, _RANK_AND_TONE[meaning.awaits][1])
+
+
+def refusal_headline(refusal: Refusal | GateStatus) -> Headline:
     """Why a gate has refused a release for good."""
-    known = BY_REASON.get(reason)
-    return Headline(known.text if known else phase.value, Tone.BAD)
+    return Headline(meaning_of(refusal.reason, refusal.meaning).words, Tone.BAD)
 
 
 def fate_headline(fate: Fate, now: datetime, zone: tzinfo) -> Headline:
@@ -437,51 +171,41 @@ def describe_not_yet(promotion: Promotion) -> str:
 def closed_gates(promotion: Promotion) -> list[GateStatus]:
     """The closed gates, that of the next step first. Of the others, what people can do precedes what takes time."""
 
-    def rank(gate: GateStatus) -> int:
-        tone = BY_REASON[gate.reason].tone if gate.reason in BY_REASON else Tone.PEOPLE
-        ranks = (
-            gate.outcome is Outcome.DENIED,
-            tone is Tone.UNREACHABLE,
-            tone in (Tone.HELD, Tone.FROZEN),
-            gate.name in _SHOWN_FIRST and gate.reason not in _CONSEQUENCES,
-            tone is not Tone.TIME and gate.reason != reasons.APPROVALS_MISSING,
-            # An edit of the change voids its approvals, so they come after everything else that people have to do.
-            gate.reason == reasons.APPROVALS_MISSING,
-            gate.reason not in _CONSEQUENCES,
-            True,
-        )
-        return ranks.index(True)
-
-    def opens_last(gate: GateStatus) -> float:
-        return -gate.retry_at.timestamp() if gate.retry_at and gate.reason in _WITH_TIME else 0
-
     first = next((step.gate for step in promotion.status.next_steps or ()), None)
-    closed = (gate for gate in promotion.status.gates if gate.outcome in (Outcome.WAITING, Outcome.DENIED))
-    return sorted(closed, key=lambda gate: (gate.name != first, rank(gate), opens_last(gate)))
+
+    def rank(gate: GateStatus) -> tuple[bool, int, float]:
+        meaning = meaning_of(gate.reason, gate.meaning)
+        opens = gate.retry_at.timestamp() if gate.retry_at and "{time}" in (meaning.detail or "") else 0
+        return gate.name != first, 0 if gate.outcome is Outcome.DENIED else _RANK_AND_TONE[meaning.awaits][0], -opens
+
+    return sorted(
+        (gate for gate in promotion.status.gates if gate.outcome in (Outcome.WAITING, Outcome.DENIED)), key=rank
+    )
 
 
 def goes_without_saying(reason: str, others: Collection[str]) -> bool:
-    """Gate Soak cannot count a release that has not passed upstream, even if it runs there."""
-    return reason == reasons.NOT_RUNNING_UPSTREAM and reasons.UPSTREAM_NOT_PASSED in others
+    """Whether it only echoes one of the other reasons."""
+    return reason in SHARED and SHARED[reason].echoes in others
 
 
 def gate_headline(gate: GateStatus, now: datetime, zone: tzinfo, change: ChangeRequest | None = None) -> Headline:
-    """Why a gate is closed. A reason of a newer version is shown by the name of its gate."""
-    known = BY_REASON.get(gate.reason, Headline(f"Gate {gate.name} closed", Tone.PEOPLE))
-    text = known.text
-    if gate.reason in _WITH_TIME and gate.retry_at is not None:
-        on = "at" if _is_today(gate.retry_at, now, zone) else "on"
-        text = _WITH_TIME[gate.reason].format(on=on, time=day_or_time(gate.retry_at, now, zone))
-    elif gate.reason == reasons.APPROVALS_MISSING:
-        missing = change.status.roles_asked if change is not None else ()
-        if missing:
-            text = needs(missing, "approval")
-        elif gate.roles and len(gate.roles) == 1:
-            text = f"Needs {role_name(gate.roles[0])} approval"
-    elif gate.evidence and gate.reason != reasons.EVIDENCE_UNVERIFIED:
-        signed = "signed " if gate.reason == reasons.EVIDENCE_UNSIGNED else ""
-        more = len(gate.evidence) - 1
-        text = f"Needs {signed}{gate.evidence[0]}" + (f" and {more} more" if more else "")
+    """Why a gate is closed."""
+    known, places = reason_headline(gate.reason, gate.meaning), dict[str, str]()
+    if gate.retry_at is not None:
+        places = {
+            "on": "at" if _is_today(gate.retry_at, now, zone) else "on",
+            "time": day_or_time(gate.retry_at, now, zone),
+        }
+    if change is not None and change.status.roles_asked:
+        places["approvals"] = _counted(change.status.roles_asked, "approval")
+    elif gate.roles and len(gate.roles) == 1:
+        places["approvals"] = f"{role_name(gate.roles[0])} approval"
+    if gate.evidence:
+        places["evidence"] = gate.evidence[0] + (f" and {len(gate.evidence) - 1} more" if gate.evidence[1:] else "")
+    try:
+        text = _PLACE.sub(lambda place: places[place[1]], meaning_of(gate.reason, gate.meaning).detail or known.text)
+    except KeyError:
+        text = known.text
     return Headline(text, Tone.BAD if gate.outcome is Outcome.DENIED else known.tone)
 
 
@@ -518,9 +242,13 @@ def change_waited_for(promotion: Promotion, changes: Iterable[ChangeRequest]) ->
 
 def needs(missing: Sequence[RoleCount], decision: str) -> str:
     """Such as "Needs 2 CAB approvals", "Needs QA sign-off", or, with several roles, "Needs 3 approvals"."""
+    return f"Needs {_counted(missing, decision)}"
+
+
+def _counted(missing: Sequence[RoleCount], decision: str) -> str:
     total = sum(need.count for need in missing)
     role = f"{role_name(missing[0].role)} " if len(missing) == 1 else ""
-    return f"Needs {total} {role}{decision}s" if total > 1 else f"Needs {role}{decision}"
+    return f"{total} {role}{decision}s" if total > 1 else f"{role}{decision}"
 
 
 def day_or_time(instant: datetime, now: datetime, zone: tzinfo) -> str:
@@ -536,14 +264,14 @@ def _is_today(instant: datetime, now: datetime, zone: tzinfo) -> bool:
 
 
 def _reason(promotion: Promotion) -> str:
-    succeeded = find(promotion.status.conditions, reasons.SUCCEEDED)
+    succeeded = find(promotion.status.conditions, SUCCEEDED)
     return succeeded.reason if succeeded else ""
 
 
 def _executing(promotion: Promotion) -> Headline:
     status, reason = promotion.status, _reason(promotion)
-    if reason in (reasons.ROLLING_BACK, reasons.ABORTING):
-        return Headline("Aborting" if reason == reasons.ABORTING else "Failed, rolling back", Tone.BAD)
+    if meaning_of(reason).awaits is Awaits.NOTHING:
+        return reason_headline(reason)
     if status.execution is not None and status.execution.interrupted_at is not None:
         return Headline("Retrying after an error", Tone.BAD)
     step = next((step for step in status.steps if step.state == "Authorized"), None)
@@ -567,7 +295,7 @@ def _executing(promotion: Promotion) -> Headline:
 
 
 def _ended(promotion: Promotion, fate: Fate | None) -> Headline:
-    status = promotion.status
+    status, reason = promotion.status, _reason(promotion)
     tested = any(row.state == "Failed" for row in status.verification)
     match status.phase:
         case Phase.SUCCEEDED if promotion.rolls_back:
@@ -584,13 +312,13 @@ def _ended(promotion: Promotion, fate: Fate | None) -> Headline:
             return Headline("Removed" if promotion.spec.action is Action.REMOVE else "Passed", Tone.GOOD)
         case Phase.ROLLED_BACK:
             return Headline("Test failed, rolled back" if tested else "Failed, rolled back", Tone.BAD)
-        case Phase.FAILED if _reason(promotion) == reasons.UNHEALTHY:
-            return BY_REASON[reasons.UNHEALTHY]
+        case Phase.FAILED | Phase.SUPERSEDED if meaning_of(reason).awaits is Awaits.NOTHING:
+            return reason_headline(reason)
         case Phase.FAILED:
             return Headline("Test failed" if tested else "Failed", Tone.BAD)
         case Phase.REJECTED | Phase.EXPIRED:
-            return refusal_headline(_reason(promotion), status.phase)
-        case Phase.SUPERSEDED if _reason(promotion) == reasons.REPLACED_BY_HAND:
-            return Headline("Replaced by hand", Tone.BAD)
+            gate = next((each for each in status.gates if each.reason == reason), None)
+            words = SHARED[reason].words if reason in SHARED else status.phase.value
+            return refusal_headline(gate) if gate else Headline(words, Tone.BAD)
         case _:
             return Headline("Aborted" if status.phase is Phase.ABORTED else "Superseded", Tone.QUIET)

@@ -18,12 +18,12 @@ from lockflight.api.health import HealthState
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.insight.views.board import Cell, PromotionOverview, Stack, describe_unknown
 from lockflight.insight.views.headline import (
-    BY_REASON,
     Headline,
     Tone,
     day_or_time,
     fate_headline,
     headline,
+    reason_headline,
     refusal_headline,
 )
 from lockflight.policy.calendar.windows import Target, freeze_selects
@@ -183,7 +183,7 @@ class Pipeline:
                 for c in e.status.unreachable_clusters
             )
             if current_cluster(promotion) in lost:
-                return BY_REASON[reasons.CLUSTER_NOT_READY]
+                return reason_headline(reasons.CLUSTER_NOT_READY)
         has_ended = promotion.status.phase is not None and promotion.status.phase.final
         fate = self.stack.fates.of_promotion(promotion) if has_ended else None
         return headline(promotion, self.now, self.zone, self.changes, fate)
@@ -218,7 +218,7 @@ class Pipeline:
             yield Note(told, release=fate.release, version=fate.version, is_settled=is_removed)
         for each in cell.unpromoted:
             told = Headline(each.text, Tone.QUIET if each.state in ("Skipped", "Dropped") else Tone.PEOPLE)
-            told = refusal_headline(each.refusal.reason) if each.refusal is not None else told
+            told = refusal_headline(each.refusal) if each.refusal is not None else told
             release, version = each.release.metadata.name, each.release.spec.version
             yield Note(told, is_incoming=each.state != "Skipped", release=release, version=version)
         held = {name for name, settings in (environment.spec.applications or {}).items() if settings.hold}

@@ -3,7 +3,7 @@
 Sentences are made from reasons and data, never from messages.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
@@ -34,7 +34,7 @@ _WAVE: Final = {
     "RolledBack": Headline("Rolled back", Tone.BAD),
     "Failed": Headline("Failed", Tone.BAD),
 }
-_UNTIL: Final = {
+_UNTIL: Final[Mapping[str, str]] = {
     reasons.SOAKING: "It has to keep running in the previous environment until",
     reasons.TRAIN_NOT_DUE: "It goes with its release train, on",
     reasons.TRAIN_MISSED: "It has missed its release train, and takes the next one on",

@@ -192,7 +192,7 @@ def _state(pipeline: Pipeline, stay: _Stay) -> Headline | None:
     if promotion is not None:
         return pipeline.headline(promotion)
     if stay.refusal is not None:
-        return refusal_headline(stay.refusal.reason)
+        return refusal_headline(stay.refusal)
     return Headline("Deployed, not passed", Tone.QUIET) if passage is not None else None
 
 

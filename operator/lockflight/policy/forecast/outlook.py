@@ -15,7 +15,7 @@ from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, TIER_LABEL, Ch
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.models import AnyObject
-from lockflight.api.next_steps import StepObject
+from lockflight.api.next_steps import StepObject, meaning_of
 from lockflight.api.promotion import Outcome, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.access.grants import permanent_grants
@@ -85,7 +85,8 @@ class Outlook:
         request, release = self.snapshot.request, self.snapshot.release
         for row in request.status.gates:
             if row.name == gate:
-                verdict = Verdict(row.outcome, row.reason, row.message, row.retry_at, steps=row.steps or ())
+                reason = meaning_of(row.reason, row.meaning)
+                verdict = Verdict(row.outcome, reason, row.message, row.retry_at, steps=row.steps or ())
                 return verdict.behind(*row.blockers or ()) if row.behind_blockers else verdict
         for obstacle in release.status.obstacles if release is not None else ():
             if obstacle.gate == gate and request.environment in obstacle.environments:

@@ -9,6 +9,7 @@ from lockflight.api.address import namespace_in
 from lockflight.api.deployer import MANAGED_BY_LABEL
 from lockflight.api.environment_rules import AccessLevel
 from lockflight.api.next_steps import NextStep
+from lockflight.api.reasons import Reason
 from lockflight.policy.access.ladder import (
     HIGHEST_LEVEL,
     Ladder,
@@ -24,6 +25,10 @@ from lockflight.policy.snapshot import GateInput
 from lockflight.policy.terms.gate_steps import platform_repairs
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, not_applicable, passed, waiting
+
+ACCESS_ABOVE_CEILING = Reason("AccessAboveCeiling", "Too much access")
+ACCESS_ABOVE_UPSTREAM = Reason("AccessAboveUpstream", "More access than upstream")
+PROGRAM_NOT_DECLARED = Reason("ProgramNotDeclared", "Unlisted program has access")
 
 _MAX_LISTED: Final = 8
 
@@ -55,7 +60,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     programs = [each for each in ladder.target if each.subject in ladder.programs and each.cluster_wide]
     if undeclared := _undeclared_programs(inputs, programs, operators):
         return waiting(
-            reasons.PROGRAM_NOT_DECLARED,
+            PROGRAM_NOT_DECLARED,
             f"{_first_few(undeclared)}, but is not listed in spec.programs of {name}",
             _repair(inputs, f"reduce its rights, or add it to spec.programs of {name}", " --draft"),
             retry_at=recheck_at,
@@ -66,7 +71,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     ]
     if above_limit:
         return waiting(
-            reasons.ACCESS_ABOVE_CEILING,
+            ACCESS_ABOVE_CEILING,
             f"{_first_few(above_limit)} in {namespace}, but tier {tier} allows at most {HIGHEST_LEVEL[tier]}: remove "
             "the binding, or list those who operate the environment in spec.access with purpose Operations, or "
             "Administration if they have cluster-admin",
@@ -75,7 +80,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         )
     if above_upstream := list(_above_upstream(ladder, holdings)):
         return waiting(
-            reasons.ACCESS_ABOVE_UPSTREAM,
+            ACCESS_ABOVE_UPSTREAM,
             f"{_first_few(above_upstream)}: access must not grow toward production; remove the binding in {namespace}, "
             "or grant the same access upstream",
             _repair(inputs, f"remove the excess permissions in {name}, or grant them upstream"),

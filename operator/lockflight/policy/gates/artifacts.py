@@ -11,6 +11,7 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.environment import ImagePolicy
 from lockflight.api.next_steps import NextStep
+from lockflight.api.reasons import Reason
 from lockflight.api.release import ReleaseType
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.settings import image_registries
@@ -45,6 +46,8 @@ from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, 
 from lockflight.policy.terms.versions import without_config
 from lockflight.policy.upstream import passed_environments, upstream_is_satisfied, upstream_path
 
+CHART_NOT_PINNED = Reason("ChartNotPinned", "Chart not pinned")
+
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/artifacts.md."""
@@ -75,7 +78,7 @@ def _changed_charts(inputs: GateInput, plan: Plan) -> Verdict | None:
     if not changed:
         return None
     return denied(
-        reasons.CHART_NOT_PINNED,
+        CHART_NOT_PINNED,
         f"the charts of {', '.join(changed)} differ from those that release {inputs.release.metadata.name} was "
         "created with",
         _new_version(inputs),

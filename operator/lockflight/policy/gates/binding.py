@@ -11,6 +11,7 @@ from lockflight.api.common import ENVIRONMENT_LABEL, MAX_TARGETS, STACK_LABEL, T
 from lockflight.api.deployer import tool_in
 from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Action
+from lockflight.api.reasons import Awaits, Reason
 from lockflight.api.removals import RemovalOptions
 from lockflight.api.routes import RouteKind
 from lockflight.policy.changes.removals import deleted_data, describe_refusal
@@ -35,6 +36,16 @@ from lockflight.policy.terms.plan import HelmStatus, Plan, PlanProblem, Revision
 from lockflight.policy.terms.services import describe_absence, service_of
 from lockflight.policy.terms.status_text import join_names
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, passed, waiting
+
+NAMESPACE_MISSING = Reason("NamespaceMissing", "Namespace not found")
+NAMESPACE_TERMINATING = Reason("NamespaceTerminating", "Namespace is being deleted")
+TOO_MANY_TARGETS = Reason("TooManyTargets", "Environment is full")
+NAMESPACE_NOT_BOUND = Reason("NamespaceNotBound", "Namespace lacks labels")
+NAMESPACE_BOUND_ELSEWHERE = Reason("NamespaceBoundElsewhere", "Namespace has wrong labels")
+CANARY_UNSUPPORTED = Reason("CanaryUnsupported", "Canary cannot be followed")
+HELM_ENGINE_REQUIRED = Reason("HelmEngineRequired", "Needs the Helm engine", Awaits.PEOPLE)
+UNMANAGED = Reason("Unmanaged", "Unmanaged Helm release")
+IMMUTABLE_FIELD = Reason("ImmutableField", "Changes an immutable field")
 
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
@@ -74,7 +85,7 @@ def _check_room(inputs: GateInput, now: datetime) -> Verdict | None:
     if inputs.rollback or inputs.removal or added <= 0 or len(environment.status.targets) + added <= limit:
         return None
     return waiting(
-        reasons.TOO_MANY_TARGETS,
+        TOO_MANY_TARGETS,
         f"{environment.metadata.name} would have more than {limit} targets, one for each application in each cluster: "
         f"deploy {application} from another stack, or remove an application",
         platform_repairs(inputs.request, "create another stack for further applications"),
@@ -87,7 +98,7 @@ def _check_namespace(inputs: GateInput, target: str, recheck_at: datetime) -> Ve
     s, application = inputs.snapshot, inputs.release.spec.application
     if s.observed.namespace is None or s.observed.namespace.name != target:
         return waiting(
-            reasons.NAMESPACE_MISSING,
+            NAMESPACE_MISSING,
             f"namespace {target} does not exist",
             platform_repairs(
                 inputs.request,
@@ -100,7 +111,7 @@ def _check_namespace(inputs: GateInput, target: str, recheck_at: datetime) -> Ve
     if s.observed.namespace.terminating:
         advice = "wait until it is gone" if inputs.removal else "wait, then create it again"
         deletion = in_progress(inputs.request, f"the deletion of namespace {target}")
-        return waiting(reasons.NAMESPACE_TERMINATING, f"namespace {target} is being deleted: {advice}", deletion)
+        return waiting(NAMESPACE_TERMINATING, f"namespace {target} is being deleted: {advice}", deletion)
     required_labels = {
         STACK_LABEL: s.stack,
         ENVIRONMENT_LABEL: inputs.environment.metadata.name,
@@ -113,14 +124,14 @@ def _check_namespace(inputs: GateInput, target: str, recheck_at: datetime) -> Ve
     if any(s.observed.namespace.labels.get(label, value) != value for label, value in required_labels.items()):
         # It may be another team's, so no command takes it over.
         what = f"correct spec.target of {name}, or the labels of the namespace if they are wrong"
-        return waiting(reasons.NAMESPACE_BOUND_ELSEWHERE, message, platform_repairs(inputs.request, what))
+        return waiting(NAMESPACE_BOUND_ELSEWHERE, message, platform_repairs(inputs.request, what))
     labels = " ".join(f"{label}={value}" for label, value in required_labels.items())
     context = " --context CONTEXT" if cluster_of(target) else ""
     what = f"label the target namespace, or correct spec.target of {name}"
     labeling = platform_repairs(
         inputs.request, what, f"kubectl label namespace {namespace_in(target)} {labels}{context}"
     )
-    return waiting(reasons.NAMESPACE_NOT_BOUND, message, labeling)
+    return waiting(NAMESPACE_NOT_BOUND, message, labeling)
 
 
 def _check_permissions(inputs: GateInput, target: str, recheck_at: datetime) -> Verdict | None:
@@ -145,12 +156,10 @@ def _check_deployer(inputs: GateInput, plan: Plan, now: datetime) -> Verdict | N
     if (problem := if_read(inputs.snapshot.observed.tool_problem, None)) is not None:
         return closed_by(problem, inputs, now)
     if canary_problem := _canary_problem(inputs, plan):
-        return waiting(
-            reasons.CANARY_UNSUPPORTED, canary_problem, _new_version(inputs, "correct the chart or its values")
-        )
+        return waiting(CANARY_UNSUPPORTED, canary_problem, _new_version(inputs, "correct the chart or its values"))
     if ignored := _ignored_by_helm_program(inputs, plan):
         return waiting(
-            reasons.HELM_ENGINE_REQUIRED,
+            HELM_ENGINE_REQUIRED,
             f"the operator uses the helm program, which cannot follow {join_names(ignored, 5)}: the platform team sets "
             "settings.helmEngine: engine in the operator's chart, with an image that contains helm-engine",
             platform_repairs(inputs.request, "switch the operator to the Helm engine"),
@@ -164,7 +173,7 @@ def _check_helm_releases(inputs: GateInput, plan: Plan, target: str, recheck_at:
     unmanaged = _unmanaged_release(plan, inputs.snapshot.observed.revisions, adopted)
     if unmanaged is not None:
         return waiting(
-            reasons.UNMANAGED,
+            UNMANAGED,
             f"Helm release {unmanaged} in {target} was not installed by Lockflight and would be overwritten: adopt it "
             f"with releaseName: {unmanaged} in the component, remove it with helm uninstall {unmanaged} -n "
             f"{namespace_in(target)}, or rename the application or component",
@@ -276,7 +285,7 @@ def _check_existing_objects(inputs: GateInput, target: str, now: datetime) -> Ve
         return waiting(reasons.DELETES_DATA, "; ".join(filter(None, (refusal, obstacle))), step, retry_at=recheck_at)
     if obstacle is not None:
         step = _new_version(inputs, f"keep the fields{' or allow the replacement' if options else ''}", options)
-        return waiting(reasons.IMMUTABLE_FIELD, obstacle, step, retry_at=recheck_at)
+        return waiting(IMMUTABLE_FIELD, obstacle, step, retry_at=recheck_at)
     bound = f"namespace {target} belongs to environment {inputs.environment.metadata.name} of {s.stack}"
     return passed("; ".join(filter(None, (bound, *describe_outcomes(immutable), deleted_data(removals)))))
 

@@ -8,6 +8,7 @@ from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
 from lockflight.api.common import Tier
 from lockflight.api.next_steps import DELIVERY_TEAM, StepAction
+from lockflight.api.reasons import Reason
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.calendar.aboard import Place, describe_stop, lift_command
 from lockflight.policy.calendar.boarding import UnknownTrain, calendar_key
@@ -32,6 +33,8 @@ from lockflight.policy.terms.gate_steps import new_version, platform_repairs, wa
 from lockflight.policy.terms.steps import step
 from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
 
+CALENDAR_MISSING = Reason("CalendarMissing", "Calendar not found")
+
 _TIERS_WITH_TRAINS: Final = (Tier.UAT, Tier.PRODUCTION)
 
 
@@ -48,7 +51,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         )
         edit = f"kubectl -n {inputs.request.stack} edit lfenv {inputs.effective.name}"
         return waiting(
-            reasons.CALENDAR_MISSING,
+            CALENDAR_MISSING,
             f"spec.calendarRef: ReleaseCalendar {ref.name} does not exist in {namespaces}: create it",
             platform_repairs(inputs.request, "create the calendar, or correct calendarRef", edit),
         )

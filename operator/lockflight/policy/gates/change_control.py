@@ -11,6 +11,7 @@ from lockflight.api.common import ChangeType, RoleCount, find
 from lockflight.api.environment import ChangeControl, NormalChange
 from lockflight.api.next_steps import DELIVERY_TEAM, REQUESTER, NextStep, StepAction, StepObject
 from lockflight.api.promotion import Action
+from lockflight.api.reasons import Awaits, Reason
 from lockflight.policy.approvals.conditions import condition_of, list_conditions
 from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.approvals.required import Count, lacks_submission, merge_role_counts
@@ -55,6 +56,13 @@ from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.steps import create_change, patch_spec, step
 from lockflight.policy.terms.verdicts import Verdict, denied, not_applicable, passed, waiting
 
+BACK_OUT_NOT_COVERED = Reason("BackOutNotCovered", "Rollback needs a change", Awaits.PEOPLE)
+CHANGE_FOR_ANOTHER_RELEASE = Reason("ChangeForAnotherRelease", "Change for another release")
+CHANGE_FOR_ANOTHER_ACTION = Reason("ChangeForAnotherAction", "Change for another action")
+CHANGE_FOR_OTHER_ENVIRONMENTS = Reason("ChangeForOtherEnvironments", "Not covered by its change", Awaits.PEOPLE)
+CHANGE_ENDED = Reason("ChangeEnded", "Change has ended")
+ATTEMPTS_EXHAUSTED = Reason("AttemptsExhausted", "No attempts left")
+
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/changecontrol.md."""
@@ -94,7 +102,7 @@ def not_covered(s: Snapshot, cover: BackOut) -> Verdict:
     """The verdict on a way back that the change of the deployment does not cover."""
     request, application = s.request, s.release.spec.application if s.release else "APPLICATION"
     if request.action is Action.REMOVE or request.change is None:
-        return waiting(reasons.BACK_OUT_NOT_COVERED, cover.message, raise_change(request, application))
+        return waiting(BACK_OUT_NOT_COVERED, cover.message, raise_change(request, application))
     # A promotion keeps the change that it names, so another change needs another promotion, too.
     with_secrets = request.promotion is not None and request.promotion.spec.earlier_secrets
     values = " --current-values" if request.current_values else " --earlier-secrets" if with_secrets else ""
@@ -108,7 +116,7 @@ def not_covered(s: Snapshot, cover: BackOut) -> Verdict:
             f"{values} --reason WHY --assessment RISK --security-impact IMPACT"
         ),
     )
-    return waiting(reasons.BACK_OUT_NOT_COVERED, cover.message, again)
+    return waiting(BACK_OUT_NOT_COVERED, cover.message, again)
 
 
 def _under_change(inputs: GateInput, now: datetime) -> Verdict:
@@ -124,7 +132,7 @@ def _under_change(inputs: GateInput, now: datetime) -> Verdict:
     if not inputs.removal and (
         left := why_change_has_ended(change, service_in(inputs.snapshot), inputs.effective.name)
     ):
-        return _refused(inputs, reasons.CHANGE_ENDED, left, "to bring it back, create another change")
+        return _refused(inputs, CHANGE_ENDED, left, "to bring it back, create another change")
     rollback = back_out(inputs.snapshot, now)
     if rollback is not None and rollback.covered:
         return passed(rollback.message, reasons.BACK_OUT, rollback.until)
@@ -132,7 +140,7 @@ def _under_change(inputs: GateInput, now: datetime) -> Verdict:
     if wrong_change is not None and rollback is not None:
         return not_covered(inputs.snapshot, rollback)
     if wrong_change is not None:
-        is_foreign = wrong_change.reason == reasons.CHANGE_FOR_ANOTHER_RELEASE and _is_only_tried(inputs, change)
+        is_foreign = wrong_change.reason == CHANGE_FOR_ANOTHER_RELEASE and _is_only_tried(inputs, change)
         return _no_change(inputs) if is_foreign else wrong_change
     used_up = _used_up(inputs, change, allowed_attempts(control))
     if used_up is not None:
@@ -181,7 +189,7 @@ def _followed_change_ended(inputs: GateInput) -> Verdict | None:
         return None
     if change is None or change.spec.cancel is not None or change.metadata.deletion_timestamp is not None:
         problem = f"it follows change {follows.change}, which was canceled or deleted"
-        return _refused(inputs, reasons.CHANGE_ENDED, problem)
+        return _refused(inputs, CHANGE_ENDED, problem)
     return _ended(inputs, change)
 
 
@@ -229,13 +237,13 @@ def _wrong_change(inputs: GateInput, change: ChangeRequest, control: ChangeContr
     name, environment, spec = change.metadata.name, inputs.effective.name, change.spec
     if spec.release != inputs.release.metadata.name:
         problem = f"change {name} is for {spec.release or 'no release'}, not for {inputs.release.metadata.name}"
-        return _refused(inputs, reasons.CHANGE_FOR_ANOTHER_RELEASE, problem)
+        return _refused(inputs, CHANGE_FOR_ANOTHER_RELEASE, problem)
     if spec.removes is not inputs.removal:
         mismatch = "only permits a removal" if spec.removes else "does not permit a removal (action: Remove)"
-        return _refused(inputs, reasons.CHANGE_FOR_ANOTHER_ACTION, f"change {name} {mismatch}")
+        return _refused(inputs, CHANGE_FOR_ANOTHER_ACTION, f"change {name} {mismatch}")
     if spec.removal != inputs.request.removal:
         problem = f"change {name} permits another kind of removal (spec.removal)"
-        return _refused(inputs, reasons.CHANGE_FOR_ANOTHER_ACTION, problem)
+        return _refused(inputs, CHANGE_FOR_ANOTHER_ACTION, problem)
     if environment not in spec.environments:
         return _for_other_environments(inputs, change)
     is_ordinary = spec.type is ChangeType.NORMAL and spec.hotfix is None and spec.replaces is None
@@ -248,9 +256,9 @@ def _wrong_change(inputs: GateInput, change: ChangeRequest, control: ChangeContr
         problem = f"change {name} has type {spec.type}, but {environment} accepts {allowed}"
         return _refused(inputs, reasons.CHANGE_TYPE_NOT_ALLOWED, problem)
     if spec.cancel is not None:
-        return _refused(inputs, reasons.CHANGE_ENDED, f"change {name} was canceled ({spec.cancel.reason})")
+        return _refused(inputs, CHANGE_ENDED, f"change {name} was canceled ({spec.cancel.reason})")
     if change.metadata.deletion_timestamp is not None:
-        return _refused(inputs, reasons.CHANGE_ENDED, f"change {name} is being deleted")
+        return _refused(inputs, CHANGE_ENDED, f"change {name} is being deleted")
     ended = _ended(inputs, change)
     if ended is not None:
         return ended
@@ -279,9 +287,7 @@ def _for_other_environments(inputs: GateInput, change: ChangeRequest) -> Verdict
         "create another change"
     )
     adding = patching_step(change, f"add {environment} to spec.environments", {"environments": [*named, environment]})
-    return waiting(
-        reasons.CHANGE_FOR_OTHER_ENVIRONMENTS, message, _raising(inputs) if change.status.used_by else adding
-    )
+    return waiting(CHANGE_FOR_OTHER_ENVIRONMENTS, message, _raising(inputs) if change.status.used_by else adding)
 
 
 def _pre_approved(inputs: GateInput, change: ChangeRequest, now: datetime) -> Verdict:
@@ -338,7 +344,7 @@ def _ended(inputs: GateInput, change: ChangeRequest) -> Verdict | None:
     reason = {
         ChangePhase.REJECTED: reasons.CHANGE_REJECTED,
         ChangePhase.EXPIRED: reasons.APPROVAL_EXPIRED,
-    }.get(phase, reasons.CHANGE_ENDED)
+    }.get(phase, CHANGE_ENDED)
     refusal, ending = (
         _refused(inputs, reason, f"change {name} is {phase}"),
         find(change.status.conditions, reasons.APPROVED),
@@ -360,7 +366,7 @@ def _used_up(inputs: GateInput, change: ChangeRequest, attempts: int) -> Verdict
         return _refused(inputs, reasons.APPROVAL_USED, problem)
     if len(other_uses) >= attempts:
         problem = f"change {name} has been used for {len(other_uses)} promotions, and {attempts} are allowed"
-        return _refused(inputs, reasons.ATTEMPTS_EXHAUSTED, problem)
+        return _refused(inputs, ATTEMPTS_EXHAUSTED, problem)
     return None
 
 

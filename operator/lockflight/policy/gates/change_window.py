@@ -10,6 +10,7 @@ from lockflight.api.change_records import Bypass
 from lockflight.api.changerequest import ChangeRequest, Schedule
 from lockflight.api.common import ChangeType, format_duration
 from lockflight.api.next_steps import NextStep
+from lockflight.api.reasons import Awaits, Reason
 from lockflight.policy.approvals.train_window import train_window_of_target
 from lockflight.policy.calendar.times import InvalidTime, local_or_utc
 from lockflight.policy.calendar.windows import ChangeWindows, OpenWindow, windows_for, zone_name
@@ -21,6 +22,9 @@ from lockflight.policy.gates.without_change import no_change_yet, unless_for_ano
 from lockflight.policy.snapshot import GateInput, Snapshot
 from lockflight.policy.terms.gate_steps import edit_change, platform_repairs, raise_change, wait_until
 from lockflight.policy.terms.verdicts import Verdict, denied, not_applicable, passed, waiting
+
+WINDOW_MISSING = Reason("WindowMissing", "Needs a change window", Awaits.PEOPLE)
+WINDOW_INVALID = Reason("WindowInvalid", "Change window is invalid")
 
 _LONG_SCHEDULE: Final = timedelta(days=800)
 
@@ -37,7 +41,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         verdict = _schedule_ended(inputs, change, now) or _evaluate(inputs, change, now)
     except InvalidTime as error:
         message = f"{error}; until this is corrected, the change window stays closed"
-        return waiting(reasons.WINDOW_INVALID, message, _calendar_step(inputs, "correct the calendar"))
+        return waiting(WINDOW_INVALID, message, _calendar_step(inputs, "correct the calendar"))
     return unless_for_another_release(verdict, inputs)
 
 
@@ -122,9 +126,9 @@ def _window_missing(inputs: GateInput, change: ChangeRequest | None, kind: Chang
         "calendar"
     )
     if change is None or kind is ChangeType.STANDARD:
-        return waiting(reasons.WINDOW_MISSING, message, _calendar_step(inputs, f"add a change window for type {kind}"))
+        return waiting(WINDOW_MISSING, message, _calendar_step(inputs, f"add a change window for type {kind}"))
     message += ", or give the change a schedule"
-    return until_edited(change, reasons.WINDOW_MISSING, message, field_step(change, "spec.schedule"))
+    return until_edited(change, WINDOW_MISSING, message, field_step(change, "spec.schedule"))
 
 
 def _check_time_left(
@@ -204,7 +208,7 @@ def _local_time(inputs: GateInput, when: datetime) -> str:
 def _assume_done(s: Snapshot, verdict: Verdict, at: datetime, _now: datetime) -> Snapshot | None:
     """If there is no window for it, the change gets a schedule of its own, which voids approvals."""
     change = s.change
-    if verdict.reason != reasons.WINDOW_MISSING or change is None or change.spec.schedule is not None or s.bulk_change:
+    if verdict.reason != WINDOW_MISSING or change is None or change.spec.schedule is not None or s.bulk_change:
         return None
     spec = change.spec.with_fields(schedule=Schedule(start=at, end=at + _LONG_SCHEDULE))
     meta = change.metadata.with_fields(generation=change.metadata.generation + 1)
@@ -220,7 +224,7 @@ GATE: Final = Gate(
     refuses_beforehand=Cause.CHANGE,
     skip=Skip(
         owed_as=Bypass.CHANGE_WINDOW,
-        reasons=frozenset({reasons.WINDOW_CLOSED, reasons.WINDOW_MISSING, reasons.WINDOW_TOO_SHORT}),
+        reasons=frozenset({reasons.WINDOW_CLOSED, WINDOW_MISSING, reasons.WINDOW_TOO_SHORT}),
     ),
     opens_by=Opening.TIME,
     delay="change window",

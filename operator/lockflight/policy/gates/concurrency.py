@@ -11,6 +11,7 @@ from lockflight.api.change_records import Bypass
 from lockflight.api.common import Tier
 from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction
 from lockflight.api.promotion import Action, Promotion
+from lockflight.api.reasons import Reason
 from lockflight.api.routes import RouteKind
 from lockflight.policy.analysis.watch import cause_of_rollback, is_watching
 from lockflight.policy.changes.back_out import undoes_installation
@@ -32,6 +33,8 @@ from lockflight.policy.terms.progress import clusters_with_release, execution_st
 from lockflight.policy.terms.same_second import revision_found
 from lockflight.policy.terms.steps import step
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, format_utc, passed, waiting
+
+HELM_LOCKED = Reason("HelmLocked", "Helm release is locked")
 
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
@@ -115,7 +118,7 @@ def _locked(s: Snapshot, now: datetime) -> Verdict | None:
     namespace = s.observed.namespace.name if s.observed.namespace else "NAMESPACE"
     what = "remove the lock of the Helm release, unless its Helm process still runs"
     unlock = platform_repairs(s.request, what, unlock_command(lock, namespace))
-    return waiting(reasons.HELM_LOCKED, describe_helm_lock(lock, namespace), unlock, retry_at=now + RECHECK_INTERVAL)
+    return waiting(HELM_LOCKED, describe_helm_lock(lock, namespace), unlock, retry_at=now + RECHECK_INTERVAL)
 
 
 def _queued(s: Snapshot, now: datetime) -> Verdict | None:

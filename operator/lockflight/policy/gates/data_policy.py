@@ -8,12 +8,18 @@ from lockflight.api import reasons
 from lockflight.api.common import Tier
 from lockflight.api.environment_rules import DATA_CLASS_LABEL, DataClass, parse_data_class
 from lockflight.api.next_steps import DELIVERY_TEAM, PLATFORM_TEAM, NextStep
+from lockflight.api.reasons import Reason
 from lockflight.policy.gates.gate import UNLESS_REMOVE, Cause, Gate
 from lockflight.policy.gates.unknown import not_read, plan_missing, unreadable
 from lockflight.policy.snapshot import GateInput
 from lockflight.policy.terms.gate_steps import new_version, repair, team_repairs
 from lockflight.policy.terms.plan import DataUse, Plan, PlanProblem, Ref, allowed_classes, class_names
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, passed, waiting
+
+DATA_CLASS_NOT_ALLOWED = Reason("DataClassNotAllowed", "Data not allowed here")
+DATA_LABEL_NOT_ALLOWED = Reason("DataLabelNotAllowed", "Data not allowed here")
+DATA_LABEL_CONTRADICTS = Reason("DataLabelContradicts", "Data labels disagree")
+DATA_LABEL_UNKNOWN = Reason("DataLabelUnknown", "Unknown data label")
 
 _MAX_LISTED: Final = 8
 
@@ -35,7 +41,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     ]
     if forbidden:
         return denied(
-            reasons.DATA_CLASS_NOT_ALLOWED,
+            DATA_CLASS_NOT_ALLOWED,
             f"{_first_few(forbidden)}, but {environment} allows {class_names(allowed)}",
             new_version(inputs.request, inputs.release.spec.application, "bring data of an allowed class"),
         )
@@ -52,7 +58,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     if unknown := {obj: each for obj, each in labels.items() if parse_data_class(each.text) is None}:
         listed = _first_few([f"{obj} has {DATA_CLASS_LABEL}={each.text}" for obj, each in unknown.items()])
         return waiting(
-            reasons.DATA_LABEL_UNKNOWN,
+            DATA_LABEL_UNKNOWN,
             f"{listed}, which is not a data class: use {class_names(DataClass)}",
             *_steps(inputs, unknown.values(), "correct the label"),
             retry_at=recheck_at,
@@ -64,7 +70,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     if contradictions:
         what = "find out which class is right, and correct the label; what a component declares takes a new version"
         return waiting(
-            reasons.DATA_LABEL_CONTRADICTS,
+            DATA_LABEL_CONTRADICTS,
             f"{_first_few(contradictions)}: correct the label, or build a release that declares the right class",
             team_repairs(inputs.request, what),
             retry_at=recheck_at,
@@ -72,7 +78,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     if not_allowed := {obj: each for obj, each in labels.items() if parse_data_class(each.text) not in allowed}:
         listed = _first_few([f"{obj} is labeled {each.text}" for obj, each in not_allowed.items()])
         return waiting(
-            reasons.DATA_LABEL_NOT_ALLOWED,
+            DATA_LABEL_NOT_ALLOWED,
             f"{listed}, but {environment} allows {class_names(allowed)}: replace the data and correct the label, or "
             "use another object",
             *_steps(inputs, not_allowed.values(), "bring data of an allowed class, and correct the label"),

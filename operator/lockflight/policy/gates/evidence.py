@@ -6,6 +6,7 @@ from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
+from lockflight.api.reasons import Awaits, Reason
 from lockflight.policy.approvals.evidence import (
     EvidenceStatus,
     comes_from_git_server,
@@ -27,6 +28,8 @@ from lockflight.policy.terms.gate_steps import (
     platform_repairs,
 )
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, not_applicable, passed, waiting
+
+EVIDENCE_UNVERIFIED = Reason("EvidenceUnverified", "Evidence not verified", Awaits.PEOPLE)
 
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
@@ -90,7 +93,7 @@ def _missing(rows: list[EvidenceStatus], inputs: GateInput, now: datetime) -> Ve
     steps = [attest(inputs.release, row.kind, is_signed=row.kind in signed) for row in lacking]
     if any(row.unverified for row in rows):
         return waiting(
-            reasons.EVIDENCE_UNVERIFIED,
+            EVIDENCE_UNVERIFIED,
             f"evidence {kinds} does not count yet: {ignored}",
             platform_repairs(inputs.request, "repair the verification of signatures"),
             *steps,
@@ -128,7 +131,7 @@ GATE: Final = Gate(
             {
                 reasons.EVIDENCE_MISSING,
                 reasons.EVIDENCE_UNSIGNED,
-                reasons.EVIDENCE_UNVERIFIED,
+                EVIDENCE_UNVERIFIED,
                 reasons.REVIEW_MISSING,
                 reasons.REVIEWS_NOT_READ,
                 reasons.SCAN_MISSING,

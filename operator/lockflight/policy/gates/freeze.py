@@ -12,6 +12,7 @@ from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.in_force import as_written
 from lockflight.api.next_steps import PLATFORM_TEAM, REQUESTER, NextStep, StepAction
 from lockflight.api.obstacles import BlockingFreeze
+from lockflight.api.reasons import Reason
 from lockflight.policy.calendar.boarding import calendar_key
 from lockflight.policy.calendar.freezes import ActiveFreeze, InvalidFreeze, freeze_key
 from lockflight.policy.calendar.times import InvalidTime
@@ -38,6 +39,8 @@ from lockflight.policy.terms.gate_steps import wait_until
 from lockflight.policy.terms.steps import patch_spec, step
 from lockflight.policy.terms.verdicts import Verdict, passed, waiting
 
+FREEZE_INVALID = Reason("FreezeInvalid", "Freeze is invalid")
+
 
 @dataclass(frozen=True, slots=True)
 class _UpcomingFreezes:
@@ -61,7 +64,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         names = " or ".join(map(calendar_key, calendars))
         message = f"critical dates of the calendar {names}: {error}; until this is corrected, they apply"
         steps = (calendar_step(each, "correct the critical dates of") for each in calendars)
-        return waiting(reasons.FREEZE_INVALID, message, *steps)
+        return waiting(FREEZE_INVALID, message, *steps)
     active = [occurrence for occurrence in freezes.active if not freeze_permits(s, occurrence.freeze, now)]
     invalid = [b for b in freezes.invalid if not freeze_permits(s, b.freeze, now)]
     expected = expected_duration(s)
@@ -127,7 +130,7 @@ def _frozen(
     if active and all(active[0].freeze.metadata.uid != each.metadata.uid for each in inputs.snapshot.freezes):
         parts.append(f"a critical date cannot be lifted, see lockflight -n {inputs.snapshot.stack} calendar")
     verdict = waiting(
-        reasons.FREEZE_ACTIVE if active else reasons.FREEZE_INVALID,
+        reasons.FREEZE_ACTIVE if active else FREEZE_INVALID,
         "; ".join(parts),
         retry_at=None if invalid else opens,
         freezes=list(dict.fromkeys(freeze_key(each.freeze) for each in [*freezes, *later_freezes])),

@@ -9,6 +9,7 @@ from lockflight.api import reasons
 from lockflight.api.common import Tier
 from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction, StepObject
 from lockflight.api.promotion import Action, Phase
+from lockflight.api.reasons import Awaits, Reason
 from lockflight.api.release import Release
 from lockflight.api.routes import RouteKind
 from lockflight.policy.calendar.aboard import describe_stop, place_of
@@ -34,7 +35,11 @@ from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, not_appl
 from lockflight.policy.terms.versions import in_version_range, version_order
 lazy from lockflight.policy.gates.together import obstacle_in_group
 
-_MISMATCHES = (reasons.REQUIREMENT_NOT_MET, reasons.BREAKS_DEPENDENT)
+REQUIREMENT_MISSING = Reason("RequirementMissing", "Dependency missing", Awaits.PEOPLE)
+REQUIREMENT_NOT_MET = Reason("RequirementNotMet", "Wrong dependency version", Awaits.PEOPLE)
+REQUIREMENT_NOT_VERIFIED = Reason("RequirementNotVerified", "Dependency not verified", Awaits.PEOPLE)
+
+_MISMATCHES = (REQUIREMENT_NOT_MET, reasons.BREAKS_DEPENDENT)
 
 
 class _Problem(NamedTuple):
@@ -230,12 +235,12 @@ def _unmet_requirement(inputs: GateInput, n: RelatedApplication) -> _Problem | N
         text = f"and promotion {n.executing_promotion} is changing it in {environment} right now"
         return problem(reasons.REQUIREMENT_CHANGING, text)
     if n.release is None:
-        return problem(reasons.REQUIREMENT_MISSING, f"but {n.application} does not run in {environment}")
+        return problem(REQUIREMENT_MISSING, f"but {n.application} does not run in {environment}")
     if not in_version_range(n.release.spec.version, allowed):
-        return problem(reasons.REQUIREMENT_NOT_MET, f"but {environment} runs {n.release.spec.version}")
+        return problem(REQUIREMENT_NOT_MET, f"but {environment} runs {n.release.spec.version}")
     if not n.verified:
         text = f"but {n.release.metadata.name} is not verified in {environment}"
-        return problem(reasons.REQUIREMENT_NOT_VERIFIED, text)
+        return problem(REQUIREMENT_NOT_VERIFIED, text)
     return None
 
 

@@ -10,6 +10,7 @@ from lockflight.api.change_records import Bypass
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment_rules import Debt
 from lockflight.api.next_steps import NextStep
+from lockflight.api.reasons import Awaits, Reason
 from lockflight.policy.changes.decision_steps import approval_step, is_settled_by_decisions, review_step
 from lockflight.policy.changes.emergency import next_due_date, overdue_debts, owes_ratification
 from lockflight.policy.changes.expected_route import SOMEBODY
@@ -21,6 +22,8 @@ from lockflight.policy.gates.gate import UNLESS_BACK_OUT, Gate, Opening, Skip
 from lockflight.policy.snapshot import GateInput, Snapshot
 from lockflight.policy.terms.debts import describe_debt, open_debts
 from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
+
+DEBT_OVERDUE = Reason("DebtOverdue", "Follow-up overdue", Awaits.PEOPLE)
 
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
@@ -72,7 +75,7 @@ def _overdue(
         steps.append(
             review_step(change, inputs.snapshot.releases_by_name.get(change.spec.release), role, accepted, now)
         )
-    return waiting(reasons.DEBT_OVERDUE, owed, *steps).behind(*changes)
+    return waiting(DEBT_OVERDUE, owed, *steps).behind(*changes)
 
 
 def _assume_done(s: Snapshot, _verdict: Verdict, _at: datetime, now: datetime) -> Snapshot:
@@ -93,7 +96,7 @@ GATE: Final = Gate(
     evaluate,
     kinds=UNLESS_BACK_OUT,
     guards_activities=True,
-    skip=Skip(owed_as=Bypass.REVIEW_DEBT, reasons=frozenset({reasons.DEBT_OVERDUE}), is_settled_once_open=True),
+    skip=Skip(owed_as=Bypass.REVIEW_DEBT, reasons=frozenset({DEBT_OVERDUE}), is_settled_once_open=True),
     opens_by=Opening.TIME_OR_PEOPLE,
     may_open_during_tests=False,
     assume_done=_assume_done,

@@ -6,6 +6,7 @@ from datetime import datetime
 from lockflight.api import reasons
 from lockflight.api.evidence import PULL_REQUEST
 from lockflight.api.promotion import Outcome
+from lockflight.api.reasons import Awaits, Reason
 from lockflight.api.reviews import MAX_WAIVED_COMMITS, GapCause, ReviewedRange, ReviewState
 from lockflight.policy.approvals.evidence import ignored_waivers
 from lockflight.policy.snapshot import GateInput
@@ -28,6 +29,8 @@ from lockflight.policy.terms.gate_steps import (
 from lockflight.policy.terms.kubectl import append_command
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, passed, waiting
 
+HISTORY_DIVERGED = Reason("HistoryDiverged", "History has diverged", Awaits.PEOPLE)
+
 
 def with_reviews(others: Verdict, inputs: GateInput, now: datetime) -> Verdict:
     """The verdict of gate Evidence, given that about its ``others`` types."""
@@ -48,7 +51,7 @@ def with_reviews(others: Verdict, inputs: GateInput, now: datetime) -> Verdict:
     if others.open:
         return own
     # The reason decides whether an emergency skips the gate, so the one that it cannot skip comes first.
-    comes_first = own.reason == reasons.HISTORY_DIVERGED and others.outcome is not Outcome.DENIED
+    comes_first = own.reason == HISTORY_DIVERGED and others.outcome is not Outcome.DENIED
     first, second = (own, others) if comes_first else (others, own)
     both = replace(
         first,
@@ -65,7 +68,7 @@ def _judge(inputs: GateInput, now: datetime) -> Verdict:
         advice = "build a new version that contains it, or a Hotfix of what runs"
         message = f"{describe_gap(judged)}: {advice}{_also_unreviewed(judged)}"
         other_way = "release a version that contains that commit"
-        return _waivable(inputs, judged, reasons.HISTORY_DIVERGED, message, now, or_else=other_way)
+        return _waivable(inputs, judged, HISTORY_DIVERGED, message, now, or_else=other_way)
     if GapCause.NO_START in gaps:
         what = f"add {inputs.release.spec.application} to entry.reviews.startingCommits of {inputs.effective.name}"
         message = "nothing runs here that names its commit, so it is not known where reviews begin"

@@ -8,6 +8,7 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest, RollbackPlan, Strategy
 from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Action
+from lockflight.api.reasons import Awaits, Reason
 from lockflight.policy.audit.facts import UPGRADE_ADVICE
 from lockflight.policy.changes.back_out import back_out, is_covered
 from lockflight.policy.changes.edit_steps import field_step, until_edited
@@ -27,6 +28,9 @@ from lockflight.policy.terms.gate_steps import ask_again, edit_change, new_versi
 from lockflight.policy.terms.plan import Plan
 from lockflight.policy.terms.status_text import join_names
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, not_applicable, passed, waiting
+
+STEPS_MISSING = Reason("StepsMissing", "Needs rollback steps", Awaits.PEOPLE)
+NOT_A_ROLLBACK = Reason("NotARollback", "Higher version, no rollback", Awaits.PEOPLE)
 
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
@@ -60,7 +64,7 @@ def _check_strategy(inputs: GateInput, change: ChangeRequest, plan: RollbackPlan
         edit = edit_change(
             change, "describe the steps of the rollback", "--step HOW", {"rollbackPlan": {"steps": ["HOW"]}}
         )
-        return until_edited(change, reasons.STEPS_MISSING, message, edit)
+        return until_edited(change, STEPS_MISSING, message, edit)
     others = map(reversal_of, inputs.snapshot.other_clusters)
     if (refusal := refuse_strategy(plan.strategy, field, reversal_of(inputs.snapshot), others)) is not None:
         return until_edited(change, refusal.reason, refusal.message, _strategy_step(inputs, change))
@@ -115,7 +119,7 @@ def _blocked_rollback(inputs: GateInput, now: datetime) -> Verdict | None:
     if way.higher_than is not None:
         deployment = replace(request, action=Action.DEPLOY, promotion=None)
         promoting = ask_again(deployment, application, f"promote {name} instead", has_change=False)
-        return denied(reasons.NOT_A_ROLLBACK, f"{name}: {way.obstacle}", promoting)
+        return denied(NOT_A_ROLLBACK, f"{name}: {way.obstacle}", promoting)
     if request.current_values and inputs.release.spec.adopts is not None:
         message = f"{name} was adopted, so it only returns with its own values: roll back without currentValues"
         what = f"roll back to {name} with its own values"

@@ -16,6 +16,7 @@ from lockflight.api.common import format_duration, parse_duration
 from lockflight.api.health import InterruptionCause
 from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Action, Promotion
+from lockflight.api.reasons import Reason
 from lockflight.api.release import Passage
 from lockflight.policy.analysis.measuring import expected_end, time_to_measure, why_blind
 from lockflight.policy.analysis.soak import deciding_analyses, result_of, soak_checks
@@ -47,9 +48,11 @@ from lockflight.policy.terms.status_text import describe_analysis, describe_miss
 from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
 from lockflight.policy.upstream import UpstreamPath, find_passage, passed_environments, upstream_path, with_passage
 
+CRASHING_UPSTREAM = Reason("CrashingUpstream", "Keeps crashing upstream")
+
 _INTERRUPTED: Final = {
     InterruptionCause.GONE: (reasons.NOT_RUNNING_UPSTREAM, "is gone from there"),
-    InterruptionCause.CRASHING: (reasons.CRASHING_UPSTREAM, "keeps crashing there, and that time does not count"),
+    InterruptionCause.CRASHING: (CRASHING_UPSTREAM, "keeps crashing there, and that time does not count"),
     InterruptionCause.NOT_READY: (
         reasons.NOT_RUNNING_UPSTREAM,
         "has no ready replica there, and that time does not count",
@@ -69,7 +72,7 @@ _INTERRUPTED: Final = {
 }
 _WORST_FIRST: Final = (
     reasons.UNHEALTHY_UPSTREAM,
-    reasons.CRASHING_UPSTREAM,
+    CRASHING_UPSTREAM,
     reasons.NOT_RUNNING_UPSTREAM,
     reasons.SOAK_NOT_MEASURED,
 )
@@ -112,7 +115,7 @@ def _evaluate_time(inputs: GateInput, upstream: UpstreamPath, now: datetime) -> 
 def _waiting_for_any(closed: Sequence[Verdict]) -> Verdict:
     """One environment is enough, so the gate may open with the first of them."""
     found = {verdict.reason for verdict in closed}
-    best_first = (reasons.SOAK_NOT_MEASURED, reasons.SOAKING, reasons.CRASHING_UPSTREAM, reasons.NOT_RUNNING_UPSTREAM)
+    best_first = (reasons.SOAK_NOT_MEASURED, reasons.SOAKING, CRASHING_UPSTREAM, reasons.NOT_RUNNING_UPSTREAM)
     reason = next((each for each in best_first if each in found), reasons.UNHEALTHY_UPSTREAM)
     best = [verdict for verdict in closed if verdict.reason == reason]
     if reason == reasons.SOAKING:
@@ -252,7 +255,7 @@ def _soaked(inputs: GateInput, name: str, rows: Mapping[str, Passage], required:
 def _assume_done(s: Snapshot, verdict: Verdict, at: datetime, _now: datetime) -> Snapshot | None:
     """The release runs upstream again from ``at`` on, and its pods and metrics are healthy."""
     release, is_unmeasured = s.release, verdict.reason == reasons.SOAK_NOT_MEASURED
-    needs_people = verdict.reason in (reasons.NOT_RUNNING_UPSTREAM, reasons.CRASHING_UPSTREAM, reasons.CRASHES_UNSEEN)
+    needs_people = verdict.reason in (reasons.NOT_RUNNING_UPSTREAM, CRASHING_UPSTREAM, reasons.CRASHES_UNSEEN)
     if release is None or not (is_unmeasured or needs_people):
         return None
     for row in filter(None, (find_passage(s, name) for name in s.upstream)):
@@ -273,7 +276,7 @@ GATE: Final = Gate(
         owed_as=Bypass.SOAK,
         reasons=frozenset(
             {
-                reasons.CRASHING_UPSTREAM,
+                CRASHING_UPSTREAM,
                 reasons.NOT_RUNNING_UPSTREAM,
                 reasons.SOAK_NOT_MEASURED,
                 reasons.SOAKING,

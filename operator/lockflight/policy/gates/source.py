@@ -7,6 +7,7 @@ from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
 from lockflight.api.common import Tier
 from lockflight.api.environment import Entry
+from lockflight.api.reasons import Awaits, Reason
 from lockflight.api.release import Source
 from lockflight.api.reviews import branch_ref
 from lockflight.policy.changes.base_release import has_reached_production
@@ -26,6 +27,10 @@ from lockflight.policy.terms.gate_steps import (
 from lockflight.policy.terms.git_links import repository_name
 from lockflight.policy.terms.git_refs import is_fix_branch
 from lockflight.policy.terms.verdicts import Verdict, denied, not_applicable, passed, waiting
+
+BRANCH_ONLY_FOR_FIXES = Reason("BranchOnlyForFixes", "Not confirmed as a fix")
+NOT_ON_BRANCH = Reason("NotOnBranch", "Commit not on its branch", Awaits.PEOPLE)
+TAG_NOT_CONFIRMED = Reason("TagNotConfirmed", "Tag not confirmed", Awaits.PEOPLE)
 
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
@@ -56,7 +61,7 @@ def _unconfirmed_fix(inputs: GateInput, entry: Entry, now: datetime) -> Verdict 
         return None
     problem = f"branch {branch} is only for fixes"
     if route.request is not None:
-        closed = waiting(reasons.BRANCH_ONLY_FOR_FIXES, f"{problem}: {route.request.problem}")
+        closed = waiting(BRANCH_ONLY_FOR_FIXES, f"{problem}: {route.request.problem}")
         return for_lack_of_route(closed, inputs, route.request)
     message = (
         f"{problem}: raise its change as a hotfix, an emergency, a standard change, or the replacement of a candidate "
@@ -64,7 +69,7 @@ def _unconfirmed_fix(inputs: GateInput, entry: Entry, now: datetime) -> Verdict 
     )
     what = f"give {release.metadata.name} the route of a fix, or merge it and release a new version"
     way_on = team_repairs(inputs.request, what, create_release_command(s.stack, release.spec.application))
-    return waiting(reasons.BRANCH_ONLY_FOR_FIXES, message, way_on)
+    return waiting(BRANCH_ONLY_FOR_FIXES, message, way_on)
 
 
 def _confirmed_by_server(inputs: GateInput, entry: Entry) -> Verdict:
@@ -82,10 +87,10 @@ def _confirmed_by_server(inputs: GateInput, entry: Entry) -> Verdict:
     refuted = [ref for ref in lacking if reading is not None and ref in reading.missing_refs]
     if refuted:
         if branch_ref(source.branch or "") in refuted:
-            reason, first = reasons.NOT_ON_BRANCH, "merge its commit"
+            reason, first = NOT_ON_BRANCH, "merge its commit"
             message = f"branch {source.branch} of {repository} does not contain commit {commit[:12]}"
         else:
-            reason, first = reasons.TAG_NOT_CONFIRMED, "push its tag"
+            reason, first = TAG_NOT_CONFIRMED, "push its tag"
             message = f"tag {source.tag} of {repository} does not exist, or does not point to commit {commit[:12]}"
         command = create_release_command(inputs.request.stack, release.spec.application)
         return waiting(reason, message, team_repairs(inputs.request, f"{first}, or release a new version", command))

@@ -11,6 +11,7 @@ from lockflight.api.common import find
 from lockflight.api.in_force import generation_in_force
 from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Action
+from lockflight.api.reasons import Awaits, Reason
 from lockflight.api.tickets import RoleBasis, TicketApproval, TicketReading, TicketRecord, TicketStage
 from lockflight.policy.approvals.required import required_rule_approvals
 from lockflight.policy.changes.leaving import make_way
@@ -33,7 +34,17 @@ from lockflight.policy.terms.verdicts import (
     waiting,
 )
 
-STOPPING_REASONS = (reasons.TICKET_REJECTED, reasons.TICKET_CANCELED, reasons.TICKET_ON_HOLD)
+TICKET_CANCELED = Reason("TicketCanceled", "Ticket canceled")
+TICKET_CLOSED = Reason("TicketClosed", "Ticket already closed")
+TICKET_DATES_INVALID = Reason("TicketDatesInvalid", "Ticket needs new dates", Awaits.PEOPLE)
+TICKET_NOT_APPROVED = Reason("TicketNotApproved", "Ticket needs approval", Awaits.PEOPLE)
+TICKET_NOT_READY = Reason("TicketNotReady", "Ticket is not ready", Awaits.PEOPLE)
+TICKET_REJECTED = Reason("TicketRejected", "Ticket rejected")
+TICKET_APPROVALS_UNCHECKED = Reason("TicketApprovalsUnchecked", "Ticket roles not set up")
+TICKET_STATE_UNKNOWN = Reason("TicketStateUnknown", "Ticket state unknown")
+TICKET_UNREADABLE = Reason("TicketUnreadable", "Ticket unreadable")
+
+STOPPING_REASONS = (TICKET_REJECTED, TICKET_CANCELED, reasons.TICKET_ON_HOLD)
 """People have said no. Nothing skips that, and it stops a deployment that has begun."""
 
 
@@ -97,7 +108,7 @@ def last_reading(request: Request, change: ChangeRequest, system: str, now: date
     if ticket.problem is not None:
         what = describe_ticket(ticket) if ticket.id else f"the ticket for change {name}"
         settling = _in_system(request, f"remove what keeps the connector from using {what} in {system}")
-        return waiting(reasons.TICKET_UNREADABLE, f"{what} in {system}: {ticket.problem.message}", settling)
+        return waiting(TICKET_UNREADABLE, f"{what} in {system}: {ticket.problem.message}", settling)
     if ticket.id is None or ticket.reading is None:
         return _no_ticket(request, change, system)
     return _not_ready(request, ticket, ticket.reading) or _within_dates(request, change, ticket, ticket.reading, now)
@@ -125,7 +136,7 @@ def _unprovable(request: Request, change: ChangeRequest, system: ChangeSystem | 
         return passed(f"a rollback does not wait for its ticket while {cause}", reasons.ROLLBACK_WITHOUT_TICKET)
     edit = f"kubectl -n {meta.namespace} edit lfcs {meta.name}"
     return waiting(
-        reasons.TICKET_APPROVALS_UNCHECKED if is_unchecked else reasons.TICKET_ROLES_UNPROVABLE,
+        TICKET_APPROVALS_UNCHECKED if is_unchecked else reasons.TICKET_ROLES_UNPROVABLE,
         f"{cause}, so anybody could approve its tickets: {how_to_name_members(system.spec, unprovable)}",
         platform_repairs(request, f"set spec.members of {meta.name}", edit),
     )
@@ -158,10 +169,10 @@ def _stopped(request: Request, ticket: TicketRecord, reading: TicketReading) -> 
     name = f"{describe_ticket(ticket)} in {ticket.system}"
     if reading.approval is TicketApproval.REJECTED:
         message = f"{name} was rejected: create another change that answers the objection"
-        return denied(reasons.TICKET_REJECTED, message, raise_change(request, "APPLICATION"))
+        return denied(TICKET_REJECTED, message, raise_change(request, "APPLICATION"))
     if reading.stage is TicketStage.CANCELED:
         message = f"{name} is canceled: reopen it there, or create another change"
-        return waiting(reasons.TICKET_CANCELED, message, _in_system(request, f"reopen {name}, if that was a mistake"))
+        return waiting(TICKET_CANCELED, message, _in_system(request, f"reopen {name}, if that was a mistake"))
     if reading.on_hold:
         resuming = _in_system(request, f"end the hold of {name}, once its cause is settled")
         return waiting(reasons.TICKET_ON_HOLD, f"{name} is on hold: end the hold there", resuming)
@@ -175,19 +186,19 @@ def _not_ready(request: Request, ticket: TicketRecord, reading: TicketReading) -
             f"{name} has the unknown state {reading.state!r}: move it to a known one, or have the platform team add "
             "that state to spec.states of the ChangeSystem"
         )
-        return waiting(reasons.TICKET_STATE_UNKNOWN, message, _in_system(request, f"move {name} to a known state"))
+        return waiting(TICKET_STATE_UNKNOWN, message, _in_system(request, f"move {name} to a known state"))
     if reading.stage is TicketStage.DONE:
         message = f"{name} is already in state {reading.state}: reopen it there, or create another change"
-        return waiting(reasons.TICKET_CLOSED, message, _in_system(request, f"reopen {name}, if that was a mistake"))
+        return waiting(TICKET_CLOSED, message, _in_system(request, f"reopen {name}, if that was a mistake"))
     warning = f"; {ticket.warning.message}" if ticket.warning else ""
     if reading.approval is not TicketApproval.APPROVED:
         when = " after the plan was attached" if ticket.taken_over else ""
         message = f"{name} is in state {reading.state}: it has to be approved there{when}{warning}"
-        return waiting(reasons.TICKET_NOT_APPROVED, message, _in_system(request, f"approve {name}", "change board"))
+        return waiting(TICKET_NOT_APPROVED, message, _in_system(request, f"approve {name}", "change board"))
     if reading.stage not in (TicketStage.READY, TicketStage.IMPLEMENTING):
         message = f"{name} is approved, but in state {reading.state}: move it on until it is ready to implement"
         moving = _in_system(request, f"move {name} on until it is ready to implement")
-        return waiting(reasons.TICKET_NOT_READY, message + warning, moving)
+        return waiting(TICKET_NOT_READY, message + warning, moving)
     return None
 
 
@@ -197,10 +208,10 @@ def _within_dates(
     name, start, end = f"{describe_ticket(ticket)} in {ticket.system}", reading.planned_start, reading.planned_end
     if change.spec.schedule is not None and (start is None or end is None):
         message = f"{name} has no planned dates, although the change has a schedule: enter them there"
-        return waiting(reasons.TICKET_DATES_INVALID, message, _in_system(request, f"enter the planned dates of {name}"))
+        return waiting(TICKET_DATES_INVALID, message, _in_system(request, f"enter the planned dates of {name}"))
     if end is not None and (now >= end or (start is not None and start >= end)):
         message = f"the planned dates of {name} end at {format_utc(end)}, which leaves no time: change them there"
-        return waiting(reasons.TICKET_DATES_INVALID, message, _in_system(request, f"move the planned dates of {name}"))
+        return waiting(TICKET_DATES_INVALID, message, _in_system(request, f"move the planned dates of {name}"))
     if start is not None and now < start:
         wait = wait_until(request, "the planned start in the ticket", start)
         return waiting(reasons.TICKET_NOT_DUE, f"{name} is planned for {format_utc(start)}", wait, retry_at=start)
@@ -256,15 +267,15 @@ GATE: Final = Gate(
         reasons=frozenset(
             {
                 reasons.CHANGE_SYSTEM_UNAVAILABLE,
-                reasons.TICKET_DATES_INVALID,
+                TICKET_DATES_INVALID,
                 reasons.TICKET_MISSING,
-                reasons.TICKET_NOT_APPROVED,
+                TICKET_NOT_APPROVED,
                 reasons.TICKET_NOT_DUE,
-                reasons.TICKET_NOT_READY,
+                TICKET_NOT_READY,
                 reasons.TICKET_READING_DUE,
                 reasons.TICKET_ROLES_UNPROVABLE,
-                reasons.TICKET_STATE_UNKNOWN,
-                reasons.TICKET_UNREADABLE,
+                TICKET_STATE_UNKNOWN,
+                TICKET_UNREADABLE,
             }
         ),
     ),

@@ -7,6 +7,7 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.common import Tier
 from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction
+from lockflight.api.reasons import Awaits, Reason
 from lockflight.api.release import ReleaseType
 from lockflight.api.release_record import RecordedPromotion
 from lockflight.api.services import Departure
@@ -37,6 +38,10 @@ from lockflight.policy.terms.services import describe_absence
 from lockflight.policy.terms.steps import create_object, step
 from lockflight.policy.terms.verdicts import Verdict, denied, passed, waiting
 from lockflight.policy.terms.versions import is_version, version_order
+
+VERSION_REUSED = Reason("VersionReused", "Reuses a version")
+NOT_A_HOTFIX = Reason("NotAHotfix", "Hotfix not confirmed", Awaits.PEOPLE)
+ROUTE_NOT_PERMITTED = Reason("RouteNotPermitted", "Change not approved", Awaits.PEOPLE)
 
 _NEW = "Lockflight has not deployed this application here yet"
 
@@ -199,7 +204,7 @@ def _displaces(inputs: GateInput, highest: str, now: datetime) -> Verdict | None
         return None
     who = "a confirmed hotfix" if is_hotfix else "a release with an approved route"
     message = f"only {who} may replace {highest}, the higher version that runs here: {request.problem}"
-    closed = waiting(reasons.NOT_A_HOTFIX if is_hotfix else reasons.ROUTE_NOT_PERMITTED, message)
+    closed = waiting(NOT_A_HOTFIX if is_hotfix else ROUTE_NOT_PERMITTED, message)
     return for_lack_of_route(closed, inputs, request)
 
 
@@ -210,7 +215,7 @@ def _reused(inputs: GateInput) -> Verdict | None:
     if not used or release.status.digest in (None, *used) or release.spec.adopts:
         return None
     return denied(
-        reasons.VERSION_REUSED,
+        VERSION_REUSED,
         f"version {release.spec.version} has reached UAT with other content, as release {min(used.values())}",
         new_version(inputs.request, release.spec.application),
     )

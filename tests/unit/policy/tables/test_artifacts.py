@@ -210,7 +210,7 @@ def using(name="customers", of="app", in_chart=None, in_target=None, declared="S
 )
 def test_gate_data_policy_needs_labels_that_agree_with_the_chart_the_release_and_the_namespace(given, contradicts):
     verdict = judge(reasons.DATA_POLICY, using(**given))
-    assert verdict.reason == (reasons.DATA_LABEL_CONTRADICTS if contradicts else reasons.PASSED)
+    assert verdict.reason == ("DataLabelContradicts" if contradicts else reasons.PASSED)
 
 
 BACKUP, JO = RbacSubject("ServiceAccount", "backup", "velero"), RbacSubject("User", "jo")
@@ -236,15 +236,15 @@ def person(here, upstream):
     ("ladder", "rules", "reason"),
     [
         (program(), environment(), reasons.PASSED),
-        (program(), environment(programs=[]), reasons.PROGRAM_NOT_DECLARED),
+        (program(), environment(programs=[]), "ProgramNotDeclared"),
         (program(), environment(programs=[{"namespace": "velero"}]), reasons.PASSED),
         (program(), environment(programs=[], access=OPERATES), reasons.PASSED),
         (program(AccessLevel.VIEW), environment(programs=[]), reasons.PASSED),
-        (program(binding="RoleBinding backup"), environment(programs=[]), reasons.ACCESS_ABOVE_CEILING),
-        (replace(program(), programs=frozenset()), environment(programs=[]), reasons.ACCESS_ABOVE_CEILING),
-        (person(AccessLevel.ADMIN, AccessLevel.ADMIN), environment(promotesFrom=[]), reasons.ACCESS_ABOVE_CEILING),
+        (program(binding="RoleBinding backup"), environment(programs=[]), "AccessAboveCeiling"),
+        (replace(program(), programs=frozenset()), environment(programs=[]), "AccessAboveCeiling"),
+        (person(AccessLevel.ADMIN, AccessLevel.ADMIN), environment(promotesFrom=[]), "AccessAboveCeiling"),
         (person(AccessLevel.OPERATE, AccessLevel.OPERATE), FIVE[2], reasons.PASSED),
-        (person(AccessLevel.OPERATE, AccessLevel.VIEW), FIVE[2], reasons.ACCESS_ABOVE_UPSTREAM),
+        (person(AccessLevel.OPERATE, AccessLevel.VIEW), FIVE[2], "AccessAboveUpstream"),
         (replace(person(AccessLevel.VIEW, AccessLevel.VIEW), upstream={}), FIVE[2], reasons.PASSED),
     ],
 )
@@ -279,7 +279,7 @@ HIGHER = release("2.5.0", passed=(passage("production", "payments-2.5.0"),))
         ({"reversible": False, "changes": ()}, reasons.IRREVERSIBLE, reasons.DRIFT_DETECTED),
         ({"phase": ChangePhase.CLOSED}, reasons.NO_ROLLBACK_PLAN, reasons.DRIFT_DETECTED),
         ({"changes": ()}, reasons.NO_MATCHING_CHANGE, reasons.DRIFT_DETECTED),
-        ({"to": HIGHER}, reasons.NOT_A_ROLLBACK, reasons.DRIFT_DETECTED),
+        ({"to": HIGHER}, "NotARollback", reasons.DRIFT_DETECTED),
     ],
 )
 def test_gates_rollback_plan_and_drift_let_only_a_covered_and_possible_back_out_pass(given, rollback_plan, drift):

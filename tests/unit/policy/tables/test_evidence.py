@@ -172,7 +172,7 @@ WITH_SIGNATURE = word(attestation="first")
         (
             (WITH_SIGNATURE, word(by="lab")),
             [UntrustedSignature("no verifier", True)],
-            reasons.EVIDENCE_UNVERIFIED,
+            "EvidenceUnverified",
             NOW + 30 * SECOND,
         ),
     ],
@@ -259,10 +259,10 @@ def gap(cause, **given):
         (gap("TooLong", gap_waived_by="wanda"), passed(), reasons.PASSED),
         (gap("Unread"), passed(), reasons.REVIEWS_NOT_READ),
         (gap("NoStart"), passed(), reasons.STARTING_COMMIT_MISSING),
-        (gap("Diverged"), passed(), reasons.HISTORY_DIVERGED),
+        (gap("Diverged"), passed(), "HistoryDiverged"),
         # The reason is the one that an emergency cannot skip.
-        (gap("Diverged"), MISSING, reasons.HISTORY_DIVERGED),
-        (gap("Diverged"), waiting(reasons.EVIDENCE_FAILED, "load"), reasons.HISTORY_DIVERGED),
+        (gap("Diverged"), MISSING, "HistoryDiverged"),
+        (gap("Diverged"), waiting(reasons.EVIDENCE_FAILED, "load"), "HistoryDiverged"),
         (gap("Diverged"), FAILED, reasons.EVIDENCE_FAILED),
         (UNREVIEWED, waiting(reasons.EVIDENCE_FAILED, "load"), reasons.EVIDENCE_FAILED),
     ],
@@ -300,8 +300,8 @@ def answered(refs=(), missing=(), **given):
         (answered((MAIN, TAG)), reasons.PASSED),
         (COMMITTED, reasons.SOURCE_NOT_READ),
         (answered((MAIN,)), reasons.SOURCE_NOT_READ),
-        (answered((TAG,), (MAIN,)), reasons.NOT_ON_BRANCH),
-        (answered((MAIN,), (TAG,)), reasons.TAG_NOT_CONFIRMED),
+        (answered((TAG,), (MAIN,)), "NotOnBranch"),
+        (answered((MAIN,), (TAG,)), "TagNotConfirmed"),
         (answered((MAIN, TAG), revision="c" * 40), reasons.REVISION_MISSING),
     ],
 )

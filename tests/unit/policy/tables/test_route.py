@@ -384,7 +384,7 @@ FROM_FIX_BRANCH = {"source": {"branch": "hotfix/1", "tag": "v2.4.0"}}
 )
 def test_gate_source_lets_a_branch_for_fixes_into_uat_only_on_a_route(made, of, tier, is_open):
     verdict = judge(reasons.SOURCE, scene(made, environment("uat", tier, entry=FIX_BRANCHES), release=of))
-    assert verdict.reason == (reasons.PASSED if is_open else reasons.BRANCH_ONLY_FOR_FIXES)
+    assert verdict.reason == (reasons.PASSED if is_open else "BranchOnlyForFixes")
 
 
 @pytest.mark.parametrize(
@@ -393,10 +393,10 @@ def test_gate_source_lets_a_branch_for_fixes_into_uat_only_on_a_route(made, of, 
         (approved(STANDARD), IN_UAT, reasons.PASSED),
         (approved(STANDARD), {}, reasons.DOWNGRADE),
         (emergency(), {}, reasons.DOWNGRADE),
-        (STANDARD, IN_UAT, reasons.ROUTE_NOT_PERMITTED),
+        (STANDARD, IN_UAT, "RouteNotPermitted"),
         (STANDARD, IN_UAT | NO_ROUTES, reasons.DOWNGRADE),
         (None, IN_UAT, reasons.DOWNGRADE),
-        (None, IN_UAT | NO_ROUTES | {"release": FIX}, reasons.NOT_A_HOTFIX),
+        (None, IN_UAT | NO_ROUTES | {"release": FIX}, "NotAHotfix"),
     ],
 )
 def test_gate_version_lets_a_route_displace_a_higher_version_only_in_tests(made, given, reason):
@@ -615,7 +615,7 @@ def test_the_rights_of_a_routes_approvers_are_asked_for_under_the_rules_of_produ
 def test_gate_source_treats_new_values_like_the_release_that_they_are_based_on():
     base = release("2.3.1", passed=(), **FROM_FIX_BRANCH)
     s = scene(at=environment("uat", "UAT", entry=FIX_BRANCHES), release=CONFIG, releases_by_name=by_name(base))
-    assert judge(reasons.SOURCE, s).reason == reasons.BRANCH_ONLY_FOR_FIXES
+    assert judge(reasons.SOURCE, s).reason == "BranchOnlyForFixes"
 
 
 def test_gate_order_needs_all_that_is_left_of_a_path_and_never_skips_tier_local():

@@ -229,7 +229,7 @@ def test_several_targets_share_the_first_start_and_the_strictest_limits():
     [
         (FIRST.production - SECOND, {}, reasons.SCHEDULE_NOT_STARTED, FIRST.production),
         (FIRST.production, {}, reasons.PASSED, FIRST.until),
-        (FIRST.production, {"normal": {}}, reasons.WINDOW_MISSING, None),
+        (FIRST.production, {"normal": {}}, "WindowMissing", None),
     ],
 )
 def test_a_train_that_keeps_the_approvals_stands_in_for_a_change_window(now, given, reason, retry_at):
