@@ -27,6 +27,7 @@ from lockflight.policy.environments.effective import normal_change_approvals
 from lockflight.policy.snapshot import Snapshot, with_observed
 from lockflight.policy.terms.plan import HelmStatus, short_digest
 from lockflight.policy.terms.request import Request
+from lockflight.policy.terms.steps import name_of
 from lockflight.ports.errors import RefusedError
 from lockflight.web.decisions import plain
 from lockflight.web.forms import Field, FieldError, Form, Line, Values
@@ -152,6 +153,9 @@ def still_missing(
             continue
         if verdict.is_skipped_once_approved:
             skipped.append(named.gate)
+            continue
+        # What only waits for the new change is said by its approvals, and would show its provisional name.
+        if new_change and verdict.is_behind_blockers and verdict.blockers == (name_of(new_change),):
             continue
         text = verdict_headline(named, visit.now, visit.zone).text
         if all(line.text != text for line in lines):

@@ -241,6 +241,8 @@ class StackOffers:
         newer = (release for release in newer if may_follow(target, release, self._releases[application]))
         if (fix := min(newer, key=lambda release: version_order(release.spec.version), default=None)) is not None:
             offers.append(Offer("Emergency fix", link("emergency", *place, deploy=fix.metadata.name), "danger", about))
+        else:
+            offers.append(Offer("How to build a fix", link("manual", "roles", "on-call.md"), about=about))
         return offers
 
     def _was_deployed(self, running: TargetStatus) -> bool:

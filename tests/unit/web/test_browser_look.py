@@ -16,6 +16,12 @@ SIDEWAYS = """() => [document.documentElement, ...document.querySelectorAll('mai
     .filter(each => each === document.documentElement || getComputedStyle(each).overflowX === 'auto')
     .filter(each => each.checkVisibility())
     .filter(each => each.scrollWidth > each.clientWidth + 1).map(each => each.outerHTML.slice(0, 120))"""
+CUT_OFF = """() => [...document.querySelectorAll('.filter :is(select, [placeholder])')].filter(each => {
+    const pen = document.createElement('canvas').getContext('2d'), style = getComputedStyle(each);
+    pen.font = `${style.fontSize} ${style.fontFamily}`;
+    const taken = parseFloat(style.paddingLeft) + parseFloat(style.paddingRight) + 16;  // The arrow, or the cross.
+    return pen.measureText(each.placeholder || each.selectedOptions[0].text).width + taken > each.clientWidth;
+}).map(each => each.name)"""
 
 
 @pytest.fixture
@@ -38,6 +44,15 @@ def test_each_page_has_at_most_one_main_button_and_a_phone_shows_all_tabs_and_co
     assert not problems, "\n".join(map(str, problems))
     for tab in page.get_by_role("navigation", name="Pages").get_by_role("link").all():
         expect(tab).to_be_in_viewport(ratio=1)
+
+
+@pytest.mark.parametrize("width", [390, 1280])
+def test_the_filters_have_room_for_their_words(opened: Open, width: int) -> None:
+    page = opened("vera", "/", viewport={"width": width, "height": 844})
+    assert page.evaluate(CUT_OFF) == []
+    page.get_by_role("link", name="Trains").click()
+    expect(page.get_by_role("heading", name="Release trains")).to_be_visible()
+    assert page.evaluate(CUT_OFF) == []
 
 
 def test_without_javascript_people_go_from_all_stacks_to_the_numbers_of_one(opened: Open) -> None:

@@ -10,6 +10,7 @@ from tests.unit.web.test_old_builds import pages, text
 from tests.unit.web.test_train_next_steps import CHANGE, RELEASE, RIGHTS
 from tests.unit.web.test_train_next_steps import bank as bank
 from tests.workflow.company import Company, live
+from tests.workflow.histories.test_branches import HOTFIX, SOURCE
 from tests.workflow.histories.test_undoing import emergency
 
 PROMOTION, PIPELINE = f"/promotions/payments/{CHANGE}", "/pipelines/payments/payments"
@@ -86,3 +87,58 @@ async def test_an_emergency_that_lacks_only_its_approval_says_so(tmp_path) -> No
         assert "Needs ECAB approval" in page
         assert "Not passed upstream" not in page
         assert "Train on" not in page
+
+
+async def test_a_live_emergency_shows_what_it_owes_and_ends_the_unused_change(bank: Company) -> None:
+    await emergency(bank, RELEASE)
+    board, pipeline, change = await seen_by(bank, "jo", "/", PIPELINE, f"/changes/payments/{CHANGE}")
+    assert "Follow-up due Feb 26" in words(board)
+    assert f"Cancel change {CHANGE}" in words(board)
+    assert "to production again" not in board
+    assert main_buttons(pipeline) == main_buttons(change) == ["Cancel the change"]
+
+    (promotion,) = await seen_by(bank, "cora", f"{PROMOTION}-2")
+    assert "Its change still owes: SignOffs of uat, Cadence, Ratification, Review." in words(promotion)
+    assert "Your step: ratify change inc" in words(promotion)
+    assert main_buttons(promotion) == ["Open the change"]
+
+    endless = {"reason": "Incident", "timeZone": "UTC", "start": "2027-02-18T00:00:00"}
+    bank.cluster.put(obj("FreezeWindow", "payments", "incident", endless, {}))
+    await bank.approve_rules()
+    await bank.run("jo", f"promote {await bank.build('payments', '1.2.0')} --env production")
+    await bank.run("cora", "freeze lift incident --reason Over")
+    (board,) = await seen_by(bank, "carl", "/")
+    assert re.search(r"Waits for you Approve [^·]*freeze.* Ratify ", words(board), re.IGNORECASE)
+
+
+async def test_a_rollback_stays_in_words_while_its_successor_waits(bank: Company) -> None:
+    await signed_off(bank)
+    bank.decide("ChangeRequest", "payments", CHANGE, "carl", "cora")
+    await bank.until("2027-02-23")
+    trains, review = await seen_by(bank, "rita", "/trains", "/trains/review?day=2027.02")
+    assert "needs a review, from Feb 26: an earlier one ends its cover for a rollback payments CAB" in words(trains)
+    assert "no longer cover a rollback" in review
+    await bank.run("jo", "rollback payments --env production --reason 'It is slow' --yes")
+    await bank.run("jo", f"promote {await bank.build('payments', '1.2.0')} --env production")
+    (board,) = await seen_by(bank, "jo", "/")
+    visible = words(re.sub(r'<span class="unseen">.*?</span>', "", board))
+    assert re.search(r"→ 1\.2\.0 [^→]* 1\.1\.0 Rolled back by jo", visible)
+
+
+async def test_on_call_is_told_how_to_get_a_fix_and_sees_no_provisional_name(tmp_path) -> None:
+    bank = await live(tmp_path)
+    pipeline, guide = await seen_by(bank, "jo", PIPELINE, "/manual/roles/on-call.md")
+    assert re.search('href="/manual/roles/on-call.md"[^>]*>How to build a fix', pipeline)
+    assert "emergency deploy" in guide
+    fix = await bank.build("payments", "1.0.1", source=SOURCE, **HOTFIX)
+    pipeline, form = await seen_by(bank, "jo", PIPELINE, f"/emergency/payments/production/payments?deploy={fix}")
+    assert ("Emergency fix" in pipeline, "How to build a fix" in pipeline) == (True, False)
+    assert "Approval of the change by 1 ECAB" in words(form)
+    assert "preview" not in words(form)
+
+
+async def test_only_its_author_is_offered_to_take_back_a_rejection(bank: Company) -> None:
+    await bank.run("bea", f"sign-off {RELEASE}-uat --role business --reject --comment 'The totals are wrong'")
+    for name in ("bea", "jo"):
+        (page,) = await seen_by(bank, name, f"/promotions/payments/{RELEASE}-uat")
+        assert ("Take back your rejection" in page) == (name == "bea")

@@ -164,6 +164,8 @@ async def test_a_hold_is_the_release_managers_step_and_hides_no_other(bank: Comp
     points = (await shown(bank)).partition("Open points")[2]
     assert points.index("on hold: No go") < points.index("Needs business sign-off in uat")
     assert "maya put train 2027.02 on hold: No go" in await shown(bank, "/calendar")
+    for agenda in (await shown(bank, "/cab"), " ".join((await bank.run("carl", "cab agenda")).split())):
+        assert re.search(f"to end the hold.*; and for business to sign off {RELEASE} in uat", agenda)
     await bank.run("bea", f"sign-off {RELEASE}-uat --role business")
     assert (await main_buttons(bank))["cora"] == "/cab"
 

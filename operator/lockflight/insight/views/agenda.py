@@ -14,7 +14,7 @@ from lockflight.insight.documents.model import Document, Facts, clean, document,
 from lockflight.insight.views.brief import history_beside_topics
 from lockflight.insight.views.change import dump_history
 from lockflight.insight.views.drift import running_now
-from lockflight.insight.views.next_steps import current, describe_step, dump_steps
+from lockflight.insight.views.next_steps import current, describe_step, dump_steps, is_due
 from lockflight.insight.views.rule import changed_settings, rule_warnings
 from lockflight.policy.account import account_of
 from lockflight.policy.account.request import NO_SCHEDULE, subject
@@ -93,8 +93,10 @@ def why_board_waits(change: ChangeRequest, steps: Sequence[NextStep], now: datet
     if can_be_decided(change) and (current(own, now) if own else not why_not_ready(change)):
         return ""
     reason = why_not_ready(change) if can_be_decided(change) else change.status.waits_for
-    first = f"Waits for {describe_step(steps[0], now, zone)}" if steps and steps[0] not in own else ""
-    return ". ".join(filter(None, (reason, first))) or "The operator has not processed it yet"
+    # A hold comes first, but must not hide what else the change lacks.
+    others = (each for each in steps if each not in own and (each is steps[0] or is_due(each, now)))
+    waits = "; and for ".join(describe_step(each, now, zone) for each in others)
+    return ". ".join(filter(None, (reason, waits and f"Waits for {waits}"))) or "The operator has not processed it yet"
 
 
 def is_to_decide(change: ChangeRequest, day: date, zone: ZoneInfo) -> bool:

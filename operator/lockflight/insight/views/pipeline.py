@@ -30,6 +30,7 @@ from lockflight.policy.calendar.windows import Target, freeze_selects
 from lockflight.policy.environments.health_text import brief_health, describe_health
 from lockflight.policy.environments.upstream import upstream_environments
 from lockflight.policy.environments.waves import current_cluster
+from lockflight.policy.terms.debts import open_debts
 from lockflight.policy.terms.services import service_of
 from lockflight.policy.terms.status_text import no_tests_in
 
@@ -150,6 +151,11 @@ def _verification(target: TargetStatus) -> Headline:
     return Headline("Not verified", Tone.QUIET)
 
 
+def owing_changes(changes: Iterable[ChangeRequest]) -> dict[str, ChangeRequest]:
+    """The changes with open debts, by the UIDs of the promotions that ran under them."""
+    return {use.promotion_uid: each for each in changes if open_debts(each) for use in each.status.used_by}
+
+
 @dataclass(frozen=True)
 class Pipeline:
     """A stack at one moment, in one time zone."""
@@ -165,6 +171,10 @@ class Pipeline:
     def cells(self) -> Mapping[tuple[str, str], Cell]:
         """The cells of the stack, by application and environment."""
         return self.stack.cells()
+
+    @cached_property
+    def _owing(self) -> Mapping[str, ChangeRequest]:
+        return owing_changes(self.changes)
 
     def place(self, application: str, environment: Environment) -> Place:
         """The state of an application in an environment."""
@@ -210,6 +220,10 @@ class Pipeline:
         yield from map(Note, dict.fromkeys(each for target in cell.targets for each in _trouble(environment, target)))
         if cell.drifted:
             yield Note(Headline("Drift: changed by hand", Tone.DRIFT))
+        for target in [each for each in cell.targets if each.promotion_uid in self._owing][:1]:
+            due = min(debt.due_by for debt in open_debts(self._owing[target.promotion_uid]))
+            owed = Headline(f"Follow-up due {day_or_time(due, self.now, self.zone)}", Tone.PEOPLE)
+            yield Note(owed if due > self.now else Headline("Follow-up overdue", Tone.BAD), release=target.release)
         for ended in (*(() if cell.setback else self.stack.rollbacks), *self.stack.watched):
             if ended.promotion.metadata.uid in running:
                 yield Note(self.headline(ended.promotion), ended)

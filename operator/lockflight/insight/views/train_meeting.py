@@ -157,6 +157,7 @@ def _row_of_step(passenger: Passenger, placed: TrainStep, now: datetime, zone: t
         text = _capitalized(step.what) if needs_people else f"Waits for {step.what}"
     if step.at is not None and step.at > now:
         text += f", {'from' if needs_people else 'until'} {day_or_time(step.at, now, zone)}"
+        text += ": an earlier one ends its cover for a rollback" * (step.action is StepAction.REVIEW)
     return Row(passenger, text, passenger.open_promotions.get(placed.environment), placed)
 
 

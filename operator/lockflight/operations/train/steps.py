@@ -49,7 +49,7 @@ _STEPS: Final = (
     Step(
         name="review",
         verb="Review",
-        purpose="Review and close the changes that a train has carried out.",
+        purpose="Review and close the changes that a train has carried out. They then no longer cover a rollback.",
         items=deciding.to_review,
         right=("review", APPROVAL_ROLES),
         questions=(_ROLE, Question(name="summary", label="What happened, and lessons learned", required=True)),

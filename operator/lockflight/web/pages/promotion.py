@@ -25,14 +25,18 @@ from lockflight.insight.views.headline import (
     since_then,
 )
 from lockflight.insight.views.next_steps import role_name
+from lockflight.insight.views.pipeline import owing_changes
 from lockflight.insight.views.tools import AppliedByTool, applied_by_tools
+from lockflight.operations.matters import SIGN_OFFS, WITHDRAWN, why_closed
+from lockflight.operations.rejections import roles_to_take_back
 from lockflight.policy.changes.answers import last_rejected
 from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.environments.fates import Fate
 from lockflight.policy.environments.health_text import health_of_promotion
 from lockflight.policy.terms.companions import has_ended
+from lockflight.policy.terms.debts import debt_title, open_debts
 from lockflight.policy.terms.status_text import describe_canary, describe_versions
-from lockflight.web import offers, waiting
+from lockflight.web import decisions, offers, waiting
 from lockflight.web.absence import not_in_cluster
 from lockflight.web.buttons import Offer, with_main
 from lockflight.web.readable import ReadableObjects
@@ -56,7 +60,9 @@ async def show(visit: Visit) -> web.Response:
         raise await not_in_cluster(visit, "promotion", stack, name)
     release = await visit.person.get(Release, stack, promotion.spec.release_ref.name)
     objects = await visit.objects((stack,))
-    change = change_waited_for(promotion, objects.all(ChangeRequest, (stack, visit.site.root)))
+    changes = objects.all(ChangeRequest, (stack, visit.site.root))
+    change = change_waited_for(promotion, changes)
+    owing = owing_changes(changes).get(promotion.metadata.uid) if has_ended(promotion) else None
     fates = objects.fates((stack,))
     fate = fates.of_promotion(promotion)
     shows_everything = "all" in visit.request.query
@@ -66,10 +72,9 @@ async def show(visit: Visit) -> web.Response:
     offered = (await offers.StackOffers.of(visit, objects, stack)).for_promotion(promotion)
     environments = {each.metadata.name: each for each in objects.all(Environment, (stack,))}
     environment = environments.get(promotion.spec.environment_ref.name)
-    next_steps = await waiting.steps_for_page(visit, objects, promotion)
     # After a failure, the release knows how to go on.
     has_failed = has_ended(promotion) and promotion.status.phase is not Phase.SUCCEEDED
-    subject = release if has_failed and release is not None else promotion
+    subject = release if has_failed and release is not None else owing or promotion
     main = await waiting.main_step(visit, objects, objects.steps_of(subject, visit.now))
     return visit.page(
         "promotion.html",
@@ -84,7 +89,9 @@ async def show(visit: Visit) -> web.Response:
         fate=fate,
         since_then=list(since_then(promotion, fates, visit.zone, visit.now)),
         undone=fates.undone_by(promotion),
-        next_steps=next_steps,
+        next_steps=await waiting.steps_for_page(visit, objects, owing or promotion),
+        debts=list(dict.fromkeys(map(debt_title, open_debts(owing)))) if owing else (),
+        may_take_back=await _may_take_back(visit, promotion),
         actions=with_main(_with_one_red(offered), main.button if main else None),
         steps=_steps(visit, objects, promotion, change, fate),
         change=_change(promotion, change or _rejected_change(objects, promotion)),
@@ -102,6 +109,14 @@ async def show(visit: Visit) -> web.Response:
         ahead=view.ahead(promotion, release) if release else [],
         command=f"lockflight -n {stack} why {name}",
     )
+
+
+async def _may_take_back(visit: Visit, promotion: Promotion) -> bool:
+    """Whether the person has rejected the sign-off, and can still withdraw that. Raises PortError."""
+    if all(each.decision != "Rejected" for each in promotion.status.sign_offs):
+        return False
+    matter = await decisions.matter_of(visit, promotion, SIGN_OFFS)
+    return why_closed(matter, WITHDRAWN) is None and bool(roles_to_take_back(matter, visit.person.name))
 
 
 def _with_one_red(offered: Sequence[Offer]) -> list[Offer]:
